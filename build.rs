@@ -1,8 +1,12 @@
-//! Decides which of the two worlds the server is built for: the real one, or, with `cfg(simulated)`, the simulator's.
+//! Decides whether this is the real build or the simulation build, and sets `cfg(simulated)` for the simulation build.
 //!
-//! `--cfg madsim` asks for the simulator's, and without it the server is real. In a checkout `.cargo/config.toml` sets that
-//! flag for every build, also for `cargo install --path`, which knows no other flags. So the optimised server alone is a real one
-//! there. The feature `real` asks for it as well, with the same flags, so that both kinds share what they depend on.
+//! The simulation build needs `--cfg madsim`. In a git checkout, `.cargo/config.toml` sets that flag for every build,
+//! even for `cargo install --path`, which cannot use other flags. So two cases count as the real build despite the
+//! flag:
+//!
+//! - a release build of only the server, in a checkout;
+//! - a build with the `real` feature. The compiler flags stay the same, so both builds share their compiled
+//!   dependencies.
 
 use std::env;
 
@@ -13,7 +17,7 @@ fn main() {
     let is_set = |variable: &str| env::var_os(variable).is_some();
     let madsim = is_set("CARGO_CFG_MADSIM");
     if madsim && is_set("CARGO_CFG_REAL") {
-        println!("cargo::error=`--cfg madsim` and `--cfg real` exclude each other");
+        println!("cargo::error=`--cfg madsim` and `--cfg real` cannot be used together");
     }
     let is_optimised = env::var("PROFILE").is_ok_and(|profile| profile == "release");
     let is_real = is_set("CARGO_FEATURE_REAL") || is_optimised && is_set("GATEHOUSE_CHECKOUT");

@@ -1,39 +1,43 @@
-//! What a permission check costs a user with few ranges and one with many:
-//! `cargo bench-real --features criterion --bench permissions`. Fails if the second costs more than three times the first.
+//! Compares the cost of a permission check for a user with few granted ranges and a user with many: `cargo bench-real
+//! --features criterion --bench permissions`. Fails if many ranges cost more than three times as much as few.
 
 use criterion::{BenchmarkId, Criterion};
 use gatehouse::state::{
-    Caller, Credential, Identity, Image, Meta, Permission, PermissionKind, Range, RawRange, State,
-    UserRecord,
+    Caller, CallerIdentity, Credential, Permission, PermissionKind, Range, RawRange, State,
+    StateImage, StateMeta, UserRecord,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// How many ranges a user is granted.
-const FEW: usize = 10;
-const MANY: usize = 10_000;
+/// Number of key ranges on which the user has permissions in the smaller of the two benchmark cases.
+const FEW_RANGES: usize = 10;
+const MANY_RANGES: usize = 10_000;
 
-/// How much more a check may cost with [`MANY`] than with [`FEW`].
+/// Maximum ratio between two durations: that of a permission check for a user with [`MANY_RANGES`] granted key ranges,
+/// and that for a user with [`FEW_RANGES`].
 const RATIO_MAX: f64 = 3.0;
 
-/// Checks in one measurement: many, each of another range, so that not one path alone is warm, and still so few that some
-/// measurements are over before the machine turns to something else.
+/// Number of permission checks per measurement. The number is large enough that the checks hit many key ranges, instead
+/// of repeating one cached lookup. It is also small enough that some measurements finish before the operating system
+/// preempts the thread.
 const CHECKS: usize = 2_000;
 
-/// Measurements, of which the least counts: whatever else the machine does meanwhile only adds to the others.
+/// Number of measurements. The minimum is reported, because other load on the machine can only make a measurement
+/// slower.
 const ROUNDS: usize = 1_000;
 
-/// A member at which `alice` holds so many ranges that do not touch, and what she asks for.
-struct Setting {
+/// Input of the permission benchmark. It holds an auth state and the Range requests whose permissions are checked. In
+/// the auth state, the user `alice` has permissions on key ranges that do not overlap.
+struct PermissionFixture {
     state: State,
     caller: Caller,
-    questions: Vec<Range>,
+    requests: Vec<Range>,
 }
 
-impl Setting {
-    fn new(ranges: usize) -> Setting {
+impl PermissionFixture {
+    fn new(ranges: usize) -> PermissionFixture {
         let range = |at: usize| RawRange {
             key: format!("/tenants/{at:06}/").into(),
             range_end: format!("/tenants/{at:06}0").into(),
@@ -46,70 +50,70 @@ impl Setting {
             roles: BTreeSet::from(["tenants".into()]),
             ..UserRecord::default()
         };
-        let image = Image {
-            meta: Meta {
+        let image = StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: BTreeMap::from([("alice".into(), user)]),
             roles: BTreeMap::from([("tenants".into(), (0..ranges).map(grant).collect())]),
-            ..Image::default()
+            ..StateImage::default()
         };
-        // Steps that share no factor with the number of ranges reach all of them in no order.
-        let question = |at: usize| Range {
+        // The stride is coprime with the number of ranges, so the requests visit the ranges in a scattered order.
+        let request = |at: usize| Range {
             range: range(at * 7919 % ranges),
             ..Range::default()
         };
-        Setting {
+        PermissionFixture {
             state: State::restore(image),
             caller: Caller {
-                identity: Identity::User("alice".into(), Credential::Certificate),
+                identity: CallerIdentity::User("alice".into(), Credential::Certificate),
                 auth_revision: 0,
             },
-            questions: (0..CHECKS).map(question).collect(),
+            requests: (0..CHECKS).map(request).collect(),
         }
     }
 
-    /// Asks everything once.
-    fn ask(&self) {
-        for question in &self.questions {
-            let answer = self.state.permit_range(&self.caller, black_box(question));
-            assert!(answer.is_ok(), "she holds that range");
+    /// Checks the permission for each request once.
+    fn check_all(&self) {
+        for request in &self.requests {
+            let result = self.state.permit_range(&self.caller, black_box(request));
+            assert!(result.is_ok(), "alice is granted every requested range");
         }
     }
 
-    /// What one check takes, nanoseconds.
-    #[expect(clippy::cast_precision_loss, reason = "a small number")]
+    /// Returns the mean duration of one permission check, in nanoseconds.
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the count is small enough for an f64"
+    )]
     fn measure(&self) -> f64 {
         let start = Instant::now();
-        self.ask();
+        self.check_all();
         start.elapsed().as_secs_f64() * 1e9 / CHECKS as f64
     }
 }
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> ExitCode {
-    let settings = [FEW, MANY].map(Setting::new);
+    let fixtures = [FEW_RANGES, MANY_RANGES].map(PermissionFixture::new);
     let mut criterion = Criterion::default().configure_from_args();
     let mut group = criterion.benchmark_group("2,000 permission checks");
-    for (ranges, setting) in [FEW, MANY].into_iter().zip(&settings) {
+    for (ranges, fixture) in [FEW_RANGES, MANY_RANGES].into_iter().zip(&fixtures) {
         let id = BenchmarkId::new("ranges", ranges);
-        group.bench_function(id, |bencher| bencher.iter(|| setting.ask()));
+        group.bench_function(id, |bencher| bencher.iter(|| fixture.check_all()));
     }
     group.finish();
-    // In turn, so that whatever else the machine does strikes both.
+    // Alternate between the two cases, so that other load on the machine affects both equally.
     let (mut few, mut many) = (f64::INFINITY, f64::INFINITY);
     for _ in 0..ROUNDS {
-        few = few.min(settings[0].measure());
-        many = many.min(settings[1].measure());
+        few = few.min(fixtures[0].measure());
+        many = many.min(fixtures[1].measure());
     }
     let ratio = many / few;
     println!(
-        "a check with {FEW} ranges takes {few:.0} ns, one with {MANY} {many:.0} ns: {ratio:.2} times as long, \
-         {RATIO_MAX} at most"
+        "one check takes {few:.0} ns with {FEW_RANGES} ranges and {many:.0} ns with {MANY_RANGES} ranges: ratio \
+         {ratio:.2} (at most {RATIO_MAX})"
     );
     if ratio > RATIO_MAX {
         return ExitCode::FAILURE;

@@ -1,4 +1,4 @@
-//! The server's program. Exit codes: 0 stopped as asked, 1 failed, 2 wrong use.
+//! The server binary. Exit codes: 0 after a requested shutdown, 1 on failure, 2 on a usage error.
 
 #[cfg(any(not(simulated), test))]
 mod args;
@@ -11,12 +11,13 @@ fn main() -> std::process::ExitCode {
     program::run()
 }
 
-/// A simulation build has no real clock, disk or network to serve with.
+/// Prints how to run the real server, then exits. A simulation build has no real clock, disk or network, so it cannot
+/// serve.
 #[cfg(simulated)]
 fn main() -> std::process::ExitCode {
     eprintln!(
-        "this is a simulation build; the real server is what `cargo serve -- --name NAME …` builds and runs, and what \
-         `cargo install --path .` installs"
+        "this is a simulation build and cannot serve; run the real server with `cargo serve -- --name NAME …`, or \
+         install it with `cargo install --path .`"
     );
     std::process::ExitCode::from(2)
 }

@@ -1,114 +1,123 @@
-//! What a member tells whoever watches over it. The simulator records these events in its history; a real server watches
-//! nothing. Observing must not change what is observed: an observer never blocks and never fails.
+//! Hooks through which a member reports events. The simulator records the events in its history; a real server ignores
+//! them. An observer must not affect the member, so it never blocks and never fails.
 
-use crate::state::{Applied, Command, Meta, Op};
+use crate::state::{AppliedEntry, Command, Op, StateMeta};
 
-/// One event, on the member where it happened.
+pub use crate::deprecated::observer::*;
+
+/// An event that a member reports to its [`Observer`].
 #[derive(Clone, Copy, Debug)]
-pub enum Observed<'a> {
+pub enum ObservedEvent<'a> {
     /// The member has loaded its store.
     Started {
-        /// Its raft id.
+        /// The member's raft id.
         id: u64,
-        /// Last applied index on disk.
+        /// Applied index that was loaded from disk.
         applied: u64,
     },
-    /// The member became leader, or stopped being it.
+    /// The member became leader or stepped down.
     Role {
-        /// The raft term.
+        /// The raft term in which the member became leader or stepped down.
         term: u64,
-        /// Whether the member leads.
+        /// Whether the member is now the leader.
         leader: bool,
     },
-    /// The log ended in entries that no leader of a later term had: what came in their place is shorter, and these, which
-    /// were left over behind it, have been removed.
+    /// The member removed stale entries from the end of its log. This happens when a new leader replaces a conflicting
+    /// suffix of the log with fewer entries, which leaves old entries beyond the new end.
     TailRemoved {
-        /// Index of the first one.
+        /// Index of the first raft log entry that was removed.
         first: u64,
-        /// Index of the last one.
+        /// Index of the last raft log entry that was removed.
         last: u64,
     },
-    /// A client's call became a proposal. A call that is proposed again is told again, with a new request id.
+    /// The member proposed a raft log entry for a client's call. If the member has to repeat the proposal, it reports
+    /// this event again with a new request id.
     Proposed {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
-        /// The request id in the log entry.
+        /// The request id that the proposed raft log entry contains.
         request_id: u64,
     },
-    /// A proposal for a client's call of which the member makes several: for locks and elections.
+    /// The member proposed a log entry as one step of a call to etcd's Lock or Election service. A member executes such
+    /// a call as several proposals.
     Step {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
-        /// The request id in the log entry.
+        /// The request id that the proposed raft log entry contains.
         request_id: u64,
-        /// What the entry asks, for the same client.
+        /// The proposed operation. It is executed with the identity of the client that made the Lock or Election call.
         op: &'a Op,
     },
-    /// An entry was applied; not yet durable, not yet visible.
+    /// A log entry was applied. Its effects are not yet durable or visible to readers.
     Applied {
         /// The entry's term.
         term: u64,
-        /// The entry; `None` for raft's own.
+        /// The command in the log entry. It is `None` for an entry that the raft library created itself.
         command: Option<&'a Command>,
-        /// What it did.
-        applied: &'a Applied,
-        /// The state after it.
-        meta: Meta,
+        /// Result of applying the log entry, and its effects on the state.
+        applied: &'a AppliedEntry,
+        /// Metadata of the state machine, such as the applied index and the auth revision, after the log entry was
+        /// applied.
+        meta: StateMeta,
     },
-    /// The log lost its beginning.
+    /// The member removed old entries from the start of its raft log.
     Truncated {
-        /// Index of its first entry now; all before it have been applied.
+        /// New first index of the log. All earlier entries have been applied.
         first_index: u64,
     },
-    /// A snapshot has been handed to another member, or that needs it no more.
+    /// The member has finished sending a raft snapshot to a peer. The peer either has the whole snapshot or no longer
+    /// needs it.
     SnapshotSent {
-        /// To which.
+        /// Raft id of the receiver.
         to: u64,
         /// The snapshot's applied index.
         index: u64,
     },
-    /// The state of a snapshot is in the place of the member's own: durable, not yet visible.
+    /// A snapshot replaced the member's state. The new state is durable but not yet visible to readers.
     Installed {
-        /// The state.
-        meta: Meta,
+        /// Metadata of the state that the snapshot installed, such as its applied index and auth revision.
+        meta: StateMeta,
     },
-    /// What the member derives from the stored state was compared with what a start would derive from it.
+    /// The member has checked its own in-memory state. It derived a fresh copy of that state from its stored data, as a
+    /// restart would, and compared the two.
     Compared {
-        /// The applied index.
+        /// Applied index at which the member compared its in-memory state with a freshly derived copy.
         index: u64,
-        /// Whether they are the same.
+        /// Whether the member's in-memory state equals a copy that was freshly derived from its stored data.
         equal: bool,
     },
-    /// The view of this index became visible to readers.
+    /// The member has made a newer state visible to readers. `index` is the applied index of that state.
     Published {
-        /// The applied index.
+        /// Applied index of the state that became visible.
         index: u64,
     },
-    /// A call was answered from the view of this index, without an entry of its own.
+    /// The member answered a call from its local state, without proposing a log entry. `index` is the applied index of
+    /// that state.
     Served {
         /// The client's `x-request-id`, empty if it sent none.
         call: &'a str,
-        /// The view's applied index.
+        /// Applied index of the state from which the call was answered.
         index: u64,
     },
 }
 
-/// Watches one member.
+/// Receives the events of one member.
 pub trait Observer: Send + Sync + 'static {
-    /// Takes note of `event`.
-    fn observe(&self, event: Observed<'_>);
+    /// Records `event`.
+    fn observe(&self, event: ObservedEvent<'_>);
 
-    /// The member sends its vote for `candidate` in `term`, which it must never forget.
+    /// Called when the member sends its vote for `candidate` in `term`. The vote must survive any later restart.
     fn voted(&self, _term: u64, _candidate: u64) {}
 
-    /// The member starts with this term and this vote from its disk; 0 for no vote.
+    /// Called at startup with the raft term and vote that the member loaded from disk. `candidate` is the member that
+    /// it voted for in that term, or 0 if it has not voted.
     fn recalled(&self, _term: u64, _candidate: u64) {}
 }
 
-/// Watches nothing.
+/// An [`Observer`] that ignores all events.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Unobserved;
+pub struct NoopObserver;
 
-impl Observer for Unobserved {
-    fn observe(&self, _event: Observed<'_>) {}
+impl Observer for NoopObserver {
+    fn observe(&self, _event: ObservedEvent<'_>) {}
 }

@@ -1,224 +1,320 @@
-//! The bugs that can be switched on, each one skipped or swapped step. Only simulation builds contain them: in a real
-//! build [`planted`] is a constant `false` and the optimiser removes every trace.
+//! Planted bugs: known bugs that the simulator can switch on. Each one skips or reorders one step of the server. Only
+//! simulation builds contain them. In a real build [`planted`] is a constant `false`, so the optimiser removes their
+//! code.
 //!
-//! A switch is set for one thread, because one thread is one simulation. Names are stable: they appear on the command
-//! line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
+//! The active bug is thread-local, because each simulation runs on one thread. Bug names must stay stable: they appear
+//! on the command line (`--bug authn-changepw-toctou/a`), in reports and in stored plans.
+//!
+//! The file is long because it is the one list of all planted bugs.
 
-/// One switch. Its documentation says which step it skips or swaps, and which property must notice.
+/// A planted bug: a known bug that the simulator can switch on in the server, to test that the history checker detects
+/// it.
+///
+/// The comment on each variant describes the faulty behaviour. It also names the properties whose violation reveals the
+/// bug. A property is a rule that the checker tests, such as P6; `scenarios/README.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Apply mints a token although the user's epoch moved since the password was compared. Noticed by P6.
+    /// Applying a login issues a token even if the user's password was changed after the login verified it. The bug
+    /// skips the check of the user's credential epoch, a number that increases with a password change and similar
+    /// events. Detected by property P6 (token invalidation).
     AuthnChangepwToctouA,
-    /// Login compares the password with this member's own state, without a barrier. Noticed by the refusal half of P5.
+    /// A login verifies the password against the member's possibly stale state, without first waiting for a ReadIndex.
+    /// It can therefore reject a correct password. Detected by property P5 (login).
     AuthnChangepwToctouB,
-    /// Login reads the user's epoch after comparing the password instead of before. Noticed by P6.
+    /// A login reads the user's credential epoch too late: after it has verified the password instead of before. The
+    /// epoch is a number that increases with each password change, so the login misses a change made during the
+    /// verification. Detected by property P6 (token invalidation).
     AuthnChangepwToctouC,
-    /// A member waits for the entry before a token's own, so that the look-up comes one entry too early (etcd #18437).
-    /// Noticed by P7.
+    /// A lagging member stops catching up one log entry too early before it looks up a token. It has not yet applied
+    /// the login that issued the token, so it rejects the token (etcd #18437). Detected by property P7 (valid tokens).
     TokenActivationLag,
-    /// A password change leaves the user's tokens alive. Noticed by P6.
+    /// A password change does not revoke the user's tokens. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensA,
-    /// Deleting a user leaves its tokens, which then belong to whoever is created under that name. Noticed by P6.
+    /// Deleting a user does not revoke the user's tokens. If a new user with the same name is created, the old tokens
+    /// are valid for that user. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensB,
-    /// Switching auth off leaves the tokens, which are good again once it is switched on. Noticed by P6.
+    /// Disabling auth does not revoke tokens, so they are valid again once auth is re-enabled. Detected by property P6
+    /// (token invalidation).
     DisableKeepsTokensA,
-    /// A login gives a token while auth is off. Noticed by P5.
+    /// A login issues a token while auth is disabled. Detected by property P5 (login).
     DisableKeepsTokensB,
-    /// A member starts with an empty token table. Noticed by P7, and by P9.
+    /// A member forgets all simple tokens when it restarts. Detected by properties P7 (valid tokens) and P9 (member
+    /// agreement).
     TokenTableVolatile,
-    /// A write is decided by the member that takes it, from its own state, and no more at apply. Noticed by P2 and P1.
+    /// The member that receives a write authorises it against its local state, and the permission is not checked again
+    /// when the log entry is applied. Detected by properties P2 (revocation) and P1 (decision in log order).
     StaleMemberCheckA,
-    /// A member that does not lead goes on believing what it read at its start: whether auth is on. Noticed by P2 and P1.
+    /// A follower does not notice that auth has been enabled, because it keeps using the setting that it read at
+    /// startup. Detected by properties P2 (revocation) and P1 (decision in log order).
     StaleMemberCheckB,
-    /// A linearizable read is decided on the member's own state, and only then passes the barrier. Noticed by P2 and P3.
+    /// A linearizable read is authorised against the member's local state before the ReadIndex wait instead of after
+    /// it. Detected by properties P2 (revocation) and P3 (granted access).
     StaleMemberCheckC,
-    /// A write is decided on fresh state before it is proposed, and no more at apply. Noticed by P1 and P2.
+    /// A write is authorised against up-to-date state before it is proposed, but not again when its log entry is
+    /// applied. Detected by properties P1 (decision in log order) and P2 (revocation).
     CheckAtApiLayerA,
-    /// The same for admin calls. Noticed by P1 and P2.
+    /// An admin call is authorised against up-to-date state before it is proposed, but not again when its log entry is
+    /// applied. Detected by properties P1 (decision in log order) and P2 (revocation).
     CheckAtApiLayerB,
-    /// Apply takes the user's name from the entry, and does not ask whether the credential that gave it still lives.
-    /// Noticed by P6.
+    /// The state machine trusts the user name in a log entry and does not check that the caller's credential is still
+    /// valid. Detected by property P6 (token invalidation).
     AuthRevisionIgnoredA,
-    /// A call for keys is carried out whatever auth revision its signed token claims. Noticed by P1.
+    /// A key-value call is executed even if its JWT contains an outdated auth revision. Detected by property P1
+    /// (decision in log order).
     AuthRevisionIgnoredB,
-    /// A signed token is good after its time is over, as in a cache that does not look at the clock (nomad #14922). Noticed by
-    /// P17.
+    /// An expired JWT is still accepted, as it would be by a token cache that never checks the clock (nomad #14922).
+    /// Detected by property P17 (liveness and expiry).
     ClaimExpiryIgnored,
-    /// A signed token names nobody at a member that takes auth to be off, though the call is decided where it is on. Noticed by
-    /// P8.
+    /// A lagging member that has not yet seen auth being enabled ignores a caller's JWT. The call is later authorised
+    /// as anonymous, although auth is enabled by then. Detected by property P8 (caller identity).
     ClaimIgnoredWhileOff,
-    /// Apply refuses data whose token was looked up before the newest auth change, whomever that is about, as etcd does.
-    /// Noticed by P18.
+    /// The state machine rejects a key-value request if any auth change was applied between the lookup of the request's
+    /// token and the request itself. It does so even if the change concerns another user. etcd behaves this way.
+    /// Detected by property P18 (unrelated auth changes).
     StaleStampRefused,
-    /// A serializable range is decided on one view and read from a later one. Noticed by P4.
+    /// A serializable range request is authorised against one version of the state, but reads its data from a later
+    /// version. Detected by property P4 (serializable reads).
     SerializableNoRecheckA,
-    /// The same for transactions that only read. Noticed by P4.
+    /// A serializable read-only transaction is authorised against one version of the state, but reads its data from a
+    /// later version. Detected by property P4 (serializable reads).
     SerializableNoRecheckB,
-    /// Deleting a role leaves what it allowed in the derived rights of its holders. Noticed by P1 and P2.
+    /// Deleting a role leaves its permissions in the permission cache of the users who had the role. Detected by
+    /// properties P1 (decision in log order) and P2 (revocation).
     RoleDeleteKeepsCache,
-    /// Deleting a role leaves its name with its holders, so that a new role of that name is theirs. Noticed by P15.
+    /// Deleting a role leaves it granted to its users, so they get any new role with the same name. Detected by
+    /// property P15 (name reuse).
     RoleDeleteKeepsMembership,
-    /// A transaction inside a transaction is not looked at. Noticed by P12 and P1.
+    /// The permissions of a nested transaction are not checked. Detected by properties P12 (confidentiality) and P1
+    /// (decision in log order).
     NestedTxnUncheckedA,
-    /// Of a transaction inside a transaction only the success branch is looked at. Noticed by P12 and P1.
+    /// Only the success branch of a nested transaction is checked for permissions. Detected by properties P12
+    /// (confidentiality) and P1 (decision in log order).
     NestedTxnUncheckedB,
-    /// Of a transaction inside a transaction the comparisons are not looked at. Noticed by P12.
+    /// The permission check skips the compare conditions of a nested transaction. Detected by property P12
+    /// (confidentiality).
     NestedTxnUncheckedC,
-    /// The end of a granted range counts as granted. Noticed by P14.
+    /// A permission for a key range also grants access to the range's exclusive end key. Detected by property P14 (key
+    /// ranges).
     RangeMergeEdgesA,
-    /// A request across a gap is allowed because both of its ends are granted. Noticed by P14.
+    /// A request for a key range is allowed if both ends of the range are permitted, even if keys in between are not.
+    /// Detected by property P14 (key ranges).
     RangeMergeEdgesB,
-    /// The grant of a single key that touches a granted range is lost. Noticed by P14.
+    /// A permission for a single key is ignored if the key lies inside a key range that is already granted, or directly
+    /// next to such a range. Detected by property P14 (key ranges).
     RangeMergeEdgesC,
-    /// A granted range without an end counts as empty. Noticed by P14.
+    /// A permission for an open-ended key range grants nothing. Detected by property P14 (key ranges).
     RangeMergeEdgesD,
-    /// While auth is on, the user `root` may be deleted and may lose its role. Noticed by P16.
+    /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by property P16
+    /// (administration).
     RootUnprotected,
-    /// An expiry ends a token although its use has been reported since it was proposed. Noticed by P7.
+    /// A log entry that expires an unused token removes the token even if a member has reported a new use since the
+    /// entry was proposed. Detected by property P7 (valid tokens).
     TokenLifetimeA,
-    /// Nobody proposes that tokens expire. Noticed by P17.
+    /// The leader never proposes token expiry. Detected by property P17 (liveness and expiry).
     TokenLifetimeB,
-    /// A login beyond the limit ends the user's newest other token instead of the one that was longest unused. Noticed by
-    /// P6 and P7.
+    /// A login that exceeds the user's token limit evicts the user's most recently used token instead of the least
+    /// recently used one. Detected by properties P6 (token invalidation) and P7 (valid tokens).
     TokenLifetimeC,
-    /// Answers leave before the disk has made durable what they promise. Noticed after a power cut, by P11, or by P9 where
-    /// another entry has taken the place of a lost one.
+    /// A member sends responses before the data that they acknowledge is durable. Detected after a power cut by
+    /// property P11 (durability and delivery). If another log entry has taken the place of a lost one, P9 (member
+    /// agreement) detects it.
     CommitSkipsSync,
-    /// Where a later leader's log is shorter, the old entries behind it stay in the store. Noticed by P11 after a restart.
+    /// A new leader replaces a member's conflicting log entries with a smaller number of entries. The stale entries
+    /// beyond the new end of the log are not deleted from the store. Detected by property P11 (durability and delivery)
+    /// after a restart.
     ConflictingTailKept,
-    /// The applied index is not stored with auth changes, which a member then applies again after a crash. Noticed by P9.
+    /// When a member stores auth changes, it does not store the new applied index with them. After a crash, it
+    /// therefore applies those changes a second time. Detected by property P9 (member agreement).
     AuthIndexNotAtomic,
-    /// Installing a snapshot leaves what was derived from the users and roles of before. Noticed by P10.
+    /// Installing a snapshot keeps the permission cache of the previous state. Detected by property P10 (derived data).
     PermCacheStaleAfterSnapshotA,
-    /// Installing a snapshot derives nothing, so that only admins may do anything there. Noticed by P10.
+    /// Installing a snapshot leaves the permission cache empty, so the member denies every user except admins. Detected
+    /// by property P10 (derived data).
     PermCacheStaleAfterSnapshotB,
-    /// A start does not read whether auth is on, and relies on the log to say so. Noticed by P10, P2 and P9.
+    /// At startup, a member does not load the stored flag that says whether auth is enabled. It assumes that auth is
+    /// disabled, unless replaying the log happens to enable it. Detected by properties P10 (derived data), P2
+    /// (revocation) and P9 (member agreement).
     EnabledFlagLostOnBoot,
-    /// Every start raises the stored auth revision. Noticed by P9.
+    /// Every restart increments the stored auth revision. Detected by property P9 (member agreement).
     AuthRevBumpOnBoot,
-    /// A start derives nothing from users and roles, so that only admins may do anything there. Noticed by P10.
+    /// A starting member leaves its permission cache empty, so it denies every user except admins. Detected by property
+    /// P10 (derived data).
     PermCacheEmptyAfterBoot,
-    /// The applied index is not stored with entries that were all refused. Noticed by P11: the log of such a member is
-    /// truncated behind what its store says is applied.
+    /// A member does not store its applied index after a batch of log entries that were all rejected. It can later
+    /// truncate its raft log past the applied index that it has stored. Detected by property P11 (durability and
+    /// delivery).
     DeniedEntrySkipsIndex,
-    /// Whoever asks for a lease's time is told which keys hang on it, whether it may read them or not. Noticed by P12.
+    /// LeaseTimeToLive returns the keys attached to a lease even if the caller may not read them. Detected by property
+    /// P12 (confidentiality).
     LeaseKeysLeak,
-    /// A put that hangs its key on a lease is told the value before without a right to read it. Noticed by P12.
+    /// A put that attaches a lease returns the key's previous value even if the caller has no read permission. Detected
+    /// by property P12 (confidentiality).
     PrevKvUnguardedA,
-    /// A deletion that asks for what it deletes needs the right to read the first key alone. Noticed by P14.
+    /// For a range deletion with `prev_kv`, only the read permission for the first key of the range is checked.
+    /// Detected by property P14 (key ranges).
     PrevKvUnguardedB,
-    /// Only the member that proposed the end of a lease knows that the cluster asks for it: the others refuse the entry as
-    /// nobody's. Noticed by P9.
+    /// Members disagree about a lease expiry. The member that proposed it applies it as an internal operation, while
+    /// the other members reject it as a request from an anonymous caller. Detected by property P9 (member agreement).
     InternalOpIdentityMixed,
-    /// Auth changes leave open watches as they are. Noticed by P13.
+    /// A watch stays open after an auth change has removed its caller's permission. Detected by property P13 (watch
+    /// permissions).
     WatchSurvivesRevocation,
-    /// The permission for a watch without an end is looked up as if it were for its first key alone. Noticed by P14, and by
-    /// P13 where the right was taken away.
+    /// For a watch on a key range without an end, only the permission for the first key is checked. Detected by
+    /// property P14 (key ranges). If the permission was revoked, P13 (watch permissions) also detects it.
     WatchRangeRewritten,
-    /// A member keeps in one place who asks, so that a serializable read is decided for whoever came last. Noticed by P4.
+    /// A member stores the caller's identity in one variable that all calls share. A serializable read is therefore
+    /// authorised with the identity of whichever caller arrived last. Detected by property P4 (serializable reads).
     SharedIdentitySlotA,
-    /// That place is not cleared, so that a write without an identity inherits that of the one before. Noticed by P8.
+    /// A member stores the caller's identity in one variable that all calls share, and never clears the variable. An
+    /// anonymous write therefore runs as the user who made the previous write. Detected by property P8 (caller
+    /// identity).
     SharedIdentitySlotB,
-    /// A reader whose auth revision is old is looked up again until it is new, which that of nobody never is. Noticed by P17.
+    /// A read repeats the lookup of its caller for as long as the caller's auth revision is older than the member's. An
+    /// anonymous caller always has auth revision 0, so the loop never ends. Detected by property P17 (liveness and
+    /// expiry).
     OldRevisionRetrySpin,
-    /// The journal is written and not synced. Noticed by P11 after a power cut.
+    /// The write-ahead log (journal) is written but not synced. Detected by property P11 (durability and delivery)
+    /// after a power cut.
     JournalUnsynced,
-    /// The journal refers to large values that have been written and not synced. Noticed by P11 after a power cut.
+    /// Large values are stored in a separate file, to which the write-ahead log refers. With this bug, that file is
+    /// written but not synced. Detected by property P11 (durability and delivery) after a power cut.
     BlobsUnsynced,
-    /// A start takes the journal's last record for one that was torn. Noticed by P11 after a restart.
+    /// Replay of the write-ahead log discards the last record as if it were torn. Detected by property P11 (durability
+    /// and delivery) after a restart.
     JournalReplayMissesLast,
-    /// A start does not compare the journal's records with their checksums. Noticed by P9 or P11 after a power cut.
+    /// Replay of the write-ahead log does not verify the checksums of records. Detected by property P9 (member
+    /// agreement) or P11 (durability and delivery) after a power cut.
     JournalTornTailKept,
-    /// raft is told of a change of the members although apply has refused it. Noticed by P10.
+    /// A membership change is applied to raft's configuration although the state machine has rejected it. Detected by
+    /// property P10 (derived data).
     RefusedChangeReachesRaft,
-    /// Administrators' calls that leave no entry (MoveLeader, Defragment, Downgrade) are carried out for whoever asks, as in etcd
-    /// before 3.5.28 (CVE-2026-33413). Noticed by P16, and by P2 when nobody in particular asks.
+    /// Any caller may make the admin calls that have no log entry: MoveLeader, Defragment and Downgrade. etcd had this
+    /// bug before 3.5.28 (CVE-2026-33413). Detected by property P16 (administration). If the caller is anonymous, P2
+    /// (revocation) also detects it.
     MaintenanceUnguardedA,
-    /// Apply lets everybody compact, raise and end alarms, and change the members, as etcd did with the first two. Noticed by P16,
-    /// and by P2 when nobody in particular asks.
+    /// The state machine lets any caller compact, raise or clear an alarm, and change the membership. etcd had this bug
+    /// for compaction and alarms. Detected by property P16 (administration). If the caller is anonymous, P2
+    /// (revocation) also detects it.
     MaintenanceUnguardedB,
-    /// Calls that need a name and nothing else ask for the role `root`, as etcd's first repair of that did (#21549). Noticed by
-    /// P16.
+    /// Calls that any authenticated user should be allowed to make require the role `root`. etcd made this mistake when
+    /// it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
+    /// (administration).
     MaintenanceUnguardedC,
-    /// Whoever leads compacts to the newest revision instead of the oldest one that is to be kept. Noticed by P17.
+    /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
+    /// property P17 (liveness and expiry).
     AutoCompactionA,
-    /// Whoever leads does not compact what is older than the retention. Noticed by P17.
+    /// Automatic compaction does not happen: the leader keeps revisions that are older than the configured retention.
+    /// Detected by property P17 (liveness and expiry).
     AutoCompactionB,
-    /// Apply waits for room in a queue of logins that only the tick which expires tokens makes, and that tick waits for apply (etcd
-    /// #7492): a member that has many logins to catch up with stops for ever. Noticed by P17.
+    /// A member deadlocks when it has to apply many logins to catch up (etcd #7492). Applying a login waits for free
+    /// space in a queue. Only the token expiry timer empties that queue, but the timer waits until the login has been
+    /// applied. Detected by property P17 (liveness and expiry).
     TokenKeeperLockCycle,
-    /// Whoever waits for a lock takes the end of the key before its own for its turn, and does not look who else is there.
-    /// Noticed by P19.
+    /// A client that waits for a lock acquires it as soon as the key directly ahead of it in the lock's queue is
+    /// deleted. This happens even if other keys are still ahead of it. Detected by property P19 (locks and elections).
     LockForWhoeverWakes,
-    /// The key of whoever gives up waiting for a lock stays. Noticed by P19.
+    /// A client's key stays in the lock's queue after the client has stopped waiting for the lock. Detected by property
+    /// P19 (locks and elections).
     LockKeyStays,
-    /// Whoever was elected once speaks as the leader, whoever leads meanwhile. Noticed by P19.
+    /// In the Election service, a former winner can still call Proclaim after another candidate has won. Detected by
+    /// property P19 (locks and elections).
     ElectedForEver,
-    /// The v2 API decides as etcd does: at the member that takes a request, by what it knows. Noticed by P20.
+    /// The member that receives a v2 API request checks the permission against its own, possibly stale state, as etcd
+    /// does. Detected by property P20 (v2 API).
     V2DecidedByReceiver,
-    /// A member without data founds a cluster without asking anybody whether it has run before, and votes with the others although it
-    /// has forgotten what it acknowledged. Noticed by P11.
+    /// A member with an empty data directory starts as a new member, without asking its peers whether it has run
+    /// before. If it has lost its data, it then votes without the log entries that it once acknowledged. Detected by
+    /// property P11 (durability and delivery).
     BlankVotesAtOnce,
-    /// Entries that only newer members understand are proposed while there are older ones. Noticed by P11: an older member stops
-    /// before such an entry.
+    /// A log entry that only a newer server version understands is proposed while the cluster still has members with an
+    /// older version. Such a member stops when it reaches the entry. Detected by property P11 (durability and
+    /// delivery).
     NewerEntryTooEarly,
-    /// A vote without new entries is sent and not stored. Noticed by P11.
+    /// A member sends its raft vote without first writing it to disk. The vote is stored only if new log entries happen
+    /// to be written at the same time. Detected by property P11 (durability and delivery).
     VoteNotStored,
-    /// A leader appends a proposal that was forwarded for an earlier term, and that its member proposes again. Noticed by P11.
+    /// A follower forwards a proposal to the leader of one term, and the leader appends it although a later term has
+    /// begun. The follower also sends the proposal again, so it can be applied twice. Detected by property P11
+    /// (durability and delivery).
     ForwardedInAnyTerm,
-    /// Every leader answers reads without a ReadIndex, as only the sole member of a cluster may. Noticed by LIN or P2 or P3.
+    /// A leader serves linearizable reads without confirming its leadership through a ReadIndex. That shortcut is safe
+    /// only in a single-member cluster. Detected by the linearizability check, property P2 (revocation) or P3 (granted
+    /// access).
     LeaderReadsAlone,
-    /// A client that waits for a lock is not checked for the permission to write again. Noticed by P19.
+    /// A client's write permission is checked when the client starts to wait for a lock, but not again afterwards.
+    /// Detected by property P19 (locks and elections).
     LockOutlivesPermission,
-    /// A compaction also removes the versions that the next revision replaced. Noticed by LIN or P4.
+    /// A compaction to revision R also removes the key versions that were overwritten at R + 1, which reads at R still
+    /// need. Detected by the linearizability check or property P4 (serializable reads).
     CompactionTooFar,
-    /// A put with `ignore_lease` detaches the key from its lease. Noticed by LIN or P1 or P4.
+    /// A put with `ignore_lease` detaches the key from its lease. Detected by the linearizability check, property P1
+    /// (decision in log order) or P4 (serializable reads).
     RequestOptionsA,
-    /// A comparison of a range needs the permission for its first key only. Noticed by P12 or P14.
+    /// For a transaction's compare condition on a key range, only the permission for the first key of the range is
+    /// checked. Detected by property P12 (confidentiality) or P14 (key ranges).
     RequestOptionsB,
-    /// A watch with `prev_kv` gets deletions without the previous pair. Noticed by P11.
+    /// A watch with `prev_kv` receives delete events without the previous key-value pair. Detected by property P11
+    /// (durability and delivery).
     RequestOptionsC,
-    /// A progress notification names the next revision instead of the last one. Noticed by P11.
+    /// A watch progress notification reports the next revision instead of the current one. Detected by property P11
+    /// (durability and delivery).
     RequestOptionsD,
-    /// A member that restarts answers from its store before it has applied its log. Noticed by P4.
+    /// A restarting member serves from its store before it has replayed its log. Detected by property P4 (serializable
+    /// reads).
     ServesWhileStartingA,
-    /// A member without data answers from the empty state before it has caught up. Noticed by P4.
+    /// A member that starts without data answers requests from its empty state, before it has caught up with the
+    /// cluster. Detected by property P4 (serializable reads).
     ServesWhileStartingB,
-    /// A watch gets progress notifications below its start revision. Noticed by P11.
+    /// A watch receives progress notifications with a revision below its start revision. Detected by property P11
+    /// (durability and delivery).
     ProgressBelowStart,
-    /// Each renewal on a keep-alive stream waits for the commit of the previous one. Noticed by P21.
+    /// A member handles the renewals on a keep-alive stream one at a time: each renewal waits until the previous one is
+    /// committed. Detected by property P21 (lease renewal).
     KeepAlivesOneAtATime,
-    /// After a snapshot, a watch gets events from before its start revision (etcd #15271). Noticed by P11.
+    /// After a snapshot, a watch receives events from before its start revision (etcd #15271). Detected by property P11
+    /// (durability and delivery).
     WatchGoesBack,
-    /// A watch gets the second change of a transaction twice (etcd #17247). Noticed by P11.
+    /// A watch receives the second change of a transaction twice (etcd #17247). Detected by property P11 (durability
+    /// and delivery).
     WatchEventDuplicated,
-    /// A watch whose queue is full loses the change instead of reading it from the store (etcd #17529). Noticed by P11.
+    /// If the event queue of a watch is full, the watch loses an event. A correct watch would read that event from the
+    /// store later (etcd #17529). Detected by property P11 (durability and delivery).
     WatchEventStarved,
-    /// A transaction that writes is not refused for a read at a compacted revision (etcd #18667). Noticed by P1.
+    /// A write transaction that reads at a compacted revision is not rejected (etcd #18667). Detected by property P1
+    /// (decision in log order).
     CompactedReadInTxn,
-    /// A watch goes on after a snapshot that hides a revocation and a later grant. Noticed by P13.
+    /// A watch stays open when its member installs a snapshot that contains auth changes. This is wrong if the log
+    /// entries that the snapshot replaces revoked the watch's permission and then granted it again. Detected by
+    /// property P13 (watch permissions).
     WatchSurvivesSnapshot,
-    /// A waiter's key stays if its token expires between the proposal of the deletion and its apply. Noticed by P19.
+    /// When a client stops waiting for a lock, the member proposes to delete the client's key from the lock's queue. If
+    /// the client's token expires before that deletion is applied, the member does not retry, and the key stays.
+    /// Detected by property P19 (locks and elections).
     LockCleanupGivesUp,
-    /// Peer connections time out after a second, whatever the election timeout is and although data still arrives. Noticed by P22.
+    /// Peer connections time out after one second, regardless of the election timeout and even while data is arriving.
+    /// Detected by property P22 (progress when slow).
     FixedPeerTimeouts,
-    /// Heartbeats wait behind large appends, on the same connection. Noticed by P22.
+    /// Raft heartbeats queue behind large append messages on the same connection. Detected by property P22 (progress
+    /// when slow).
     HeartbeatsBehindAppends,
-    /// A compaction removes all old versions while its entry is applied, which blocks the event loop. Noticed by P23.
+    /// A compaction removes all old key versions at once while its log entry is applied, which blocks the event loop.
+    /// Detected by property P23 (maintenance without elections).
     CompactionInOneStep,
-    /// Defragmentation syncs the applied index without the newest writes, so that a crash lowers the revision (etcd #14685).
-    /// Noticed by LIN, P9 or P11.
+    /// Defragmentation makes the applied index durable, but not the newest writes that this index covers. After a
+    /// crash, the member therefore has a lower revision than before (etcd #14685). Detected by the linearizability
+    /// check, property P9 (member agreement) or P11 (durability and delivery).
     DefragmentStoresIndexOnly,
-    /// After a crash during a compaction, a member takes its revision from the newest version that the compaction keeps alive
-    /// (etcd #17780). Noticed by P9, P10 or P11.
+    /// A member that restarts after a crash during a compaction ignores its stored revision. It uses the revision of
+    /// the newest key version that the compaction keeps, which can be lower (etcd #17780). Detected by property P9
+    /// (member agreement), P10 (derived data) or P11 (durability and delivery).
     RevisionFromLiveVersions,
-    /// A snapshot that arrives before the previous one is installed is staged on top of that one (after etcd #18055). Noticed by
-    /// P9.
+    /// If a snapshot arrives before the previous one is installed, its data is written on top of the previous one's
+    /// instead of replacing it (modelled on etcd #18055). Detected by property P9 (member agreement).
     SnapshotStagingKept,
 }
 
 impl Bug {
-    /// Every switch, in the order of the kill table.
+    /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
     pub const ALL: [Bug; 94] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
@@ -316,7 +412,8 @@ impl Bug {
         Bug::SnapshotStagingKept,
     ];
 
-    /// The name on the command line and in reports: `slug` or `slug/x` for a sub-switch.
+    /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
+    /// has several variants, the name ends with a slash and a letter, as in `token-lifetime/a`.
     #[expect(clippy::too_many_lines, reason = "a table with one line for each bug")]
     pub fn slug(self) -> &'static str {
         match self {
@@ -417,7 +514,8 @@ impl Bug {
         }
     }
 
-    /// The properties (as in `scenarios/README.md`) of which one must notice it.
+    /// Returns the ids of the checker properties that this bug is expected to violate, such as `P6` (see
+    /// `scenarios/README.md`). The bug counts as detected if the checker reports a violation of at least one of them.
     #[expect(
         clippy::too_many_lines,
         reason = "one table with an entry for each bug"
@@ -430,7 +528,8 @@ impl Bug {
             | Bug::DisableKeepsTokensA => &["P6"],
             Bug::AuthnChangepwToctouB | Bug::DisableKeepsTokensB => &["P5"],
             Bug::TokenActivationLag | Bug::TokenLifetimeA => &["P7"],
-            // The one that should have made room goes on, and the one that made it is called invalid.
+            // The token that should have been evicted stays valid (P6), and the token evicted in its place is rejected
+            // (P7).
             Bug::TokenLifetimeC => &["P6", "P7"],
             Bug::CredentialChangeKeepsTokensB => &["P6", "P15"],
             Bug::TokenTableVolatile => &["P7", "P9", "P10"],
@@ -509,7 +608,8 @@ impl Bug {
         }
     }
 
-    /// The switches that a name selects: one for `slug/x`, all of a bug's for `slug`, none for an unknown name.
+    /// Returns the planted bugs that `name` selects. A full name such as `token-lifetime/a` selects one variant of a
+    /// bug. A name without the letter, such as `token-lifetime`, selects all variants. An unknown name selects nothing.
     pub fn named(name: &str) -> Vec<Bug> {
         let selects = |bug: &Bug| {
             bug.slug() == name
@@ -548,7 +648,7 @@ mod simulated {
         PLANTED.get() == Some(bug)
     }
 
-    /// Switches `bug` on (or all off) for the simulation that runs on this thread.
+    /// Sets the active planted bug for the simulation on this thread. `None` switches all bugs off.
     pub fn plant(bug: Option<Bug>) {
         PLANTED.set(bug);
     }

@@ -1,83 +1,91 @@
-//! Named windows: the moments between two steps in which a race can slip in. A simulation seed can stretch each of them
-//! and counts how often it was passed; in a real build [`pass`] is an empty future that the optimiser removes.
+//! Delay windows: named points between two steps of the server where a race can occur. The simulator can add a delay at
+//! each point, and it counts how often the point is reached. In a real build [`pass`] is an empty future that the
+//! optimiser removes.
 
-/// A yield point, named after the two steps it lies between.
+/// A delay window: a point between two steps of the server where the simulator can add a delay. Each variant is named
+/// after the step before the point and the step after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Window {
-    /// Login: the password has been compared, the `Authenticate` entry is not yet proposed.
+pub enum DelayWindow {
+    /// In a login, after the password is verified and before the `Authenticate` log entry is proposed.
     PasswordCheckedToProposed,
-    /// Request: the token is resolved, the entry is not yet proposed.
+    /// In a request, after the auth token is resolved to a user and before the log entry is proposed.
     TokenResolvedToProposed,
-    /// Linearizable read: the barrier has been passed, permission is not yet decided.
+    /// In a linearizable read, after the ReadIndex wait and before the permission check.
     ReadIndexToCheck,
-    /// Read: permission has been decided, the keys are not yet read. Without a planted bug both come from one view, so that
-    /// nothing can slip in.
+    /// In a read, after the permission check and before the keys are read. Both steps use the same immutable state, so
+    /// a delay here causes a race only if a planted bug is active.
     CheckToRead,
-    /// Member: a batch is durable, its view is not yet published.
+    /// In the event loop, after a batch of log entries is durable and before the resulting state is visible to readers.
     CommitToPublish,
-    /// Leader: a part of a snapshot has been taken, the next one is not yet sent.
+    /// On the leader, after a snapshot part is acknowledged and before the next part is sent.
     SnapshotPartToNext,
 }
 
-impl Window {
-    /// Every window, in the order of the coverage table.
-    pub const ALL: [Window; 6] = [
-        Window::PasswordCheckedToProposed,
-        Window::TokenResolvedToProposed,
-        Window::ReadIndexToCheck,
-        Window::CheckToRead,
-        Window::CommitToPublish,
-        Window::SnapshotPartToNext,
+impl DelayWindow {
+    /// All delay windows, in the order in which coverage reports list them.
+    pub const ALL: [DelayWindow; 6] = [
+        DelayWindow::PasswordCheckedToProposed,
+        DelayWindow::TokenResolvedToProposed,
+        DelayWindow::ReadIndexToCheck,
+        DelayWindow::CheckToRead,
+        DelayWindow::CommitToPublish,
+        DelayWindow::SnapshotPartToNext,
     ];
 
-    /// The name in plans and reports.
+    /// Returns the name of this delay window, as used in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
-            Window::PasswordCheckedToProposed => "password-checked-to-proposed",
-            Window::TokenResolvedToProposed => "token-resolved-to-proposed",
-            Window::ReadIndexToCheck => "read-index-to-check",
-            Window::CheckToRead => "check-to-read",
-            Window::CommitToPublish => "commit-to-publish",
-            Window::SnapshotPartToNext => "snapshot-part-to-next",
+            DelayWindow::PasswordCheckedToProposed => "password-checked-to-proposed",
+            DelayWindow::TokenResolvedToProposed => "token-resolved-to-proposed",
+            DelayWindow::ReadIndexToCheck => "read-index-to-check",
+            DelayWindow::CheckToRead => "check-to-read",
+            DelayWindow::CommitToPublish => "commit-to-publish",
+            DelayWindow::SnapshotPartToNext => "snapshot-part-to-next",
         }
     }
 }
 
-/// Passes `window` on member `member_id`, for as long as the simulation stretches it.
+/// Tells the simulator that member `member_id` has reached `window`, a point in the code where the simulator can add a
+/// delay. Waits for that delay, if there is one. In a real build, this function returns immediately.
 #[cfg(not(simulated))]
 #[inline(always)]
-pub(crate) async fn pass(_window: Window, _member_id: u64) {}
+pub(crate) async fn pass(_window: DelayWindow, _member_id: u64) {}
 
 #[cfg(simulated)]
 pub(crate) use simulated::pass;
 #[cfg(simulated)]
-pub use simulated::{Stretch, stretch};
+pub use simulated::{WindowDelayFn, set_delay_fn};
+
+pub use crate::deprecated::window::*;
 
 #[cfg(simulated)]
 mod simulated {
-    use super::Window;
+    use super::DelayWindow;
     use std::cell::RefCell;
     use std::time::Duration;
 
-    /// Decides how long a window stays open: called once for each passage, on the simulation's own thread.
-    pub type Stretch = Box<dyn FnMut(Window, u64) -> Duration>;
+    /// Callback that decides how long a member waits at a delay window (a point in the server where a delay can be
+    /// added). Its arguments are the delay window and the member's id. It is called on the simulation's thread each
+    /// time a member reaches a delay window.
+    pub type WindowDelayFn = Box<dyn FnMut(DelayWindow, u64) -> Duration>;
 
     thread_local! {
-        static STRETCH: RefCell<Option<Stretch>> = const { RefCell::new(None) };
+        static WINDOW_DELAY: RefCell<Option<WindowDelayFn>> = const { RefCell::new(None) };
     }
 
-    /// Installs what decides about windows in the simulation that runs on this thread.
-    pub fn stretch(decide: Option<Stretch>) {
-        STRETCH.set(decide);
+    /// Sets the callback that decides how long a member waits at a delay window (a point in the server where a delay
+    /// can be added). The callback applies to the simulation on the current thread. `None` disables all delays.
+    pub fn set_delay_fn(decide: Option<WindowDelayFn>) {
+        WINDOW_DELAY.set(decide);
     }
 
-    pub(crate) async fn pass(window: Window, member_id: u64) {
-        let open = STRETCH.with_borrow_mut(|decide| match decide {
+    pub(crate) async fn pass(window: DelayWindow, member_id: u64) {
+        let delay = WINDOW_DELAY.with_borrow_mut(|decide| match decide {
             Some(decide) => decide(window, member_id),
             None => Duration::ZERO,
         });
-        if !open.is_zero() {
-            tokio::time::sleep(open).await;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
     }
 }

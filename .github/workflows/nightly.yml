@@ -1,4 +1,4 @@
-# Drawn plans of new seeds every night, on four machines. What they find and what they have seen is kept for a month.
+# Runs generated plans with new seeds every night, on four machines. Failures and coverage reports are kept for 30 days.
 name: nightly
 
 on:
@@ -7,7 +7,7 @@ on:
   workflow_dispatch:
     inputs:
       minutes:
-        description: Minutes on each machine
+        description: Minutes of fuzzing per machine
         default: "60"
 
 permissions:
@@ -20,25 +20,25 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        share: [1, 2, 3, 4]
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
-      - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.share }}/4"
+      - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: share-${{ matrix.share }}
+          name: shard-${{ matrix.shard }}
           path: |
             reports/nightly
             scenarios/found
             target/robustness
           retention-days: 30
 
-  # The programs as a stranger installs them, and the .deb.
+  # Installs the binaries the way a new user would, and tests the .deb.
   packages:
     runs-on: ubuntu-latest
     timeout-minutes: 60
@@ -48,7 +48,7 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client
       - run: sudo env "PATH=$PATH" "HOME=$HOME" bash packages/try
 
-  # Fails where a find was, and where a mark was seen by none of them.
+  # Aggregates the shards. Fails if any shard found a failure, or if no shard reached some coverage point.
   sum:
     needs: fuzz
     if: always()
@@ -59,13 +59,13 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: actions/download-artifact@v4
         with:
-          pattern: share-*
-          path: shares
+          pattern: shard-*
+          path: shards
           merge-multiple: true
-      - run: bash .ci/nightly sum shares/reports/nightly
+      - run: bash .ci/nightly sum shards/reports/nightly
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: report
-          path: shares/reports/nightly
+          path: shards/reports/nightly
           retention-days: 30

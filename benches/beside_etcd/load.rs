@@ -1,126 +1,135 @@
-//! Clients that each wait for one answer before they send the next call, on connections of their own.
+//! Closed-loop load generator: each client has its own connection and waits for a response before it sends the next
+//! request.
 
-use crate::client::{Client, block_on};
+use crate::client::{GrpcTestClient, block_on};
 use crate::cpu;
-use crate::harness::{Cluster, Member};
+use crate::harness::{GatehouseCluster, GatehouseMember};
 use crate::json::JsonClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Clients at the same time.
+/// Numbers of concurrent clients to measure.
 const CLIENTS: [usize; 3] = [1, 16, 128];
 
-/// How often each server has its turn.
-const TURNS: usize = 5;
+/// Number of measured rounds per server.
+const ROUNDS: usize = 5;
 
-/// How long a turn takes.
-const TURN: Duration = Duration::from_millis(1500);
+/// Duration of one measurement round, during which the clients send calls without pause.
+const ROUND_DURATION: Duration = Duration::from_millis(1500);
 
-/// Keys of one client.
+/// Number of distinct keys per client.
 const KEYS: usize = 100;
 
-/// Bytes of a value.
 const VALUE_BYTES: usize = 256;
 
-/// What is measured.
+/// The type of call to measure.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Call {
+pub(crate) enum BenchmarkedCallKind {
     /// A put of an existing or new key.
     Put,
-    /// A get that sees every write answered before it.
+    /// A get that sees every write acknowledged before it.
     LinearizableGet,
-    /// A get of what the member knows.
+    /// A get that is served from the member's local state.
     SerializableGet,
     /// A put over HTTP, as JSON.
     JsonPut,
 }
 
-impl Call {
-    pub(crate) const ALL: [Call; 4] = [
-        Call::Put,
-        Call::LinearizableGet,
-        Call::SerializableGet,
-        Call::JsonPut,
+impl BenchmarkedCallKind {
+    pub(crate) const ALL: [BenchmarkedCallKind; 4] = [
+        BenchmarkedCallKind::Put,
+        BenchmarkedCallKind::LinearizableGet,
+        BenchmarkedCallKind::SerializableGet,
+        BenchmarkedCallKind::JsonPut,
     ];
 }
 
-/// A client, in the language that its call is in.
-enum Speaker {
-    Grpc(Client),
+/// A gRPC or JSON client, depending on the type of call being measured.
+enum GrpcOrJsonClient {
+    Grpc(GrpcTestClient),
     Json(JsonClient),
 }
 
-impl std::fmt::Display for Call {
+impl std::fmt::Display for BenchmarkedCallKind {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
-            Call::Put => "put",
-            Call::LinearizableGet => "get",
-            Call::SerializableGet => "stale",
-            Call::JsonPut => "json",
+            BenchmarkedCallKind::Put => "put",
+            BenchmarkedCallKind::LinearizableGet => "get",
+            BenchmarkedCallKind::SerializableGet => "stale",
+            BenchmarkedCallKind::JsonPut => "json",
         })
     }
 }
 
-/// One of those that are compared.
-pub(crate) struct Server {
+/// One of the two clusters under comparison.
+pub(crate) struct MeasuredCluster {
     /// `host:port` of each member.
     pub(crate) addresses: Vec<String>,
-    /// Their processes.
+    /// Process ID of each member.
     pub(crate) processes: Vec<u32>,
 }
 
-impl Server {
-    pub(crate) fn of(cluster: &Cluster) -> Server {
-        Server {
-            addresses: cluster.members.iter().map(Member::address).collect(),
-            processes: cluster.members.iter().map(Member::process).collect(),
+impl MeasuredCluster {
+    pub(crate) fn of(cluster: &GatehouseCluster) -> MeasuredCluster {
+        MeasuredCluster {
+            addresses: cluster
+                .members
+                .iter()
+                .map(GatehouseMember::address)
+                .collect(),
+            processes: cluster.members.iter().map(GatehouseMember::pid).collect(),
         }
     }
 }
 
-/// What came of one turn.
+/// Measurements of one round.
 #[derive(Clone, Copy, Debug)]
-struct Figures {
-    /// Calls a second.
+struct BenchmarkRoundStats {
+    /// Calls per second.
     rate: f64,
-    /// Milliseconds.
+    /// Median latency, in milliseconds.
     p50: f64,
+    /// 99th percentile of the latency, in milliseconds.
     p99: f64,
-    /// Microseconds of a processor for each call: the servers', and the clients'.
-    served: f64,
-    asked: f64,
+    /// CPU time of the servers per call, in microseconds.
+    server_cpu_us: f64,
+    /// CPU time of the clients per call, in microseconds.
+    client_cpu_us: f64,
 }
 
-impl Figures {
-    /// The median of each figure.
-    fn median(turns: &[Figures]) -> Figures {
-        let of = |figure: fn(&Figures) -> f64| median(turns.iter().map(figure).collect());
-        Figures {
-            rate: of(|turn| turn.rate),
-            p50: of(|turn| turn.p50),
-            p99: of(|turn| turn.p99),
-            served: of(|turn| turn.served),
-            asked: of(|turn| turn.asked),
+impl BenchmarkRoundStats {
+    /// Returns the median of each field over all rounds.
+    fn median(rounds: &[BenchmarkRoundStats]) -> BenchmarkRoundStats {
+        let of =
+            |figure: fn(&BenchmarkRoundStats) -> f64| median(rounds.iter().map(figure).collect());
+        BenchmarkRoundStats {
+            rate: of(|round| round.rate),
+            p50: of(|round| round.p50),
+            p99: of(|round| round.p99),
+            server_cpu_us: of(|round| round.server_cpu_us),
+            client_cpu_us: of(|round| round.client_cpu_us),
         }
     }
 }
 
-impl std::fmt::Display for Figures {
+impl std::fmt::Display for BenchmarkRoundStats {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
             "{:>9.0} {:>8.2} {:>8.2} {:>6.0} + {:>4.0}",
-            self.rate, self.p50, self.p99, self.served, self.asked
+            self.rate, self.p50, self.p99, self.server_cpu_us, self.client_cpu_us
         )
     }
 }
 
-/// Has the first member lead. A lone client asks that one, and chance would decide whether it has to ask another.
-async fn place_leader(addresses: &[String]) {
+/// Transfers leadership to the first member, which is the member that a benchmark with a single client connects to.
+/// Without the transfer, that member would be a follower in some runs. It would then have to forward requests to the
+/// leader, and the results would vary from run to run.
+async fn make_first_member_leader(addresses: &[String]) {
     let mut ids = Vec::new();
     for address in addresses {
-        let member = Client::anonymous(address);
+        let member = GrpcTestClient::anonymous(address);
         let status = member.status(pb::StatusRequest {}).await.unwrap();
         let id = status.header.unwrap().member_id;
         ids.push(id);
@@ -132,11 +141,11 @@ async fn place_leader(addresses: &[String]) {
     }
 }
 
-/// Switches auth on, with a user who may read and write the keys of this benchmark.
-fn guard(addresses: &[String]) {
+/// Enables auth and creates a user who may read and write the keys of this benchmark.
+fn enable_auth(addresses: &[String]) {
     block_on(async {
-        place_leader(addresses).await;
-        let admin = Client::anonymous(&addresses[0]);
+        make_first_member_leader(addresses).await;
+        let admin = GrpcTestClient::anonymous(&addresses[0]);
         for (name, role) in [("root", "root"), ("alice", "writer")] {
             let user = pb::AuthUserAddRequest {
                 name: name.to_owned(),
@@ -144,9 +153,9 @@ fn guard(addresses: &[String]) {
                 ..Default::default()
             };
             admin.user_add(user).await.unwrap();
-            let name_of_role = role.to_owned();
+            let role_name = role.to_owned();
             admin
-                .role_add(pb::AuthRoleAddRequest { name: name_of_role })
+                .role_add(pb::AuthRoleAddRequest { name: role_name })
                 .await
                 .unwrap();
             let (user, role) = (name.to_owned(), role.to_owned());
@@ -169,38 +178,48 @@ fn guard(addresses: &[String]) {
     });
 }
 
-/// Measures the calls on both servers, and prints the figures. `other` names the second server.
-pub(crate) fn table(calls: &[Call], servers: &[Server; 2], other: &str) {
-    servers.iter().for_each(|server| guard(&server.addresses));
-    let (members, other) = (servers[0].addresses.len(), format!("the same of {other}"));
+/// Measures `calls` on both clusters in `servers` and prints a table of the results. `other` is the name that the table
+/// shows for the second cluster.
+pub(crate) fn print_comparison(
+    calls: &[BenchmarkedCallKind],
+    servers: &[MeasuredCluster; 2],
+    other: &str,
+) {
+    servers
+        .iter()
+        .for_each(|server| enable_auth(&server.addresses));
+    let (members, other) = (
+        servers[0].addresses.len(),
+        format!("same columns for {other}"),
+    );
     println!(
         "{members} member(s), {:<12} {:>40} {other:>40}",
         "clients", "ops/s, p50 ms, p99 ms, CPU µs + clients'"
     );
     for call in calls {
-        rows(*call, servers);
+        print_rows(*call, servers);
     }
 }
 
-/// Prints a row for each number of clients.
-fn rows(call: Call, servers: &[Server; 2]) {
+/// Measures `call` on both servers, and prints one table row for each number of concurrent clients.
+fn print_rows(call: BenchmarkedCallKind, servers: &[MeasuredCluster; 2]) {
     for clients in CLIENTS {
-        let mut turns = [Vec::new(), Vec::new()];
-        for turn in 0..=TURNS {
-            for (server, figures) in servers.iter().zip(&mut turns) {
-                let new = block_on_many(take_turn(call, clients, server));
-                // The first turn opens what has to be opened.
-                if turn > 0 {
+        let mut rounds = [Vec::new(), Vec::new()];
+        for round in 0..=ROUNDS {
+            for (server, figures) in servers.iter().zip(&mut rounds) {
+                let new = block_on_multi_thread(run_round(call, clients, server));
+                // The first round is a warm-up and is not counted.
+                if round > 0 {
                     figures.push(new);
                 }
             }
         }
-        let ratios = turns[0]
+        let ratios = rounds[0]
             .iter()
-            .zip(&turns[1])
+            .zip(&rounds[1])
             .map(|(ours, theirs)| ours.rate / theirs.rate);
         let ratio = median(ratios.collect());
-        let [ours, theirs] = turns.map(|turns| Figures::median(&turns));
+        let [ours, theirs] = rounds.map(|rounds| BenchmarkRoundStats::median(&rounds));
         let call = format!("{call:?}");
         println!("{call:<18} {clients:>10} {ours} {theirs} {ratio:>7.2}");
     }
@@ -211,68 +230,74 @@ fn median(mut figures: Vec<f64>) -> f64 {
     figures[figures.len() / 2]
 }
 
-fn block_on_many<T>(story: impl Future<Output = T>) -> T {
+fn block_on_multi_thread<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .unwrap()
-        .block_on(story)
+        .block_on(future)
 }
 
-async fn take_turn(call: Call, clients: usize, server: &Server) -> Figures {
+async fn run_round(
+    call: BenchmarkedCallKind,
+    clients: usize,
+    server: &MeasuredCluster,
+) -> BenchmarkRoundStats {
     let addresses = &server.addresses;
     let mut ready = Vec::new();
     for at in 0..clients {
         let address = &addresses[at % addresses.len()];
         ready.push(match call {
-            Call::JsonPut => Speaker::Json(JsonClient::logged_in(address, "alice", "secret").await),
+            BenchmarkedCallKind::JsonPut => {
+                GrpcOrJsonClient::Json(JsonClient::logged_in(address, "alice", "secret").await)
+            }
             _ => {
-                let client = Client::anonymous(address);
-                Speaker::Grpc(client.logged_in("alice", "secret").await)
+                let client = GrpcTestClient::anonymous(address);
+                GrpcOrJsonClient::Grpc(client.logged_in("alice", "secret").await)
             }
         });
     }
-    let spent = || {
+    let cpu_seconds = || {
         let own = std::process::id();
         (cpu::seconds(&server.processes), cpu::seconds(&[own]))
     };
-    let before = spent();
+    let before = cpu_seconds();
     let start = Instant::now();
-    let mut working = JoinSet::new();
+    let mut tasks = JoinSet::new();
     for (at, mut client) in ready.into_iter().enumerate() {
-        working.spawn(async move {
-            let mut waits = Vec::new();
-            while start.elapsed() < TURN {
-                let key = format!("bench/{at}/{}", waits.len() % KEYS);
+        tasks.spawn(async move {
+            let mut latencies = Vec::new();
+            while start.elapsed() < ROUND_DURATION {
+                let key = format!("bench/{at}/{}", latencies.len() % KEYS);
                 let sent = Instant::now();
                 match &mut client {
-                    Speaker::Grpc(client) => act(call, client, key).await,
-                    Speaker::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
+                    GrpcOrJsonClient::Grpc(client) => send_call(call, client, key).await,
+                    GrpcOrJsonClient::Json(client) => client.put(&key, &[b'v'; VALUE_BYTES]).await,
                 }
-                waits.push(sent.elapsed());
+                latencies.push(sent.elapsed());
             }
-            waits
+            latencies
         });
     }
-    let mut waits: Vec<Duration> = working.join_all().await.into_iter().flatten().collect();
+    let mut latencies: Vec<Duration> = tasks.join_all().await.into_iter().flatten().collect();
     let seconds = start.elapsed().as_secs_f64();
-    let after = spent();
-    waits.sort();
-    let at = |share: usize| waits[waits.len() * share / 100].as_secs_f64() * 1000.0;
-    let count = u32::try_from(waits.len()).unwrap();
-    Figures {
+    let after = cpu_seconds();
+    latencies.sort();
+    let at = |percent: usize| latencies[latencies.len() * percent / 100].as_secs_f64() * 1000.0;
+    let count = u32::try_from(latencies.len()).unwrap();
+    BenchmarkRoundStats {
         rate: f64::from(count) / seconds,
         p50: at(50),
         p99: at(99),
-        served: (after.0 - before.0) * 1e6 / f64::from(count),
-        asked: (after.1 - before.1) * 1e6 / f64::from(count),
+        server_cpu_us: (after.0 - before.0) * 1e6 / f64::from(count),
+        client_cpu_us: (after.1 - before.1) * 1e6 / f64::from(count),
     }
 }
 
-async fn act(call: Call, client: &Client, key: String) {
+async fn send_call(call: BenchmarkedCallKind, client: &GrpcTestClient, key: String) {
     let key = key.into();
     match call {
-        Call::Put | Call::JsonPut => {
+        BenchmarkedCallKind::Put | BenchmarkedCallKind::JsonPut => {
             let value = vec![b'v'; VALUE_BYTES].into();
             let put = pb::PutRequest {
                 key,
@@ -281,8 +306,8 @@ async fn act(call: Call, client: &Client, key: String) {
             };
             client.put(put).await.map(drop).unwrap();
         }
-        Call::LinearizableGet | Call::SerializableGet => {
-            let serializable = matches!(call, Call::SerializableGet);
+        BenchmarkedCallKind::LinearizableGet | BenchmarkedCallKind::SerializableGet => {
+            let serializable = matches!(call, BenchmarkedCallKind::SerializableGet);
             let range = pb::RangeRequest {
                 key,
                 serializable,

@@ -1,32 +1,44 @@
-//! Puts and gets of this server beside the `etcd` in `PATH`, each with its disk, auth and syncs as they come:
-//! `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`, by default one member and three, and all calls.
-//! If the variable `GATEHOUSE_EARLIER` names an earlier build of this server, that build takes etcd's place.
+//! Compares the put and get performance of Gatehouse with that of the `etcd` in `PATH`. Both run on a real disk, with
+//! auth enabled and their default sync behaviour.
 //!
-//! Both serve the same clients in turns, so that a machine whose speed moves moves for both; the figures are medians over
-//! the turns, and what counts are the ratios.
+//! Usage: `cargo bench-real --bench beside_etcd -- [members]… [put|get|stale|json]…`. By default, all types of calls
+//! are measured on clusters of one and of three members. If the environment variable `GATEHOUSE_EARLIER` names an
+//! earlier build of Gatehouse, that build is measured instead of etcd.
+//!
+//! The same clients alternate between the two servers, so that changes in the machine's speed affect both. The results
+//! are medians over all rounds. Compare the ratios, not the absolute numbers.
 
 #![cfg_attr(
     not(simulated),
     expect(
         clippy::print_stdout,
         clippy::unwrap_used,
-        reason = "the figures are what this program is for, and without its servers it has none"
+        reason = "the benchmark prints its results, and cannot continue if a server fails"
     )
 )]
 
 #[cfg(not(simulated))]
 #[path = "../../tests/it/client.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod client;
 #[cfg(not(simulated))]
 mod cpu;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/etcd.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod etcd;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod harness;
 #[cfg(not(simulated))]
 mod json;
@@ -35,43 +47,43 @@ mod load;
 
 #[cfg(not(simulated))]
 fn main() {
-    use etcd::{Etcd, Version};
-    use harness::Cluster;
-    use load::{Call, Server, table};
+    use etcd::{EtcdCluster, EtcdVersion};
+    use harness::GatehouseCluster;
+    use load::{BenchmarkedCallKind, MeasuredCluster, print_comparison};
 
     const FLAGS: &[&str] = &["--bcrypt-cost=4"];
 
     let earlier = std::env::var_os("GATEHOUSE_EARLIER");
-    if earlier.is_none() && Version::installed().is_none() {
+    if earlier.is_none() && EtcdVersion::installed().is_none() {
         return;
     }
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let sizes: Vec<usize> = words.iter().filter_map(|word| word.parse().ok()).collect();
-    let mut calls = Call::ALL.to_vec();
-    if calls.iter().any(|call| words.contains(&call.to_string())) {
-        calls.retain(|call| words.contains(&call.to_string()));
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let sizes: Vec<usize> = args.iter().filter_map(|arg| arg.parse().ok()).collect();
+    let mut calls = BenchmarkedCallKind::ALL.to_vec();
+    if calls.iter().any(|call| args.contains(&call.to_string())) {
+        calls.retain(|call| args.contains(&call.to_string()));
     }
     for members in if sizes.is_empty() { vec![1, 3] } else { sizes } {
-        let ours = Cluster::start(members, FLAGS);
+        let ours = GatehouseCluster::start(members, FLAGS);
         if let Some(program) = &earlier {
-            let mut theirs = Cluster::prepare(members, FLAGS);
+            let mut theirs = GatehouseCluster::prepare(members, FLAGS);
             for member in &mut theirs.members {
                 let mut command = std::process::Command::new(program);
                 command.args(member.command().get_args());
-                member.start_as(command);
+                member.start_with(command);
             }
             for member in &mut theirs.members {
-                member.serves(1);
+                member.wait_until_ready(1);
             }
-            let both = [Server::of(&ours), Server::of(&theirs)];
-            table(&calls, &both, "the earlier build");
+            let both = [MeasuredCluster::of(&ours), MeasuredCluster::of(&theirs)];
+            print_comparison(&calls, &both, "the earlier build");
         } else {
-            let etcd = Etcd::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
-            let theirs = Server {
+            let etcd = EtcdCluster::start_in(tempfile::TempDir::new().unwrap(), members, &[]);
+            let theirs = MeasuredCluster {
                 addresses: etcd.addresses(),
-                processes: etcd.processes(),
+                processes: etcd.pids(),
             };
-            table(&calls, &[Server::of(&ours), theirs], "etcd");
+            print_comparison(&calls, &[MeasuredCluster::of(&ours), theirs], "etcd");
         }
     }
 }

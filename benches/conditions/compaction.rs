@@ -1,8 +1,8 @@
-//! Measures the longest put while a single member compacts a million versions.
+//! Measures the highest put latency while a single member compacts a million key versions.
 
-use crate::client::Client;
-use crate::relay::Link;
-use crate::relayed_cluster::{RelayedCluster, Setup};
+use crate::client::GrpcTestClient;
+use crate::relay::NetworkLinkConfig;
+use crate::relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::kv_client::KvClient;
@@ -15,18 +15,20 @@ const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
 const WRITERS: usize = 8;
 
-/// A revision at which the first transaction's versions, and few others, are obsolete.
-const EARLY_REVISION: usize = KEYS / PUTS_PER_TXN + 2 * WRITERS;
+/// Revision of a small compaction that runs before the main one. The small compaction removes about 20,000 obsolete key
+/// versions, which is enough to make the member sync its store to disk.
+const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = Setup {
+    let setup = SlowNetworkClusterConfig {
         members: 1,
-        ..Setup::over(Link::with_round_trip_ms(0))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(0))
     };
-    let cluster = RelayedCluster::start(program, setup);
-    let client = cluster.client(cluster.formed().await?);
+    let cluster = SlowNetworkCluster::start(program, setup);
+    let client = cluster.client(cluster.wait_for_leader().await?);
     join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
-    // The first sync of the store after the bulk load writes what that load has left in memory, however small the compaction is.
+    // The first sync of the store after the bulk load writes all pages that the load left unsynced, whatever triggers it.
+    // A small compaction triggers it here, so that the two costs are reported separately.
     let (first, _) = compact(&cluster, i64::try_from(EARLY_REVISION).unwrap()).await;
     let revision = client.set("other", "v").await.unwrap().header?.revision;
     let (longest, duration) = compact(&cluster, revision).await;
@@ -38,8 +40,8 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     ))
 }
 
-/// Returns the longest put during a physical compaction, and the duration of that compaction.
-async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration) {
+/// Runs a physical compaction. Returns the highest put latency during the compaction, and the compaction's duration.
+async fn compact(cluster: &SlowNetworkCluster, revision: i64) -> (Duration, Duration) {
     let (client, mut compactor) = (cluster.client(0), KvClient::new(cluster.channel(0)));
     let (start, physical) = (Instant::now(), true);
     let request = pb::CompactionRequest { revision, physical };
@@ -54,8 +56,9 @@ async fn compact(cluster: &RelayedCluster, revision: i64) -> (Duration, Duration
     (longest, start.elapsed())
 }
 
-/// Writes one writer's share of the versions.
-async fn fill(client: &Client, writer: usize) {
+/// Sends the share of the puts that belongs to writer number `writer`. All writers together create `VERSIONS` key
+/// versions.
+async fn fill(client: &GrpcTestClient, writer: usize) {
     let put = |number: usize| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
             key: format!("key-{}", number % KEYS).into(),

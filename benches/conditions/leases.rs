@@ -1,7 +1,8 @@
-//! Renews 600 leases of 5 s over one keep-alive stream, as the Go client does, with members 10 ms apart.
+//! Renews 600 leases with a TTL of 5 s over one keep-alive stream, as the Go client does. The round trip between
+//! members takes 10 ms.
 
-use crate::relay::Link;
-use crate::relayed_cluster::{RelayedCluster, Setup};
+use crate::relay::NetworkLinkConfig;
+use crate::relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 use futures_util::future::join_all;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::lease_client::LeaseClient;
@@ -13,20 +14,21 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 const LEASES: usize = 600;
 const TTL_S: i64 = 5;
 
-/// More than two lifetimes.
+/// Duration of the measurement. It is more than twice the lease TTL.
 const DURATION: Duration = Duration::from_secs(12);
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
-    let setup = Setup::over(Link::with_round_trip_ms(10));
-    let cluster = RelayedCluster::start(program, setup);
-    let leader = cluster.formed().await?;
+    let setup = SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(10));
+    let cluster = SlowNetworkCluster::start(program, setup);
+    let leader = cluster.wait_for_leader().await?;
     let at_leader = renew(&cluster, leader).await;
     let at_follower = renew(&cluster, (leader + 1) % setup.members).await;
     Some(format!("leader: {at_leader}; follower: {at_follower}"))
 }
 
-/// Keeps one renewal of every lease in flight.
-async fn renew(cluster: &RelayedCluster, member: usize) -> String {
+/// Keeps renewing all leases through `member`. Each lease is renewed again as soon as its previous renewal returns.
+/// Returns a line of text that reports the renewal rate and the number of leases that expired.
+async fn renew(cluster: &SlowNetworkCluster, member: usize) -> String {
     let client = cluster.client(member);
     let grant = pb::LeaseGrantRequest { ttl: TTL_S, id: 0 };
     let granted = join_all((0..LEASES).map(|_| client.lease_grant(grant))).await;

@@ -1,29 +1,29 @@
-//! Measures clusters on narrow and on long links.
+//! Measures clusters whose members are connected by a network with low bandwidth or high latency.
 
-use crate::relay::Link;
-use crate::relayed_cluster::{RelayedCluster, Setup};
+use crate::relay::NetworkLinkConfig;
+use crate::relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 use futures_util::future::join_all;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Clients that write at the same time in [`throughput`], and the size of their values.
+/// Number of concurrent writers in [`throughput`].
 const WRITERS: usize = 64;
 const VALUE_BYTES: usize = 256 << 10;
 
 const DURATION: Duration = Duration::from_secs(8);
 
-/// One put of 1 MB at the leader, over links of 2 Mbit/s.
+/// Measures the latency of one 1 MB put at the leader, with a bandwidth of 2 Mbit/s between members.
 pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
-    let link = Link {
+    let link = NetworkLinkConfig {
         bits_per_second: Some(2_000_000),
-        ..Link::with_round_trip_ms(10)
+        ..NetworkLinkConfig::with_round_trip_ms(10)
     };
-    let setup = Setup {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 5_000,
-        ..Setup::over(link)
+        ..SlowNetworkClusterConfig::with_link(link)
     };
-    let cluster = RelayedCluster::start(program, setup);
-    let leader = cluster.client(cluster.formed().await?);
+    let cluster = SlowNetworkCluster::start(program, setup);
+    let leader = cluster.client(cluster.wait_for_leader().await?);
     let start = Instant::now();
     let put = leader.set("large", &"v".repeat(1_000_000)).await;
     let seconds = start.elapsed().as_secs_f64();
@@ -33,26 +33,30 @@ pub(crate) async fn large_put(program: fn() -> Command) -> Option<String> {
     })
 }
 
-/// Time from the start of three members with TLS, 600 ms apart, until each has served a linearizable read.
+/// Measures how long a new three-member cluster takes to form: the time from the start until each member has served a
+/// linearizable read. Members connect to each other over TLS, with a round-trip time of 600 ms.
 pub(crate) async fn forming(program: fn() -> Command) -> Option<String> {
-    let setup = Setup {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 5_000,
         peer_tls: true,
-        ..Setup::over(Link::with_round_trip_ms(600))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(600))
     };
     let start = Instant::now();
-    RelayedCluster::start(program, setup).formed().await?;
+    SlowNetworkCluster::start(program, setup)
+        .wait_for_leader()
+        .await?;
     Some(format!("{:.1} s", start.elapsed().as_secs_f64()))
 }
 
-/// Bytes of values written in a second at the leader, with members 100 ms apart.
+/// Measures the write throughput at the leader, in MB of values per second. The round trip between members takes 100
+/// ms.
 pub(crate) async fn throughput(program: fn() -> Command) -> Option<String> {
-    let setup = Setup {
+    let setup = SlowNetworkClusterConfig {
         election_ms: 5_000,
-        ..Setup::over(Link::with_round_trip_ms(100))
+        ..SlowNetworkClusterConfig::with_link(NetworkLinkConfig::with_round_trip_ms(100))
     };
-    let cluster = RelayedCluster::start(program, setup);
-    let leader = cluster.formed().await?;
+    let cluster = SlowNetworkCluster::start(program, setup);
+    let leader = cluster.wait_for_leader().await?;
     let value = "v".repeat(VALUE_BYTES);
     let start = Instant::now();
     let write = async |writer: usize| {

@@ -1,25 +1,30 @@
-//! Slow links and large compactions, in this server and in the `etcd` on the path:
-//! `cargo bench-real --bench conditions -- [leases] [large-put] [forming] [throughput] [compaction]`.
-//! `docs/performance.md` has the figures.
+//! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during large compactions: `cargo bench-real --bench
+//! conditions -- [leases] [large-put] [forming] [throughput] [compaction]`. The results are in `docs/performance.md`.
 
 #![cfg_attr(
     not(simulated),
     expect(
         clippy::print_stdout,
         clippy::unwrap_used,
-        reason = "the figures are what this program is for, and without its servers it has none"
+        reason = "the benchmark prints its results, and cannot continue if a server fails"
     )
 )]
 
 #[cfg(not(simulated))]
 #[path = "../../tests/it/client.rs"]
-#[expect(dead_code, reason = "the tests need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod client;
 #[cfg(not(simulated))]
 mod compaction;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
-#[expect(dead_code, reason = "the tests need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod harness;
 #[cfg(not(simulated))]
 mod leases;
@@ -43,8 +48,8 @@ fn main() {
         Err(_) => println!("no etcd is installed (Debian: etcd-server)"),
     }
     let rows = ["leases", "large-put", "forming", "throughput", "compaction"];
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let is_named = |row: &&str| words.iter().any(|word| word == row);
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let is_named = |row: &&str| args.iter().any(|arg| arg == row);
     let all = !rows.iter().any(is_named);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for row in rows.into_iter().filter(|row| all || is_named(row)) {

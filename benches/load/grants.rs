@@ -1,23 +1,23 @@
-//! An administrator's script that gives a user many ranges.
+//! Measures how long it takes to grant one user permissions on many key ranges, as an administrator's script would.
 
 use crate::block_on;
-use crate::client::Client;
-use crate::harness::Cluster;
+use crate::client::GrpcTestClient;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
 use std::time::Instant;
 
 const RANGES: usize = 10_000;
 
-/// Calls under way at the same time.
+/// Number of concurrent grant calls.
 pub(crate) const PARALLEL: usize = 8;
 
 const SECONDS_MAX: f64 = 5.0;
 
-pub(crate) fn are_fast() -> bool {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+pub(crate) fn run() -> bool {
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let seconds = block_on(async {
-        let root = guard(&cluster.addresses()).await;
+        let root = enable_auth(&cluster.addresses()).await;
         let start = Instant::now();
         let granting = (0..PARALLEL).map(|at| tokio::spawn(grant(root.clone(), at)));
         let granting: Vec<_> = granting.collect();
@@ -41,9 +41,10 @@ pub(crate) fn are_fast() -> bool {
     seconds <= SECONDS_MAX
 }
 
-/// Auth on, with `alice` who holds a role without permissions; gives root's client.
-pub(crate) async fn guard(address: &str) -> Client {
-    let anyone = Client::anonymous(address);
+/// Creates the users `root` and `alice`, gives `alice` a role without permissions, and enables auth. Returns a client
+/// that is logged in as `root`.
+pub(crate) async fn enable_auth(address: &str) -> GrpcTestClient {
+    let anonymous = GrpcTestClient::anonymous(address);
     for (name, role) in [("root", "root"), ("alice", "tenants")] {
         let (name, role) = (name.to_owned(), role.to_owned());
         let add = pb::AuthUserAddRequest {
@@ -51,18 +52,22 @@ pub(crate) async fn guard(address: &str) -> Client {
             name: name.clone(),
             ..Default::default()
         };
-        anyone.user_add(add).await.unwrap();
+        anonymous.user_add(add).await.unwrap();
         let add = pb::AuthRoleAddRequest { name: role.clone() };
-        anyone.role_add(add).await.unwrap();
+        anonymous.role_add(add).await.unwrap();
         let grant = pb::AuthUserGrantRoleRequest { user: name, role };
-        anyone.user_grant_role(grant).await.unwrap();
+        anonymous.user_grant_role(grant).await.unwrap();
     }
-    anyone.auth_enable(pb::AuthEnableRequest {}).await.unwrap();
-    anyone.logged_in("root", "rootpw").await
+    anonymous
+        .auth_enable(pb::AuthEnableRequest {})
+        .await
+        .unwrap();
+    anonymous.logged_in("root", "rootpw").await
 }
 
-/// Grants every eighth range.
-async fn grant(root: Client, first: usize) {
+/// Grants permissions for one of the `PARALLEL` concurrent tasks. The task handles the key ranges with the numbers
+/// `first`, `first + PARALLEL`, `first + 2 * PARALLEL` and so on.
+async fn grant(root: GrpcTestClient, first: usize) {
     for at in (first..RANGES).step_by(PARALLEL) {
         let (key, range_end) = range(at);
         let perm = Permission {

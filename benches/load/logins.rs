@@ -1,39 +1,44 @@
-//! Clients that log in as fast as they can, and one that puts meanwhile. A password takes a core for a while, so there are
-//! bounds to both: logins should use all cores, and the put should not notice.
+//! Clients log in as fast as they can while one other client sends puts. Checking a password with bcrypt occupies a CPU
+//! core for a while. The benchmark therefore has two targets: logins must use all cores, and put latency must barely
+//! rise.
 
-use crate::client::Client;
-use crate::harness::Cluster;
-use crate::{block_on, holds};
+use crate::client::GrpcTestClient;
+use crate::harness::GatehouseCluster;
+use crate::{block_on, check_at_least};
 use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 16;
 
-/// What a password costs, as in etcd.
+/// The bcrypt cost, equal to etcd's default.
 const BCRYPT_COST: u32 = 10;
 
-/// For how long each part is measured: long enough for a hundredth of the puts to be more than a few.
-const TIME: Duration = Duration::from_secs(30);
+/// Duration of each measurement phase. A phase is long enough to collect so many put latencies that the p99 rests on
+/// more than a few samples.
+const PHASE_DURATION: Duration = Duration::from_secs(30);
 
-/// What the putting client waits between two puts. One that never rests takes a core for itself, which logins cannot use
-/// then.
-const REST: Duration = Duration::from_millis(10);
+/// Pause between two puts of the client that measures put latency. Without a pause, that client would occupy a CPU core
+/// that the logins need.
+const PAUSE: Duration = Duration::from_millis(10);
 
-/// Logins a second, of what all cores could compare if they did nothing else.
+/// Minimum login rate, as a fraction of the rate at which all CPU cores together can verify bcrypt passwords.
 const SHARE_MIN: f64 = 0.9;
 
-/// How much longer the slowest hundredth of the puts may take while others log in.
+/// Maximum p99 put latency during the logins, as a multiple of the p99 without logins.
 const P99_RATIO_MAX: f64 = 3.0;
 
-pub(crate) fn are_enough() -> bool {
-    let cluster = Cluster::start(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
+pub(crate) fn run() -> bool {
+    let cluster = GatehouseCluster::start(1, &[&format!("--bcrypt-cost={BCRYPT_COST}")]);
     let address = cluster.addresses();
-    let before = seconds_of_a_comparison();
+    let before = seconds_per_bcrypt_verify();
     let (idle, busy, rate) = block_on(async {
-        crate::grants::guard(&address).await;
-        let token = Client::anonymous(&address).login("root", "rootpw").await;
+        crate::grants::enable_auth(&address).await;
+        let token = GrpcTestClient::anonymous(&address)
+            .login("root", "rootpw")
+            .await;
         let token = token.unwrap();
         let idle = p99_of_puts(&address, &token);
-        let logins = (0..CLIENTS).map(|_| tokio::spawn(log_in(Client::anonymous(&address))));
+        let logins =
+            (0..CLIENTS).map(|_| tokio::spawn(log_in(GrpcTestClient::anonymous(&address))));
         let logins: Vec<_> = logins.collect();
         let busy = p99_of_puts(&address, &token);
         let mut rate = 0.0;
@@ -42,23 +47,27 @@ pub(crate) fn are_enough() -> bool {
         }
         (idle, busy, rate)
     });
-    // The machine may have become slower or faster meanwhile.
-    let one = f64::midpoint(before, seconds_of_a_comparison());
+    // Measure again and average, because the machine's speed may have changed in the meantime.
+    let verify_seconds = f64::midpoint(before, seconds_per_bcrypt_verify());
     let cores = std::thread::available_parallelism().unwrap().get();
-    #[expect(clippy::cast_precision_loss, reason = "small numbers")]
-    let possible = cores as f64 / one;
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the core count is small enough for an f64"
+    )]
+    let max_rate = cores as f64 / verify_seconds;
     println!(
-        "logins a second of {CLIENTS} clients at cost {BCRYPT_COST}: {rate:.1}; {cores} cores compare {possible:.1}"
+        "logins per second with {CLIENTS} clients at bcrypt cost {BCRYPT_COST}: {rate:.1}; limit of {cores} cores: \
+         {max_rate:.1}"
     );
     let ms = |time: Duration| time.as_secs_f64() * 1_000.0;
     println!(
-        "p99 of one client's puts: {:.2} ms, and {:.2} ms while others log in",
+        "p99 put latency of one client: {:.2} ms without logins, {:.2} ms during logins",
         ms(idle),
         ms(busy)
     );
-    let enough = holds(
+    let rate_ok = check_at_least(
         "share of the cores that logins use",
-        rate / possible,
+        rate / max_rate,
         SHARE_MIN,
     );
     let ratio = busy.as_secs_f64() / idle.as_secs_f64();
@@ -67,12 +76,14 @@ pub(crate) fn are_enough() -> bool {
     } else {
         ""
     };
-    println!("times the p99 of puts: {ratio:.1} (at most {P99_RATIO_MAX}){verdict}");
-    enough && ratio <= P99_RATIO_MAX
+    println!(
+        "ratio of p99 put latency, with to without logins: {ratio:.1} (at most {P99_RATIO_MAX}){verdict}"
+    );
+    rate_ok && ratio <= P99_RATIO_MAX
 }
 
-/// What one core takes to compare a password, undisturbed.
-fn seconds_of_a_comparison() -> f64 {
+/// Returns the median time to verify one password with bcrypt on an idle core, in seconds.
+fn seconds_per_bcrypt_verify() -> f64 {
     let hash = bcrypt::hash("rootpw", BCRYPT_COST).unwrap();
     let mut times: Vec<Duration> = (0..20)
         .map(|_| {
@@ -85,27 +96,27 @@ fn seconds_of_a_comparison() -> f64 {
     times[times.len() / 2].as_secs_f64()
 }
 
-/// Logs in until the time is over; gives how often a second.
-async fn log_in(client: Client) -> f64 {
+/// Logs in repeatedly for `PHASE_DURATION`. Returns the logins per second.
+async fn log_in(client: GrpcTestClient) -> f64 {
     let (start, mut logins) = (Instant::now(), 0.0);
-    while start.elapsed() < TIME {
+    while start.elapsed() < PHASE_DURATION {
         client.login("alice", "alicepw").await.unwrap();
         logins += 1.0;
     }
     logins / start.elapsed().as_secs_f64()
 }
 
-/// Puts, with a rest after each, until the time is over. On a thread of its own, as in another process: what it measures is the
-/// server, and not how the threads of the clients take turns.
+/// Sends puts for `PHASE_DURATION`, with a pause after each, and returns their p99 latency. The puts run on their own
+/// thread, so that the scheduling of the login clients does not distort the result.
 fn p99_of_puts(address: &str, token: &str) -> Duration {
     let puts = async || {
-        let client = Client::anonymous(address).presenting("token", token);
+        let client = GrpcTestClient::anonymous(address).with_token("token", token);
         let (start, mut times) = (Instant::now(), Vec::new());
-        while start.elapsed() < TIME {
+        while start.elapsed() < PHASE_DURATION {
             let sent = Instant::now();
             client.set("key", "value").await.unwrap();
             times.push(sent.elapsed());
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(PAUSE).await;
         }
         times.sort_unstable();
         times[times.len() * 99 / 100]

@@ -1,115 +1,121 @@
-//! Members over real sockets, with as many clients as they may have to serve: `cargo bench-real --bench load`. Prints what it
-//! measured and fails where that is not enough. A word chooses some of it: `cargo bench-real --bench load -- watchers`.
+//! Load tests of members on real sockets: `cargo bench-real --bench load`. Prints the measurements and fails if one
+//! misses its target. Arguments select benchmarks by name: `cargo bench-real --bench load -- watchers`.
 
 #![cfg_attr(
     not(simulated),
     expect(
         clippy::unwrap_used,
         clippy::print_stdout,
-        reason = "a measurement stops at what it does not expect, and its figures are what it is for"
+        reason = "the benchmark prints its results, and stops at any unexpected error"
     )
 )]
 
 #[cfg(not(simulated))]
-#[expect(dead_code, reason = "the stories of `tests/it` need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the tests in `tests/it` use all of this module"
+)]
 #[path = "../../tests/it/client.rs"]
 mod client;
 #[cfg(not(simulated))]
-#[expect(dead_code, reason = "the stories of `tests/it` need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the tests in `tests/it` use all of this module"
+)]
 #[path = "../../tests/it/harness.rs"]
 mod harness;
 
-/// Snapshots of a large store.
+/// Benchmark of saving and restoring a snapshot of a large store.
 #[cfg(not(simulated))]
 mod backups;
-/// A member that was away.
+/// Benchmark of a lagging member that catches up by snapshot.
 #[cfg(not(simulated))]
 mod catch_up;
-/// Ranges granted to a user.
+/// Benchmark of granting permissions on many key ranges to one user.
 #[cfg(not(simulated))]
 mod grants;
-/// Logins, and the puts that go on meanwhile.
+/// Benchmark of login throughput, and of put latency while clients log in.
 #[cfg(not(simulated))]
 mod logins;
-/// What is left of very many logins.
+/// Benchmark of memory use and put latency after a million logins.
 #[cfg(not(simulated))]
 mod million_logins;
-/// Puts that share syncs.
+/// Benchmark of put throughput and of the number of puts per disk sync.
 #[cfg(not(simulated))]
 mod puts;
-/// Counts the server's syncs, and makes them slow.
+/// Helper that counts and delays the server's disk syncs.
 #[cfg(not(simulated))]
 mod syncs;
-/// Watches of one key.
+/// Benchmark of many watches on one key.
 #[cfg(not(simulated))]
 mod watchers;
 
 use std::process::ExitCode;
 
-/// Measured only where it is asked for, since it takes half an hour.
+/// Name of the benchmark that runs only if it is selected explicitly, because it takes half an hour.
 #[cfg(not(simulated))]
-const LONG: &str = "million-logins";
+const LONG_BENCHMARK: &str = "million-logins";
 
-/// Measures, and says whether it is enough.
+/// A function that runs one benchmark and returns whether it met its targets.
 #[cfg(not(simulated))]
-type Measure = fn() -> bool;
+type BenchmarkFn = fn() -> bool;
 
 #[cfg(simulated)]
 fn main() -> ExitCode {
-    eprintln!("this measures the real server: cargo bench-real --bench load");
+    eprintln!("this benchmark needs the real build: run `cargo bench-real --bench load`");
     ExitCode::from(2)
 }
 
 #[cfg(not(simulated))]
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
-    let parts: [(&str, Measure); 7] = [
-        ("puts", puts::are_enough),
-        ("watchers", watchers::hear_everything),
-        ("grants", grants::are_fast),
-        ("logins", logins::are_enough),
-        ("catch-up", catch_up::is_unnoticed),
-        ("backups", backups::are_unnoticed),
-        (LONG, million_logins::are_forgotten),
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
+    let benchmarks: [(&str, BenchmarkFn); 7] = [
+        ("puts", puts::run),
+        ("watchers", watchers::run),
+        ("grants", grants::run),
+        ("logins", logins::run),
+        ("catch-up", catch_up::run),
+        ("backups", backups::run),
+        (LONG_BENCHMARK, million_logins::run),
     ];
-    let mut enough = true;
-    for (name, measure) in parts {
-        let is_named = words.iter().any(|word| *word == name);
-        if is_named || words.is_empty() && name != LONG {
-            enough &= measure();
+    let mut passed = true;
+    for (name, measure) in benchmarks {
+        let is_named = args.iter().any(|arg| *arg == name);
+        if is_named || args.is_empty() && name != LONG_BENCHMARK {
+            passed &= measure();
         }
     }
-    if enough {
+    if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     }
 }
 
-/// Runs `story` on every core.
+/// Runs a future to completion on a multi-threaded runtime.
 #[cfg(not(simulated))]
-fn block_on<T>(story: impl Future<Output = T>) -> T {
+fn block_on<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
-    runtime.unwrap().block_on(story)
+    runtime.unwrap().block_on(future)
 }
 
-/// Prints a figure beside its bound, and whether it keeps it.
+/// Prints a measurement with its lower bound, and returns whether the measurement reaches the bound.
 #[cfg(not(simulated))]
-fn holds(what: &str, figure: f64, least: f64) -> bool {
-    let keeps = figure >= least;
-    let verdict = if keeps { "" } else { ": NOT ENOUGH" };
-    println!("{what}: {figure:.1} (at least {least}){verdict}");
-    keeps
+fn check_at_least(label: &str, value: f64, min: f64) -> bool {
+    let passed = value >= min;
+    let verdict = if passed { "" } else { ": NOT ENOUGH" };
+    println!("{label}: {value:.1} (at least {min}){verdict}");
+    passed
 }
 
-/// Prints a figure beside its bound, and whether it stays below.
+/// Prints a measurement with its upper bound, and returns whether the measurement is below the bound.
 #[cfg(not(simulated))]
-fn keeps_below(what: &str, figure: f64, most: f64) -> bool {
-    let keeps = figure < most;
-    let verdict = if keeps { "" } else { ": TOO MUCH" };
-    println!("{what}: {figure:.1} (below {most}){verdict}");
-    keeps
+fn check_below(label: &str, value: f64, max: f64) -> bool {
+    let passed = value < max;
+    let verdict = if passed { "" } else { ": TOO MUCH" };
+    println!("{label}: {value:.1} (below {max}){verdict}");
+    passed
 }

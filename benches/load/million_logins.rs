@@ -1,74 +1,83 @@
-//! A million logins at one member. Each makes a token, an entry and a hash, and none of them may stay for good: the member's
-//! memory stays within its bounds, and writes take no longer after them than before.
+//! Performs a million logins at one member. Each login creates a token, a log entry and a hash, none of which may be
+//! kept forever: the member's memory must stay bounded, and writes must be no slower afterwards.
 
-use crate::client::Client;
-use crate::harness::{Cluster, Member};
-use crate::{block_on, keeps_below};
+use crate::client::GrpcTestClient;
+use crate::harness::{GatehouseCluster, GatehouseMember};
+use crate::{block_on, check_below};
 use gatehouse::pb::etcdserverpb as pb;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Logins between two looks at the memory; there are ten such parts.
-const TENTH: usize = 100_000;
+/// Number of logins between two memory measurements. There are ten such batches.
+const BATCH_LOGINS: usize = 100_000;
 
-/// Logins before the first look.
+/// Number of logins before the first memory measurement.
 const WARM_UP: usize = 5_000;
 
-/// Connections that log in as fast as they are answered.
+/// Number of connections. Each sends its next login as soon as the previous one returns.
 const CONNECTIONS: usize = 64;
 
-/// Who logs in over them: each comes to have as many tokens as a user may, and together they stay below what all may.
+/// Number of users that log in. The number is chosen with the server's two token limits in mind. Each user reaches the
+/// limit on tokens per user. The tokens of all users together stay below the cluster-wide limit.
 const USERS: usize = 16;
 
-/// Pause of the client that puts: it is to feel the others, not to hold them up.
+/// Pause between two puts, so that the client that measures put latency adds little load.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How much memory the member may take beyond what it took after [`WARM_UP`], MiB.
+/// Maximum growth of the member's memory during the million logins, in MiB. The growth is measured from the end of the
+/// first [`WARM_UP`] logins.
 const GROWTH_MAX: f64 = 256.0;
 
-/// How much longer than at first the slowest hundredth of the puts may take at last.
-const SLOWER_MAX: f64 = 2.0;
+/// Maximum p99 put latency during the last batch of logins, as a multiple of the p99 put latency during the first
+/// batch.
+const P99_RATIO_MAX: f64 = 2.0;
 
-pub(crate) fn are_forgotten() -> bool {
-    let cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
+pub(crate) fn run() -> bool {
+    let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let member = &cluster.members[0];
-    let (grown, slower) = block_on(async {
-        let root = crate::grants::guard(&member.address()).await;
+    let (grown, p99_ratio) = block_on(async {
+        let root = crate::grants::enable_auth(&member.address()).await;
         let connections = connections(&root, &member.address()).await;
         log_in(&connections, WARM_UP).await;
         let before = mebibytes(member);
         println!("after {WARM_UP} logins: {before:.0} MiB");
-        let mut waits = Vec::new();
-        for tenth in 1..=10 {
+        let mut latencies = Vec::new();
+        for batch in 1..=10 {
             let start = Instant::now();
-            let wait = meanwhile(root.clone(), log_in(&connections, TENTH)).await;
+            let p99 =
+                p99_put_latency_during(root.clone(), log_in(&connections, BATCH_LOGINS)).await;
             println!(
-                "after {} more: {:.0} MiB; {:.0} logins a second, p99 of the puts {:.2} ms",
-                tenth * TENTH,
+                "after {} more logins: {:.0} MiB, {:.0} logins per second, p99 put latency {:.2} ms",
+                batch * BATCH_LOGINS,
                 mebibytes(member),
-                TENTH as f64 / start.elapsed().as_secs_f64(),
-                wait * 1e3
+                BATCH_LOGINS as f64 / start.elapsed().as_secs_f64(),
+                p99 * 1e3
             );
-            waits.push(wait);
+            latencies.push(p99);
         }
-        (mebibytes(member) - before, waits[9] / waits[0])
+        (mebibytes(member) - before, latencies[9] / latencies[0])
     });
-    let small = keeps_below("MiB that a million logins leave", grown, GROWTH_MAX);
-    keeps_below(
-        "times the p99 of the first tenth's puts",
-        slower,
-        SLOWER_MAX,
-    ) && small
+    let memory_ok = check_below(
+        "memory growth after a million logins, in MiB",
+        grown,
+        GROWTH_MAX,
+    );
+    check_below(
+        "ratio of p99 put latency, last batch to first",
+        p99_ratio,
+        P99_RATIO_MAX,
+    ) && memory_ok
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a figure to read")]
-fn mebibytes(member: &Member) -> f64 {
+#[expect(clippy::cast_precision_loss, reason = "the value is only displayed")]
+fn mebibytes(member: &GatehouseMember) -> f64 {
     member.memory_bytes("VmRSS") as f64 / f64::from(1 << 20)
 }
 
-/// Creates the users, and connections that each belong to one of them.
-async fn connections(root: &Client, address: &str) -> Vec<(String, Client)> {
+/// Creates the users and opens the connections for the benchmark. Returns each connection together with the name of the
+/// user who will log in over it.
+async fn connections(root: &GrpcTestClient, address: &str) -> Vec<(String, GrpcTestClient)> {
     let name = |number| format!("user{number}");
     for number in 0..USERS {
         let add = pb::AuthUserAddRequest {
@@ -78,12 +87,12 @@ async fn connections(root: &Client, address: &str) -> Vec<(String, Client)> {
         };
         root.user_add(add).await.unwrap();
     }
-    let connection = |number| (name(number % USERS), Client::anonymous(address));
+    let connection = |number| (name(number % USERS), GrpcTestClient::anonymous(address));
     (0..CONNECTIONS).map(connection).collect()
 }
 
-/// Logs in so many times, over all connections together.
-async fn log_in(connections: &[(String, Client)], times: usize) {
+/// Performs `times` logins in total, spread evenly over the connections.
+async fn log_in(connections: &[(String, GrpcTestClient)], times: usize) {
     let each = connections.iter().cloned().map(|(name, client)| {
         tokio::spawn(async move {
             for _ in 0..times / CONNECTIONS {
@@ -96,22 +105,22 @@ async fn log_in(connections: &[(String, Client)], times: usize) {
     }
 }
 
-/// The p99 of somebody's puts while `others` are at work, seconds.
-async fn meanwhile(client: Client, others: impl Future<Output = ()>) -> f64 {
-    let over = Arc::new(AtomicBool::new(false));
-    let is_over = Arc::clone(&over);
+/// Returns the p99 latency of `client`'s puts while the future `load` runs, in seconds.
+async fn p99_put_latency_during(client: GrpcTestClient, load: impl Future<Output = ()>) -> f64 {
+    let done = Arc::new(AtomicBool::new(false));
+    let is_done = Arc::clone(&done);
     let puts = tokio::spawn(async move {
-        let mut waits = Vec::new();
-        while !is_over.load(Ordering::Relaxed) {
+        let mut latencies = Vec::new();
+        while !is_done.load(Ordering::Relaxed) {
             let start = Instant::now();
             client.set("key", "value").await.unwrap();
-            waits.push(start.elapsed());
+            latencies.push(start.elapsed());
             tokio::time::sleep(PAUSE).await;
         }
-        waits.sort_unstable();
-        waits[waits.len() * 99 / 100].as_secs_f64()
+        latencies.sort_unstable();
+        latencies[latencies.len() * 99 / 100].as_secs_f64()
     });
-    others.await;
-    over.store(true, Ordering::Relaxed);
+    load.await;
+    done.store(true, Ordering::Relaxed);
     puts.await.unwrap()
 }

@@ -1,63 +1,70 @@
-//! Clients that put as fast as they are answered. What waits for the disk at the same time shares a sync, so that many clients
-//! get much more done than one.
+//! Measures put throughput with clients that each wait for a response before their next put. Puts that wait for the
+//! disk at the same time share one sync (group commit), so many clients achieve a much higher rate than one.
 
-use crate::client::Client;
-use crate::syncs::Counted;
-use crate::{block_on, holds};
+use crate::client::GrpcTestClient;
+use crate::syncs::SyncCountingMember;
+use crate::{block_on, check_at_least};
 use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 64;
 
-/// As many as make the grants that `grants.rs` measures: what the two get done differs by what a grant costs beyond a put.
-const FEW: usize = crate::grants::PARALLEL;
+/// Number of clients in the measurement with few clients. It equals the number of concurrent calls in the benchmark in
+/// `grants.rs`. The two benchmarks can therefore be compared, which shows how much more a permission grant costs than a
+/// put.
+const FEW_CLIENTS: usize = crate::grants::PARALLEL;
 
-/// For how long each number of clients puts.
-const TIME: Duration = Duration::from_secs(5);
+/// Duration of one throughput measurement. One measurement is taken for each number of clients.
+const DURATION: Duration = Duration::from_secs(5);
 
-/// What a sync takes on a disk that is slow.
+/// Delay added to each disk sync to imitate a slow disk.
 const SLOW_SYNC: Duration = Duration::from_millis(5);
 
-/// Puts that must share a sync under [`CLIENTS`] clients.
+/// Minimum number of puts that must share one disk sync, on average, when [`CLIENTS`] clients write.
 const PUTS_PER_SYNC_MIN: f64 = 16.0;
 
-/// How much more than one client so many must get done on a slow disk.
+/// Minimum speed-up from concurrency on a slow disk. The total put rate of `CLIENTS` clients must be at least this many
+/// times the put rate of a single client.
 const SPEEDUP_MIN: f64 = 8.0;
 
-/// What clients got done.
-struct Work {
-    /// Puts a second.
+/// Result of one throughput measurement.
+struct PutThroughput {
+    /// Puts per second.
     rate: f64,
     puts_per_sync: f64,
 }
 
-pub(crate) fn are_enough() -> bool {
-    let plain = Counted::start(Duration::ZERO);
-    let [one, few, many] = [1, FEW, CLIENTS].map(|clients| work(&plain, clients));
+pub(crate) fn run() -> bool {
+    let plain = SyncCountingMember::start(Duration::ZERO);
+    let [one, few, many] = [1, FEW_CLIENTS, CLIENTS].map(|clients| measure_puts(&plain, clients));
     println!(
-        "puts a second: {:.0} of one client, {:.0} of {FEW}, {:.0} of {CLIENTS}, which share a sync by {:.1}",
+        "puts per second: {:.0} with 1 client, {:.0} with {FEW_CLIENTS}, {:.0} with {CLIENTS} ({:.1} puts per sync)",
         one.rate, few.rate, many.rate, many.puts_per_sync
     );
     drop(plain);
-    let slow = Counted::start(SLOW_SYNC);
-    let (one, many) = (work(&slow, 1), work(&slow, CLIENTS));
+    let slow = SyncCountingMember::start(SLOW_SYNC);
+    let (one, many) = (measure_puts(&slow, 1), measure_puts(&slow, CLIENTS));
     let ms = SLOW_SYNC.as_millis();
     println!(
-        "puts a second, a sync taking {ms} ms: {:.0} of one client, {:.0} of {CLIENTS}",
+        "puts per second with {ms} ms syncs: {:.0} with 1 client, {:.0} with {CLIENTS}",
         one.rate, many.rate
     );
-    let what = format!("puts per sync of {CLIENTS} clients, a sync taking {ms} ms");
-    let shared = holds(&what, many.puts_per_sync, PUTS_PER_SYNC_MIN);
-    let what = format!("times the puts of one client that {CLIENTS} get done");
-    holds(&what, many.rate / one.rate, SPEEDUP_MIN) && shared
+    let label = format!("puts per sync with {CLIENTS} clients and {ms} ms syncs");
+    let batching_ok = check_at_least(&label, many.puts_per_sync, PUTS_PER_SYNC_MIN);
+    let label = format!("ratio of put rate, {CLIENTS} clients to 1 client");
+    check_at_least(&label, many.rate / one.rate, SPEEDUP_MIN) && batching_ok
 }
 
-#[expect(clippy::cast_precision_loss, reason = "small numbers")]
-fn work(member: &Counted, clients: usize) -> Work {
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "the counts are small enough for an f64"
+)]
+fn measure_puts(member: &SyncCountingMember, clients: usize) -> PutThroughput {
     let address = member.cluster.addresses();
     let syncs = member.syncs();
     let start = Instant::now();
     let puts = block_on(async {
-        let clients = (0..clients).map(|at| tokio::spawn(put(Client::anonymous(&address), at)));
+        let clients =
+            (0..clients).map(|at| tokio::spawn(put(GrpcTestClient::anonymous(&address), at)));
         let clients: Vec<_> = clients.collect();
         let mut puts = 0;
         for client in clients {
@@ -65,17 +72,18 @@ fn work(member: &Counted, clients: usize) -> Work {
         }
         puts as f64
     });
-    Work {
+    PutThroughput {
         rate: puts / start.elapsed().as_secs_f64(),
         puts_per_sync: puts / (member.syncs() - syncs) as f64,
     }
 }
 
-/// Puts until the time is over; gives how often.
-async fn put(client: Client, at: usize) -> u64 {
+/// Sends puts one after another for `DURATION`, and returns how many it sent. `at` is the client's number, which
+/// selects the key.
+async fn put(client: GrpcTestClient, at: usize) -> u64 {
     let (start, key) = (Instant::now(), format!("client/{at}"));
     let mut puts = 0;
-    while start.elapsed() < TIME {
+    while start.elapsed() < DURATION {
         client.set(&key, "value").await.unwrap();
         puts += 1;
     }

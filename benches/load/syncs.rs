@@ -1,21 +1,21 @@
-//! A member whose syncs are counted and take as long as the measurement says, through `syncs.c`, which is compiled here with the
-//! compiler that Rust links with.
+//! Runs a member whose disk syncs are counted and delayed by a preloaded library. The library is built from `syncs.c`
+//! with the C compiler that Rust uses for linking.
 
-use crate::harness::Cluster;
+use crate::harness::GatehouseCluster;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// A member that runs.
-pub(crate) struct Counted {
-    pub(crate) cluster: Cluster,
+/// A running member whose disk syncs are counted.
+pub(crate) struct SyncCountingMember {
+    pub(crate) cluster: GatehouseCluster,
 }
 
-impl Counted {
-    /// Starts a member alone. Each of its syncs takes `delay` longer than the disk needs.
-    pub(crate) fn start(delay: Duration) -> Counted {
-        let mut cluster = Cluster::prepare(1, &[]);
+impl SyncCountingMember {
+    /// Starts a single-member cluster in which `delay` is added to each disk sync.
+    pub(crate) fn start(delay: Duration) -> SyncCountingMember {
+        let mut cluster = GatehouseCluster::prepare(1, &[]);
         let library = cluster.directory().join("syncs.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/load/syncs.c");
         let mut compiler = Command::new("cc");
@@ -33,11 +33,11 @@ impl Counted {
             ("SYNCS_DELAY_US", delay.as_micros().to_string()),
         ];
         member.start();
-        member.serves(1);
-        Counted { cluster }
+        member.wait_until_ready(1);
+        SyncCountingMember { cluster }
     }
 
-    /// Syncs so far.
+    /// Returns the number of disk syncs that the member has made so far.
     pub(crate) fn syncs(&self) -> u64 {
         let count = fs::read(self.cluster.directory().join("syncs")).unwrap();
         u64::from_le_bytes(count.try_into().unwrap())

@@ -1,56 +1,65 @@
-//! Large stores in this server and in Debian's `etcd` (package `etcd-server`): `cargo bench-real --bench scale -- [keys] [values]
-//! [watches] [upgrade]`.
-//! Prints what each takes; `docs/performance.md` has the figures.
+//! Measures large stores in Gatehouse and in Debian's `etcd` (package `etcd-server`): `cargo bench-real --bench scale
+//! -- [keys] [values] [watches] [upgrade]`. Prints the time, memory and disk space that each server needs. The results
+//! are in `docs/performance.md`.
 
 #![cfg_attr(
     not(simulated),
     expect(
         clippy::print_stdout,
         clippy::unwrap_used,
-        reason = "the figures are what this program is for, and without its servers it has none"
+        reason = "the benchmark prints its results, and cannot continue if a server fails"
     )
 )]
 
 #[cfg(not(simulated))]
 #[path = "../../tests/it/client.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod client;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/etcd.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod etcd;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
-#[expect(dead_code, reason = "the stories need more of it")]
+#[expect(
+    dead_code,
+    reason = "only the integration tests use all of this module"
+)]
 mod harness;
-/// Very many keys: pages, counts, memory.
+/// Benchmark of paginated reads, key counts and memory use in a store with many keys.
 #[cfg(not(simulated))]
 mod keys;
-/// The two servers, as this program needs them.
+/// Helper that gives the benchmarks one interface to both Gatehouse and etcd.
 #[cfg(not(simulated))]
 mod server;
-/// Stores of an earlier build.
+/// Benchmark of the start-up time on a store that an earlier build of Gatehouse wrote.
 #[cfg(not(simulated))]
 mod upgrade;
-/// Large values: speed, disk, restarts.
+/// Benchmark of write rate, disk use and restart time with large values.
 #[cfg(not(simulated))]
 mod values;
-/// Very many watches.
+/// Benchmark of event throughput and event delay with a large number of watches.
 #[cfg(not(simulated))]
 mod watches;
 
 #[cfg(not(simulated))]
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let parts: [(&str, fn()); 4] = [
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let benchmarks: [(&str, fn()); 4] = [
         ("keys", keys::measure),
         ("values", values::measure),
         ("watches", watches::measure),
         ("upgrade", upgrade::measure),
     ];
-    let is_named = |name: &str| words.iter().any(|word| word == name);
-    let all = !parts.iter().any(|(name, _)| is_named(name));
-    for (name, measure) in parts {
+    let is_named = |name: &str| args.iter().any(|arg| arg == name);
+    let all = !benchmarks.iter().any(|(name, _)| is_named(name));
+    for (name, measure) in benchmarks {
         if all || is_named(name) {
             measure();
         }

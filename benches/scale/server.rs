@@ -1,92 +1,96 @@
-//! One member of either kind, with a store on the disk.
+//! A single Gatehouse or etcd member with its store on disk.
 
-use crate::client::Client;
-use crate::etcd::{Etcd, Version};
-use crate::harness::{Cluster, eventually};
+use crate::client::GrpcTestClient;
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::harness::{GatehouseCluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Clients that fill a store.
+/// Number of concurrent clients that fill a store.
 const WRITERS: usize = 8;
 
-/// Puts of a transaction.
-const TOGETHER: usize = 100;
+const PUTS_PER_TXN: usize = 100;
 
-pub(crate) enum Server {
-    Gatehouse(Cluster),
-    Etcd(Etcd),
+pub(crate) enum MeasuredServer {
+    Gatehouse(GatehouseCluster),
+    Etcd(EtcdCluster),
 }
 
-impl Server {
-    /// Both, or this project's alone where there is no etcd.
-    pub(crate) fn start_both() -> Vec<Server> {
-        let mut both = vec![Server::Gatehouse(Cluster::start(
+impl MeasuredServer {
+    /// Starts Gatehouse, and also etcd if it is installed.
+    pub(crate) fn start_both() -> Vec<MeasuredServer> {
+        let mut both = vec![MeasuredServer::Gatehouse(GatehouseCluster::start(
             1,
             &["--quota-backend-bytes=-1"],
         ))];
-        if Version::installed().is_some() {
+        if EtcdVersion::installed().is_some() {
             let directory = tempfile::TempDir::new().unwrap();
             let quota = "--quota-backend-bytes=16000000000".to_owned();
-            both.push(Server::Etcd(Etcd::start_in(directory, 1, &[quota])));
+            both.push(MeasuredServer::Etcd(EtcdCluster::start_in(
+                directory,
+                1,
+                &[quota],
+            )));
         }
         both
     }
 
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Server::Gatehouse(_) => "gatehouse",
-            Server::Etcd(_) => "etcd",
+            MeasuredServer::Gatehouse(_) => "gatehouse",
+            MeasuredServer::Etcd(_) => "etcd",
         }
     }
 
     pub(crate) fn address(&self) -> String {
         match self {
-            Server::Gatehouse(cluster) => cluster.members[0].address(),
-            Server::Etcd(etcd) => etcd.address(),
+            MeasuredServer::Gatehouse(cluster) => cluster.members[0].address(),
+            MeasuredServer::Etcd(etcd) => etcd.address(),
         }
     }
 
-    pub(crate) fn client(&self) -> Client {
-        Client::anonymous(&self.address())
+    pub(crate) fn client(&self) -> GrpcTestClient {
+        GrpcTestClient::anonymous(&self.address())
     }
 
-    /// Ends it in order and starts it again. Gives how long it takes until it answers, and what that comes from.
+    /// Shuts the server down gracefully and starts it again. Returns the time from the new start until the server
+    /// serves a read.
     pub(crate) fn restart(&mut self) -> Duration {
         let start = match self {
-            Server::Gatehouse(cluster) => {
+            MeasuredServer::Gatehouse(cluster) => {
                 cluster.members[0].terminate();
                 let start = Instant::now();
                 cluster.members[0].start();
                 start
             }
-            Server::Etcd(etcd) => etcd.restart(),
+            MeasuredServer::Etcd(etcd) => etcd.restart(),
         };
-        eventually("an answer", || {
+        eventually("a response", || {
             crate::client::block_on(self.client().get("any")).ok()
         });
         start.elapsed()
     }
 
-    /// Bytes of memory that it takes.
+    /// Returns the server's resident memory, in bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let process = match self {
-            Server::Gatehouse(cluster) => cluster.members[0].process(),
-            Server::Etcd(etcd) => etcd.processes()[0],
+            MeasuredServer::Gatehouse(cluster) => cluster.members[0].pid(),
+            MeasuredServer::Etcd(etcd) => etcd.pids()[0],
         };
         crate::harness::memory_bytes(process, "VmRSS")
     }
 
-    /// Bytes that its data takes on the disk.
+    /// Returns the disk space that the data directory uses, in bytes.
     pub(crate) fn disk_bytes(&self) -> u64 {
         match self {
-            Server::Gatehouse(cluster) => taken(&cluster.members[0].data_dir),
-            Server::Etcd(etcd) => taken(&etcd.data_dir()),
+            MeasuredServer::Gatehouse(cluster) => disk_usage(&cluster.members[0].data_dir),
+            MeasuredServer::Etcd(etcd) => disk_usage(&etcd.data_dir()),
         }
     }
 
-    /// Puts the keys with these numbers, each with a value of `bytes`. Gives how long it takes.
+    /// Puts one key for each of `numbers`, with a value of `bytes` bytes. Returns the elapsed time.
     pub(crate) async fn fill(&self, numbers: std::ops::Range<usize>, bytes: usize) -> Duration {
         let start = Instant::now();
         let mut writing = JoinSet::new();
@@ -94,9 +98,9 @@ impl Server {
             let (client, numbers) = (self.client(), numbers.clone());
             writing.spawn(async move {
                 let value = bytes::Bytes::from(vec![b'v'; bytes]);
-                let firsts = numbers.clone().step_by(TOGETHER);
+                let firsts = numbers.clone().step_by(PUTS_PER_TXN);
                 for first in firsts.skip(writer).step_by(WRITERS) {
-                    let last = (first + TOGETHER).min(numbers.end);
+                    let last = (first + PUTS_PER_TXN).min(numbers.end);
                     let puts = (first..last).map(|number| put(number, value.clone()));
                     let txn = pb::TxnRequest {
                         success: puts.collect(),
@@ -111,10 +115,10 @@ impl Server {
     }
 }
 
-/// A key of 64 bytes. Numbers that follow each other do not lie side by side.
+/// Returns the 64-byte key for `number`. Consecutive numbers are scattered over the key space.
 pub(crate) fn key(number: usize) -> String {
-    let place = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    format!("registry/pods/{place:020}/{number:029}")
+    let hash = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    format!("registry/pods/{hash:020}/{number:029}")
 }
 
 fn put(number: usize, value: bytes::Bytes) -> pb::RequestOp {
@@ -128,18 +132,19 @@ fn put(number: usize, value: bytes::Bytes) -> pb::RequestOp {
     }
 }
 
-/// Bytes of disk that everything below a directory takes: files have holes.
-fn taken(directory: &Path) -> u64 {
+/// Returns the disk space allocated to all files below `directory`, in bytes. Counts blocks, because files may be
+/// sparse.
+fn disk_usage(directory: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt as _;
     let mut bytes = 0;
-    let mut left: Vec<PathBuf> = vec![directory.to_owned()];
-    while let Some(path) = left.pop() {
-        let about = path.metadata().unwrap();
-        if about.is_dir() {
+    let mut pending: Vec<PathBuf> = vec![directory.to_owned()];
+    while let Some(path) = pending.pop() {
+        let metadata = path.metadata().unwrap();
+        if metadata.is_dir() {
             let entries = path.read_dir().unwrap();
-            left.extend(entries.map(|entry| entry.unwrap().path()));
+            pending.extend(entries.map(|entry| entry.unwrap().path()));
         } else {
-            bytes += about.blocks() * 512;
+            bytes += metadata.blocks() * 512;
         }
     }
     bytes

@@ -1,9 +1,9 @@
-//! The command line.
+//! Command-line arguments of `gatehouse-live`.
 
-use crate::failure::Failure;
-use crate::faults::{Commands, KINDS};
-use crate::members::{Endpoint, Members};
-use crate::names::ROOT;
+use crate::error::LiveError;
+use crate::faults::{FAULT_KINDS, FaultCommands};
+use crate::members::{AdminClient, MemberEndpoint};
+use crate::namespace::ROOT;
 use clap::{Parser, ValueEnum};
 use gatehouse::platform::{ClientTls, TlsFiles, TlsRules, address_in};
 use std::path::PathBuf;
@@ -13,21 +13,22 @@ use std::time::Duration;
 const EXIT_CODES: &str = "Exit codes: 0 no violation; 1 safety violation; 2 usage, bad input or a cluster that cannot be \
                           used; 3 no progress; 5 undecided";
 
-/// Lets clients race on a running cluster of Gatehouse or etcd, and judges every auth decision by what they were told.
+/// Runs concurrent clients against a running Gatehouse or etcd cluster, and uses the responses to check that every call
+/// was correctly allowed or denied.
 ///
-/// Without scenarios it draws plans until the time is over or Ctrl-C ends it with what it has. Everything it writes stands under
-/// keys, users and roles of its own, and is removed. While it runs it switches authentication on, and in some plans off and on
-/// again: give it a cluster that nobody else needs.
+/// Without scenarios, it generates plans until the time limit or Ctrl-C, then reports the results so far. It writes
+/// only keys, users and roles with its own prefix, and removes them afterwards. It enables authentication while it
+/// runs, and some plans disable and re-enable it, so use a dedicated cluster.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-live", version, after_help = EXIT_CODES)]
 pub(crate) struct Args {
-    /// Scenarios of the simulator, by name or by file
+    /// Simulator scenarios to run, by name or file
     scenarios: Vec<PathBuf>,
     /// Members of the cluster, comma-separated
     #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// Credentials of root; if authentication is off, root is added and removed at the end. Prefer the variable: other local
-    /// users can see the command line
+    /// Name and password of the root user. If authentication is off, the root user is created for the run and removed
+    /// at the end. Prefer the environment variable to this flag, because other local users can see the command line
     #[arg(
         long,
         env = "GATEHOUSE_USER",
@@ -41,114 +42,128 @@ pub(crate) struct Args {
     /// Client certificate
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
-    /// Its private key
+    /// Private key of the client certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
-    /// Time limit; scenarios repeat until it ends. Without it, each runs once
-    #[arg(long, value_name = "M", value_parser = minutes)]
+    /// Time limit in minutes. Scenarios repeat until the limit is reached. Without a limit, each scenario runs once
+    #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Seed of the first plan; each further plan adds 1
+    /// Seed of the first plan. Each further plan uses the next number
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Shell command for a fault: kill and restart, pause and resume, partition and heal; $MEMBER is the member's number and
-    /// $ENDPOINT its URL. May be given several times
-    #[arg(long, value_name = "FAULT=COMMAND", value_parser = command)]
+    /// Shell command that injects or ends a fault. FAULT is kill, restart, pause, resume, partition or heal. In the
+    /// command, $MEMBER is the member's number and $ENDPOINT is its URL. May be given several times
+    #[arg(long, value_name = "FAULT=COMMAND", value_parser = parse_fault_command)]
     on: Vec<(String, String)>,
-    /// End with the first safety violation
+    /// Stop at the first safety violation
     #[arg(long)]
     pub(crate) until_violation: bool,
-    /// Start although the cluster has other users. Leaves them unchanged and authentication on
+    /// Run even if the cluster has users other than root. Those users are not changed, and authentication stays enabled
     #[arg(long)]
     pub(crate) beside_others: bool,
-    /// Only remove the keys, users and roles of runs that were killed; the user root and authentication stay as they are
+    /// Only clean up, without running a test. Removes the keys, users and roles that were left behind when earlier runs
+    /// of this program were killed. The root user and the authentication setting are not changed
     #[arg(long, conflicts_with_all = ["scenarios", "minutes", "beside_others"])]
     pub(crate) clean: bool,
-    /// Directory for the histories of plans that fail, and of the first one
+    /// Directory in which to save the history of the first plan and of every failed plan
     #[arg(long, value_name = "DIR", default_value = "reports/live")]
     pub(crate) report: PathBuf,
-    /// Form of the results on stdout: lines for people, or one JSON object for each plan
+    /// Output format on stdout: human-readable lines, or one JSON object per plan
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
+    pub(crate) format: OutputFormat,
 }
 
-/// Form of the results.
+/// Output format of the results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
-    /// For people.
+pub(crate) enum OutputFormat {
+    /// Human-readable lines.
     #[default]
     Text,
-    /// For programs.
+    /// One JSON object per plan.
     Json,
 }
 
-fn minutes(text: &str) -> Result<Duration, String> {
+fn parse_minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|_| "not a number of minutes")?;
-    let lasts = Duration::try_from_secs_f64(minutes * 60.0).ok();
-    let lasts = lasts.filter(|lasts| !lasts.is_zero());
-    lasts.ok_or_else(|| "not a time that can be waited for".to_owned())
+    let duration = Duration::try_from_secs_f64(minutes * 60.0).ok();
+    let duration = duration.filter(|duration| !duration.is_zero());
+    duration.ok_or_else(|| "must be a positive, finite number of minutes".to_owned())
 }
 
-fn command(text: &str) -> Result<(String, String), String> {
-    let (fault, command) = text.split_once('=').ok_or("FAULT=COMMAND is expected")?;
-    let names = KINDS.iter().flat_map(|(begin, end)| [*begin, *end]);
+fn parse_fault_command(text: &str) -> Result<(String, String), String> {
+    let (fault, command) = text.split_once('=').ok_or("expected FAULT=COMMAND")?;
+    let names = FAULT_KINDS.iter().flat_map(|(begin, end)| [*begin, *end]);
     let names: Vec<&str> = names.collect();
     if !names.contains(&fault) {
-        return Err(format!("\"{fault}\" is none of {}", names.join(", ")));
+        return Err(format!(
+            "unknown fault \"{fault}\"; expected one of {}",
+            names.join(", ")
+        ));
     }
     Ok((fault.to_owned(), command.to_owned()))
 }
 
 impl Args {
-    /// The scenarios, and the commands for faults.
-    pub(crate) fn what(&self) -> (&[PathBuf], Commands) {
-        (&self.scenarios, Commands(self.on.iter().cloned().collect()))
+    /// Returns the scenario files and the fault commands.
+    pub(crate) fn scenarios_and_commands(&self) -> (&[PathBuf], FaultCommands) {
+        (
+            &self.scenarios,
+            FaultCommands(self.on.iter().cloned().collect()),
+        )
     }
 
-    /// The cluster that is meant.
+    /// Builds the admin client for the cluster that the flags describe.
     ///
     /// # Errors
-    /// What does not fit.
-    pub(crate) fn members(&self) -> Result<Members, Failure> {
-        let usage = |text: String| Failure::Usage(text);
+    /// Returns [`LiveError::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
+    pub(crate) fn members(&self) -> Result<AdminClient, LiveError> {
+        let usage = |text: String| LiveError::Usage(text);
         let password = match self.user.split_once(':') {
             Some((ROOT, password)) if !password.is_empty() => password.to_owned(),
             Some((ROOT, _)) | None => {
-                return Err(usage("--user: root:PASSWORD is expected".to_owned()));
+                return Err(usage("--user: expected root:PASSWORD".to_owned()));
             }
-            // The text may be a password.
-            Some(_) => return Err(usage("--user: only root may do what plans do".to_owned())),
+            // Do not echo the value: it may be a password.
+            Some(_) => {
+                return Err(usage(
+                    "--user: the user must be root, because test plans create and delete users and roles".to_owned(),
+                ));
+            }
         };
-        let is_secured =
-            self.cacert.is_some() || self.endpoints.iter().any(|it| it.starts_with("https://"));
+        let uses_tls = self.cacert.is_some()
+            || self
+                .endpoints
+                .iter()
+                .any(|endpoint| endpoint.starts_with("https://"));
         let mut endpoints = Vec::new();
         for text in &self.endpoints {
-            // As etcdctl takes them.
+            // Like etcdctl, accept endpoints without a scheme.
             let url = match text.contains("://") {
                 true => text.clone(),
-                false if is_secured => format!("https://{text}"),
+                false if uses_tls => format!("https://{text}"),
                 false => format!("http://{text}"),
             };
-            let address = address_in(&url).filter(|_| url.starts_with("https://") == is_secured);
+            let address = address_in(&url).filter(|_| url.starts_with("https://") == uses_tls);
             let address = address.ok_or_else(|| {
                 usage(format!(
-                    "--endpoints {}: http://HOST:PORT is expected, or https:// for all of them",
+                    "--endpoints {}: expected http://HOST:PORT or https://HOST:PORT; with TLS, every endpoint must use https",
                     text.escape_debug()
                 ))
             })?;
-            endpoints.push(Endpoint {
+            endpoints.push(MemberEndpoint {
                 address: address.to_owned(),
                 url,
             });
         }
-        let tls = is_secured.then(|| self.tls()).transpose()?;
-        Ok(Members::new(endpoints, tls, password))
+        let tls = uses_tls.then(|| self.tls()).transpose()?;
+        Ok(AdminClient::new(endpoints, tls, password))
     }
 
-    fn tls(&self) -> Result<ClientTls, Failure> {
-        let missing = || Failure::Usage("--cacert is needed for https://".to_owned());
+    fn tls(&self) -> Result<ClientTls, LiveError> {
+        let missing = || LiveError::Usage("--cacert is required for https:// endpoints".to_owned());
         let authority = self.cacert.clone().ok_or_else(missing)?;
         let tls = match self.cert.clone().zip(self.key.clone()) {
-            None => ClientTls::nameless(authority),
+            None => ClientTls::without_client_cert(authority),
             Some((certificate, key)) => ClientTls::load(TlsFiles {
                 certificate,
                 key,
@@ -156,6 +171,6 @@ impl Args {
                 rules: TlsRules::default(),
             }),
         };
-        tls.map_err(|error| Failure::Usage(error.to_string()))
+        tls.map_err(|error| LiveError::Usage(error.to_string()))
     }
 }

@@ -1,4 +1,5 @@
-//! Ctrl-C, or SIGTERM: the program ends with what it has, and removes what it has written. A second one ends it at once.
+//! Handles Ctrl-C and SIGTERM. After the first signal, the program removes its data and reports the results so far. A
+//! second signal exits immediately.
 
 use std::io;
 use std::process;
@@ -8,50 +9,50 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-/// How often whoever waits for it looks.
-const LOOK: Duration = Duration::from_millis(50);
+/// Interval at which `InterruptFlag::wait` polls the flag.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// As shells tell of a program that Ctrl-C has ended.
-const INTERRUPTED: i32 = 130;
+/// Exit code that shells report for a program ended by Ctrl-C.
+const EXIT_INTERRUPTED: i32 = 130;
 
-/// Whether somebody wants the program to end.
+/// Shared flag that is set when Ctrl-C or SIGTERM is received.
 #[derive(Clone, Default)]
-pub(crate) struct Interrupt(Arc<AtomicBool>);
+pub(crate) struct InterruptFlag(Arc<AtomicBool>);
 
-impl Interrupt {
-    /// Takes both from now on.
-    pub(crate) fn watch() -> Interrupt {
-        let interrupt = Interrupt::default();
-        let came = Arc::clone(&interrupt.0);
+impl InterruptFlag {
+    /// Starts listening for Ctrl-C and SIGTERM.
+    pub(crate) fn listen() -> InterruptFlag {
+        let interrupt = InterruptFlag::default();
+        let received = Arc::clone(&interrupt.0);
         tokio::spawn(async move {
-            while asked().await.is_ok() {
-                if came.swap(true, Ordering::Relaxed) {
-                    process::exit(INTERRUPTED);
+            while next_signal().await.is_ok() {
+                if received.swap(true, Ordering::Relaxed) {
+                    process::exit(EXIT_INTERRUPTED);
                 }
             }
         });
         interrupt
     }
 
-    /// Returns once it has come.
+    /// Waits until a signal has been received.
     pub(crate) async fn wait(&self) {
-        while !self.came() {
-            sleep(LOOK).await;
+        while !self.is_set() {
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Whether it came.
-    pub(crate) fn came(&self) -> bool {
+    /// Returns whether a signal has been received.
+    pub(crate) fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// Returns when somebody asks for the end.
-async fn asked() -> io::Result<()> {
+/// Waits for the next Ctrl-C or SIGTERM.
+async fn next_signal() -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         biased;
-        asked = tokio::signal::ctrl_c() => asked,
+        result = tokio::signal::ctrl_c() => result,
         _ = terminate.recv() => Ok(()),
     }
 }

@@ -1,7 +1,7 @@
-//! The members of the cluster: where they are, who leads, and how they are asked.
+//! Admin client of the cluster: endpoints, leader tracking and requests with retries.
 
-use crate::failure::Failure;
-use crate::names::ROOT;
+use crate::error::LiveError;
+use crate::namespace::ROOT;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, with_deadline};
 use pb::auth_client::AuthClient;
@@ -12,65 +12,68 @@ use tokio::time::sleep;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Response, Status};
 
-/// How long a member may take to be connected to.
-const CONNECT: Duration = Duration::from_secs(1);
+/// Timeout for connecting to a member, and for a status request.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long one call of the administrator's may take.
-const CALL: Duration = Duration::from_secs(5);
+/// Timeout of a single admin request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the cluster may take to answer the administrator at all: an election, or a member that comes back.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// Total time for which an admin request is retried. The time is long enough for a leader election or for a member's
+/// restart.
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often members are asked who leads.
-const LOOK: Duration = Duration::from_millis(200);
+/// Interval at which members are polled for the current leader.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Pause between two tries.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Delay between two attempts of a request.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A member's address, and how it was typed.
+/// A member's URL from `--endpoints`, and the `host:port` address in it.
 #[derive(Clone, Debug)]
-pub(crate) struct Endpoint {
+pub(crate) struct MemberEndpoint {
     pub(crate) url: String,
     pub(crate) address: String,
 }
 
-/// What is known of who leads.
+/// The raft IDs of the members and the current leader, as reported in the latest Status responses.
 #[derive(Default)]
-struct Standing {
+struct LeaderInfo {
     ids: Vec<Option<u64>>,
     leader: Option<u64>,
-    /// Whether somebody leads, whom nobody may have named here.
+    /// Whether the cluster has a leader. The leader may be a member that is not in `--endpoints`.
     has_leader: bool,
 }
 
-/// The cluster, and its administrator.
-pub(crate) struct Members {
-    endpoints: Vec<Endpoint>,
+/// Client that sends requests to the cluster's members as root.
+pub(crate) struct AdminClient {
+    endpoints: Vec<MemberEndpoint>,
     pub(crate) channels: Vec<Channel>,
     tls: Option<ClientTls>,
     password: String,
     token: Mutex<Option<AsciiMetadataValue>>,
-    standing: Mutex<Standing>,
+    leader_info: Mutex<LeaderInfo>,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing panics while it holds one.
+    // No code panics while it holds one of these locks.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Members {
-    /// Nothing is asked yet.
+impl AdminClient {
+    /// Creates the client without sending any request.
     pub(crate) fn new(
-        endpoints: Vec<Endpoint>,
+        endpoints: Vec<MemberEndpoint>,
         tls: Option<ClientTls>,
         password: String,
-    ) -> Members {
-        let channels = endpoints.iter().map(|it| connected(it, tls.clone()));
-        Members {
+    ) -> AdminClient {
+        let channels = endpoints
+            .iter()
+            .map(|endpoint| open_channel(endpoint, tls.clone()));
+        AdminClient {
             channels: channels.collect(),
-            standing: Mutex::new(Standing {
+            leader_info: Mutex::new(LeaderInfo {
                 ids: vec![None; endpoints.len()],
-                ..Standing::default()
+                ..LeaderInfo::default()
             }),
             endpoints,
             tls,
@@ -79,106 +82,104 @@ impl Members {
         }
     }
 
-    /// How many there are; they are numbered from 1.
+    /// Returns the number of members. Members are numbered from 1.
     pub(crate) fn count(&self) -> u64 {
         self.endpoints.len() as u64
     }
 
-    /// The member that a plan for any number of them calls `member`.
-    pub(crate) fn fit(&self, member: u64) -> u64 {
+    /// Maps a member number from a test plan to a member of this cluster. Numbers above the cluster's size wrap around.
+    pub(crate) fn wrap_member(&self, member: u64) -> u64 {
         member.saturating_sub(1) % self.count() + 1
     }
 
-    /// How a member was typed.
+    /// Returns the URL of a member.
     pub(crate) fn url(&self, member: u64) -> &str {
-        &self.endpoints[self.place(member)].url
+        &self.endpoints[self.index_of(member)].url
     }
 
-    fn place(&self, member: u64) -> usize {
-        usize::try_from(self.fit(member) - 1).unwrap_or_default()
+    fn index_of(&self, member: u64) -> usize {
+        usize::try_from(self.wrap_member(member) - 1).unwrap_or_default()
     }
 
-    /// A connection of somebody's own.
+    /// Opens a new gRPC channel to a member. The admin client does not send its own requests over this channel.
     pub(crate) fn connect(&self, member: u64) -> Channel {
-        connected(&self.endpoints[self.place(member)], self.tls.clone())
+        open_channel(&self.endpoints[self.index_of(member)], self.tls.clone())
     }
 
-    /// The administrator's password.
+    /// Returns root's password.
     pub(crate) fn password(&self) -> &str {
         &self.password
     }
 
-    /// The administrator's token, while authentication is on.
+    /// Returns root's token, or `None` while authentication is off.
     pub(crate) fn token(&self) -> Option<AsciiMetadataValue> {
         locked(&self.token).clone()
     }
 
-    /// Whoever leads, as far as it is known.
+    /// Returns the member number of the last known leader.
     pub(crate) fn leader(&self) -> Option<u64> {
-        locked(&self.standing).leader
+        locked(&self.leader_info).leader
     }
 
-    /// Whether the cluster has a leader, as far as it is known.
+    /// Returns whether the cluster had a leader at the last status response.
     pub(crate) fn has_leader(&self) -> bool {
-        locked(&self.standing).has_leader
+        locked(&self.leader_info).has_leader
     }
 
-    /// The id that a member has told.
+    /// Returns the id that a member reported in its status, if it has responded.
     pub(crate) fn id_of(&self, member: u64) -> Option<u64> {
-        locked(&self.standing).ids[self.place(member)]
+        locked(&self.leader_info).ids[self.index_of(member)]
     }
 
-    /// Keeps asking who leads.
-    pub(crate) async fn look(&self) {
+    /// Polls all members for the current leader, forever.
+    pub(crate) async fn track_leader(&self) {
         loop {
             for member in 1..=self.count() {
-                // Whoever cannot say has said nothing.
+                // Ignore unreachable members and keep the previous information.
                 let _ = self.status(member).await;
             }
-            sleep(LOOK).await;
+            sleep(LEADER_POLL_INTERVAL).await;
         }
     }
 
-    /// Asks a member for its state.
+    /// Requests a member's status, and records its id and the leader that it reports.
     async fn status(&self, member: u64) -> Result<(), Status> {
-        let place = self.place(member);
-        let channel = self.channels[place].clone();
-        let answer = with_deadline(CONNECT, pb::StatusRequest {}, |request| async {
-            let request = signed(request, self.token());
+        let index = self.index_of(member);
+        let channel = self.channels[index].clone();
+        let response = with_deadline(CONNECT_TIMEOUT, pb::StatusRequest {}, |request| async {
+            let request = with_token(request, self.token());
             MaintenanceClient::new(channel).status(request).await
         });
-        let answer = answer.await?.into_inner();
-        let mut standing = locked(&self.standing);
-        standing.ids[place] = answer.header.map(|header| header.member_id);
-        let leader = standing
-            .ids
-            .iter()
-            .position(|id| *id == Some(answer.leader));
-        standing.leader = leader.map(|place| place as u64 + 1);
-        standing.has_leader = answer.leader != 0;
+        let response = response.await?.into_inner();
+        let mut info = locked(&self.leader_info);
+        info.ids[index] = response.header.map(|header| header.member_id);
+        let leader = info.ids.iter().position(|id| *id == Some(response.leader));
+        info.leader = leader.map(|index| index as u64 + 1);
+        info.has_leader = response.leader != 0;
         Ok(())
     }
 
-    /// Waits until every member answers; gives one that does not.
-    pub(crate) async fn all_serve(&self, patience: Duration) -> Result<(), u64> {
+    /// Waits until every member responds. If `timeout` elapses first, returns an error that holds the member number of
+    /// one unresponsive member.
+    pub(crate) async fn wait_until_all_serve(&self, timeout: Duration) -> Result<(), u64> {
         let start = Instant::now();
         for member in 1..=self.count() {
             while let Err(status) = self.status(member).await {
-                // It is there, and wants to know who asks.
+                // An auth error proves that the member is serving.
                 if matches!(status.code(), Code::InvalidArgument | Code::Unauthenticated) {
                     break;
                 }
-                if start.elapsed() >= patience {
+                if start.elapsed() >= timeout {
                     return Err(member);
                 }
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
         Ok(())
     }
 
-    /// Logs the administrator in; gives whether authentication is on.
-    pub(crate) async fn log_in(&self) -> Result<bool, Failure> {
+    /// Logs in as root. Returns whether authentication is enabled.
+    pub(crate) async fn log_in(&self) -> Result<bool, LiveError> {
         let request = pb::AuthenticateRequest {
             name: ROOT.to_owned(),
             password: self.password.clone(),
@@ -188,50 +189,54 @@ impl Members {
         let mut members = (0..self.channels.len()).cycle();
         loop {
             let channel = self.channels[members.next().unwrap_or_default()].clone();
-            let answer = with_deadline(CALL, request.clone(), |request| async {
+            let response = with_deadline(REQUEST_TIMEOUT, request.clone(), |request| async {
                 AuthClient::new(channel).authenticate(request).await
             });
-            match answer.await {
-                Ok(answer) => {
-                    let token = answer.into_inner().token.parse();
-                    let unusable =
-                        |_| Failure::Cluster("its token is no header's value".to_owned());
+            match response.await {
+                Ok(response) => {
+                    let token = response.into_inner().token.parse();
+                    let unusable = |_| {
+                        LiveError::Cluster("the auth token is not a valid header value".to_owned())
+                    };
                     *locked(&self.token) = Some(token.map_err(unusable)?);
                     return Ok(true);
                 }
                 Err(status) if status.message().contains("authentication is not enabled") => {
                     return Ok(false);
                 }
-                Err(status) if is_passing(&status) && start.elapsed() < PATIENCE => {
-                    sleep(PAUSE).await;
+                Err(status) if is_transient(&status) && start.elapsed() < RETRY_TIMEOUT => {
+                    sleep(RETRY_DELAY).await;
                 }
-                Err(status) => return Err(Failure::refused("logging in as root", &status)),
+                Err(status) => {
+                    return Err(LiveError::request_failed("logging in as root", &status));
+                }
             }
         }
     }
 
-    /// Asks whichever member answers, as the administrator. A call may be made twice.
-    pub(crate) async fn ask<M, R, F>(
+    /// Sends a request as root, trying the members in turn until one responds. Because of retries, the request may take
+    /// effect twice.
+    pub(crate) async fn request<M, R, F>(
         &self,
         what: &str,
         message: M,
         call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<R, Failure>
+    ) -> Result<R, LiveError>
     where
         M: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        self.ask_one_of(&self.channels, what, message, call).await
+        self.request_via(&self.channels, what, message, call).await
     }
 
-    /// The same, of some members.
-    pub(crate) async fn ask_one_of<M, R, F>(
+    /// Sends a request as root, trying `channels` in turn until one responds. The request may take effect twice.
+    pub(crate) async fn request_via<M, R, F>(
         &self,
         channels: &[Channel],
         what: &str,
         message: M,
         call: impl Fn(Channel, Request<M>) -> F,
-    ) -> Result<R, Failure>
+    ) -> Result<R, LiveError>
     where
         M: Clone,
         F: Future<Output = Result<Response<R>, Status>>,
@@ -239,53 +244,56 @@ impl Members {
         let start = Instant::now();
         let mut members = channels.iter().cycle();
         loop {
-            let channel = members.next().expect("there is a member").clone();
-            let answer = with_deadline(CALL, message.clone(), |request| {
-                call(channel, signed(request, self.token()))
+            let channel = members
+                .next()
+                .expect("there is at least one member")
+                .clone();
+            let response = with_deadline(REQUEST_TIMEOUT, message.clone(), |request| {
+                call(channel, with_token(request, self.token()))
             });
-            let status = match answer.await {
-                Ok(answer) => return Ok(answer.into_inner()),
+            let status = match response.await {
+                Ok(response) => return Ok(response.into_inner()),
                 Err(status) => status,
             };
-            if start.elapsed() > PATIENCE {
-                return Err(Failure::refused(what, &status));
+            if start.elapsed() > RETRY_TIMEOUT {
+                return Err(LiveError::request_failed(what, &status));
             }
-            if wants_login(&status) {
+            if needs_login(&status) {
                 self.log_in().await?;
-            } else if !is_passing(&status) {
-                return Err(Failure::refused(what, &status));
+            } else if !is_transient(&status) {
+                return Err(LiveError::request_failed(what, &status));
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
 
-fn connected(endpoint: &Endpoint, tls: Option<ClientTls>) -> Channel {
+fn open_channel(endpoint: &MemberEndpoint, tls: Option<ClientTls>) -> Channel {
     let options = ChannelOptions {
-        connect_timeout: CONNECT,
-        // Etcd takes frequent pings for an attack. Whoever waits in vain connects anew.
+        connect_timeout: CONNECT_TIMEOUT,
+        // etcd treats frequent pings as abuse. A client that times out reconnects instead.
         keepalive: None,
     };
     Channel::secured(endpoint.address.as_str(), options, tls)
 }
 
-fn signed<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Request<M> {
+fn with_token<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Request<M> {
     if let Some(token) = token {
         request.metadata_mut().insert("token", token);
     }
     request
 }
 
-/// Whether another try, or another member, may do better.
-fn is_passing(status: &Status) -> bool {
+/// Returns whether the error is transient, so that a retry or another member may succeed.
+fn is_transient(status: &Status) -> bool {
     matches!(
         status.code(),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::ResourceExhausted
     )
 }
 
-/// Whether the administrator's token is not good, or not there and needed.
-fn wants_login(status: &Status) -> bool {
+/// Returns whether the error means that root's token is invalid, stale or missing.
+fn needs_login(status: &Status) -> bool {
     let texts = [
         "invalid auth token",
         "revision of auth store is old",

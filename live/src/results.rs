@@ -1,9 +1,10 @@
-//! What is said of plans, and kept of them.
+//! Prints the results of plans and saves their histories.
 
-use crate::args::Format;
-use crate::attempt::Attempt;
-use crate::failure::Failure;
+use crate::args::OutputFormat;
+use crate::error::LiveError;
+use crate::runner::PlanResult;
 use gatehouse_judge::history_file::{HistoryError, save_history};
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
@@ -13,12 +14,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// How often the line on a terminal is drawn.
-const TICK: Duration = Duration::from_millis(200);
+/// Refresh interval of the progress line on a terminal.
+const PROGRESS_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
-/// One plan, as programs read it.
+/// Result of one plan in the JSON output.
 #[derive(Serialize)]
-struct Line<'a> {
+struct JsonResult<'a> {
     scenario: &'a str,
     seed: u64,
     verdict: VerdictKind,
@@ -31,30 +32,33 @@ struct Line<'a> {
     history: Option<String>,
 }
 
-/// What came of all plans so far.
-pub(crate) struct Results {
-    format: Format,
+/// Accumulated results of the plans that have run so far.
+pub(crate) struct SessionResults {
+    format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
     start: Instant,
     plans: u64,
     calls: u64,
-    /// By kind: violation, stuck, undecided.
+    /// Numbers of plans that have failed so far. The three elements count the verdicts `violation`, `stuck` and
+    /// `undecided`, in that order.
     failed: [u64; 3],
 }
 
-impl Results {
-    /// Nothing has run yet. The directory is tried out at once.
-    pub(crate) fn new(format: Format, directory: &Path) -> Result<Results, Failure> {
+impl SessionResults {
+    /// Creates empty results. Creates `directory` immediately, so that a bad path fails before any plan runs.
+    pub(crate) fn new(format: OutputFormat, directory: &Path) -> Result<SessionResults, LiveError> {
         let failed = |cause| HistoryError::Io {
             file: directory.to_owned(),
             cause,
         };
         fs::create_dir_all(directory).map_err(failed)?;
         let progress = ProgressBar::new_spinner();
-        progress.set_style(ProgressStyle::with_template("{spinner} {msg}").expect("a constant"));
-        progress.enable_steady_tick(TICK);
-        Ok(Results {
+        progress.set_style(
+            ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid"),
+        );
+        progress.enable_steady_tick(PROGRESS_REFRESH_INTERVAL);
+        Ok(SessionResults {
             format,
             directory: directory.to_owned(),
             progress,
@@ -65,18 +69,19 @@ impl Results {
         })
     }
 
-    /// A plan begins.
+    /// Shows on the progress line that a plan has started.
     pub(crate) fn begin(&self, name: &str, seed: u64) {
-        let told = format!("{name} {seed}; {}", self.summary());
-        self.progress.set_message(told);
+        let message = format!("{name} {seed}; {}", self.summary());
+        self.progress.set_message(message);
     }
 
-    /// A plan is over.
-    pub(crate) fn add(&mut self, attempt: &Attempt) -> Result<(), Failure> {
-        let (verdict, header) = (&attempt.verdict, &attempt.history.header);
-        let kept = self.plans == 0 || verdict.kind != VerdictKind::Ok;
+    /// Counts and prints the result of a finished plan. Saves the plan's history if the plan failed or was the first
+    /// one to run.
+    pub(crate) fn add(&mut self, result: &PlanResult) -> Result<(), LiveError> {
+        let (verdict, header) = (&result.verdict, &result.history.header);
+        let is_saved = self.plans == 0 || verdict.kind != VerdictKind::Ok;
         self.plans += 1;
-        self.calls += attempt.calls;
+        self.calls += result.calls;
         match verdict.kind {
             VerdictKind::Ok => {}
             VerdictKind::Violation => self.failed[0] += 1,
@@ -86,28 +91,29 @@ impl Results {
         let file = self
             .directory
             .join(format!("{}-{}.jsonl", header.scenario, header.seed));
-        if kept {
-            save_history(&file, &attempt.history)?;
+        if is_saved {
+            save_history(&file, &result.history)?;
         }
         let mut out = io::stdout().lock();
-        if self.format == Format::Json {
-            let line = Line {
+        if self.format == OutputFormat::Json {
+            let line = JsonResult {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
                 property: verdict.property.as_deref(),
-                ops: attempt.calls,
-                wall_ms: attempt.took.as_millis(),
+                ops: result.calls,
+                wall_ms: result.elapsed.as_millis(),
                 sentence: &verdict.sentence,
                 calls: &verdict.calls,
                 explanation: &verdict.explanation,
-                history: kept.then(|| file.display().to_string()),
+                history: is_saved.then(|| file.display().to_string()),
             };
             serde_json::to_writer(&mut out, &line).map_err(io::Error::from)?;
             writeln!(out)?;
         } else if verdict.kind != VerdictKind::Ok {
             self.progress.suspend(|| -> io::Result<()> {
-                writeln!(out, "{} {}: {verdict}", header.scenario, header.seed)?;
+                let summary = Summary::new(verdict, &result.history);
+                writeln!(out, "{} {}: {summary}", header.scenario, header.seed)?;
                 for line in &verdict.explanation {
                     writeln!(out, "    {line}")?;
                 }
@@ -118,10 +124,10 @@ impl Results {
         Ok(())
     }
 
-    /// All plans are over.
-    pub(crate) fn finish(&self) -> Result<(), Failure> {
+    /// Clears the progress line and, in text format, prints the summary.
+    pub(crate) fn finish(&self) -> Result<(), LiveError> {
         self.progress.finish_and_clear();
-        if self.format == Format::Text {
+        if self.format == OutputFormat::Text {
             writeln!(io::stdout(), "{}", self.summary())?;
         }
         Ok(())
@@ -148,7 +154,7 @@ impl Results {
         summary
     }
 
-    /// The worst that came.
+    /// Returns the exit code for the most severe verdict so far.
     pub(crate) fn exit_code(&self) -> ExitCode {
         match self.failed {
             [0, 0, 0] => ExitCode::SUCCESS,

@@ -1,35 +1,39 @@
-//! Key-value revisions as a plan knows them: those of an empty store in which nobody else writes.
+//! Translates between cluster revisions and plan revisions. A test plan numbers its revisions as if the store had
+//! started empty and had no other writers.
 
 use gatehouse_judge::record::{Event, Op, Operand, Outcome, Reply, What};
 
-/// What a store is at before anything is written.
-const FIRST: i64 = 1;
+/// Revision of an empty store.
+const INITIAL_REVISION: i64 = 1;
 
 /// A revision that no key ever has.
-const NEVER: i64 = -1;
+const IMPOSSIBLE_REVISION: i64 = -1;
 
-/// Which revisions of the cluster belong to a plan.
+/// Mapping from a real cluster's revisions to a test plan's revisions. A plan numbers its revisions as if the store had
+/// started empty and only the plan's own clients had written to it.
 #[derive(Clone, Debug)]
-pub(crate) struct Revisions {
+pub(crate) struct ClusterToPlanRevisionMap {
     /// The cluster's revision when the plan began.
     pub(crate) base: i64,
-    /// Those since then that somebody else made, in order.
+    /// Revisions after `base` that were created by clients outside the plan, in ascending order.
     pub(crate) foreign: Vec<i64>,
 }
 
-/// What an operation does with a revision that it names.
+/// The purpose for which a request contains a revision: to read at that revision, or to compare with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Use {
-    /// Reads what was there then.
+enum RevisionPurposeInRequest {
+    /// The operation reads at the revision.
     Read,
-    /// Compares a key's with it.
+    /// The revision is the operand of a transaction's comparison with a key's create revision or mod revision.
     Compare,
 }
 
-/// Changes every revision that an operation names.
-fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
+/// Calls `change` on every revision in an operation, including nested operations.
+fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionPurposeInRequest, &mut i64)) {
     match op {
-        Op::Get { revision, .. } if *revision != 0 => change(Use::Read, revision),
+        Op::Get { revision, .. } if *revision != 0 => {
+            change(RevisionPurposeInRequest::Read, revision)
+        }
         Op::Txn {
             compare,
             success,
@@ -39,35 +43,41 @@ fn change_each(op: &mut Op, change: &mut impl FnMut(Use, &mut i64)) {
                 if let Operand::ModRevision(revision) | Operand::CreateRevision(revision) =
                     &mut compare.equals
                 {
-                    change(Use::Compare, revision);
+                    change(RevisionPurposeInRequest::Compare, revision);
                 }
             }
             for op in success.iter_mut().chain(failure) {
-                change_each(op, change);
+                for_each_revision(op, change);
             }
         }
         _ => {}
     }
 }
 
-/// Puts what an operation names into the cluster's revisions, as long as nobody else writes.
-pub(crate) fn outward(base: i64, op: &mut Op) {
-    change_each(op, &mut |_, revision| {
-        *revision = Revisions::outward(base, *revision);
+/// Converts the revisions in `op` from the test plan's numbering to the real cluster's numbering. A plan counts
+/// revisions as if the store had started empty. `base` is the cluster's revision when the plan began. The conversion
+/// assumes that only the plan's own clients write to the cluster.
+pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
+    for_each_revision(op, &mut |_, revision| {
+        *revision = ClusterToPlanRevisionMap::to_cluster(base, *revision);
     });
 }
 
-impl Revisions {
-    /// The cluster's revision for one of the plan's, as long as nobody else writes.
-    fn outward(base: i64, revision: i64) -> i64 {
+impl ClusterToPlanRevisionMap {
+    /// Converts a revision from the test plan's numbering to the real cluster's numbering. A plan counts revisions as
+    /// if the store had started empty. `base` is the cluster's revision when the plan began. The conversion assumes
+    /// that only the plan's own clients write to the cluster.
+    fn to_cluster(base: i64, revision: i64) -> i64 {
         match revision {
             0 => 0,
-            revision => revision.saturating_add(base).saturating_sub(FIRST),
+            revision => revision
+                .saturating_add(base)
+                .saturating_sub(INITIAL_REVISION),
         }
     }
 
-    /// The plan's revision for one of the cluster's.
-    fn inward(&self, revision: i64) -> i64 {
+    /// Converts a cluster revision to a plan revision, which counts only the writes of the plan's own clients.
+    fn to_plan(&self, revision: i64) -> i64 {
         if revision == 0 {
             return 0;
         }
@@ -75,28 +85,33 @@ impl Revisions {
         let foreign = i64::try_from(foreign).unwrap_or(i64::MAX);
         revision
             .saturating_sub(self.base)
-            .saturating_add(FIRST)
+            .saturating_add(INITIAL_REVISION)
             .saturating_sub(foreign)
     }
 
-    /// Puts what the cluster said, and what it was asked for, into the plan's revisions.
-    pub(crate) fn settle(&self, events: &mut [Event]) {
-        let mut unclear = Vec::new();
+    /// Converts the revisions in all recorded requests and responses from the cluster's numbering to the test plan's
+    /// numbering. The plan's numbering counts only the writes of the plan's own clients.
+    pub(crate) fn convert_events(&self, events: &mut [Event]) {
+        let mut ambiguous = Vec::new();
         for event in events {
             match &mut event.what {
-                // When it was asked, somebody else's write may have been still to come.
+                // A read at a revision is ambiguous if other clients wrote: their write may have come after the
+                // request.
                 What::Invoke { call, op, .. } => {
-                    let reads = self.asked(op);
+                    let reads = self.convert_request(op);
                     if reads && !self.foreign.is_empty() {
-                        unclear.push(*call);
+                        ambiguous.push(*call);
                     }
                 }
                 What::Return { call, outcome } => {
-                    if unclear.contains(call) {
-                        let (code, message) = ("Unknown".into(), "others write as well".into());
+                    if ambiguous.contains(call) {
+                        let (code, message) = (
+                            "Unknown".into(),
+                            "other clients wrote to the cluster during the plan".into(),
+                        );
                         *outcome = Outcome::Unknown { code, message };
                     } else if let Outcome::Ok(reply) = outcome {
-                        self.told(reply);
+                        self.convert_reply(reply);
                     }
                 }
                 _ => {}
@@ -104,30 +119,32 @@ impl Revisions {
         }
     }
 
-    /// Puts what an operation names into the plan's revisions; gives whether it reads at one.
-    fn asked(&self, op: &mut Op) -> bool {
+    /// Adjusts the revisions in the recorded request `op`, so that they do not count writes by clients outside the test
+    /// plan. Returns whether the request reads at a specific revision.
+    fn convert_request(&self, op: &mut Op) -> bool {
         let mut reads = false;
-        change_each(op, &mut |used, revision| {
-            let asked = Revisions::outward(self.base, *revision);
-            let is_foreign = used == Use::Compare && self.foreign.binary_search(&asked).is_ok();
+        for_each_revision(op, &mut |usage, revision| {
+            let sent = ClusterToPlanRevisionMap::to_cluster(self.base, *revision);
+            let is_foreign = usage == RevisionPurposeInRequest::Compare
+                && self.foreign.binary_search(&sent).is_ok();
             *revision = if is_foreign {
-                NEVER
+                IMPOSSIBLE_REVISION
             } else {
-                self.inward(asked)
+                self.to_plan(sent)
             };
-            reads |= used == Use::Read;
+            reads |= usage == RevisionPurposeInRequest::Read;
         });
         reads
     }
 
-    fn told(&self, reply: &mut Reply) {
-        reply.revision = self.inward(reply.revision);
+    fn convert_reply(&self, reply: &mut Reply) {
+        reply.revision = self.to_plan(reply.revision);
         for pair in &mut reply.kvs {
-            pair.create_revision = self.inward(pair.create_revision);
-            pair.mod_revision = self.inward(pair.mod_revision);
+            pair.create_revision = self.to_plan(pair.create_revision);
+            pair.mod_revision = self.to_plan(pair.mod_revision);
         }
         for reply in &mut reply.responses {
-            self.told(reply);
+            self.convert_reply(reply);
         }
     }
 }
@@ -137,20 +154,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_write_is_left_out() {
-        let revisions = Revisions {
+    fn plan_revisions_do_not_count_writes_by_outside_clients() {
+        let revisions = ClusterToPlanRevisionMap {
             base: 100,
             foreign: vec![102, 103, 106],
         };
-        let plans = [100, 101, 102, 103, 104, 105, 106, 107].map(|it| revisions.inward(it));
-        assert_eq!(plans, [1, 2, 2, 2, 3, 4, 4, 5]);
-        assert_eq!((revisions.inward(0), Revisions::outward(100, 0)), (0, 0));
-        let alone = Revisions {
+        let converted = [100, 101, 102, 103, 104, 105, 106, 107]
+            .map(|cluster_revision| revisions.to_plan(cluster_revision));
+        assert_eq!(converted, [1, 2, 2, 2, 3, 4, 4, 5]);
+        assert_eq!(
+            (
+                revisions.to_plan(0),
+                ClusterToPlanRevisionMap::to_cluster(100, 0)
+            ),
+            (0, 0)
+        );
+        let without_foreign = ClusterToPlanRevisionMap {
             base: 100,
             foreign: Vec::new(),
         };
         for revision in 1..30 {
-            assert_eq!(alone.inward(Revisions::outward(100, revision)), revision);
+            assert_eq!(
+                without_foreign.to_plan(ClusterToPlanRevisionMap::to_cluster(100, revision)),
+                revision
+            );
         }
     }
 }

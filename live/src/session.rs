@@ -1,59 +1,59 @@
-//! Plan after plan, until there is nothing left to do or somebody wants it to end.
+//! Runs plans one after another until all have run, the time limit is reached or the program is interrupted.
 
+use crate::admin::InitialAuthState;
 use crate::args::Args;
-use crate::attempt::Ground;
-use crate::failure::Failure;
-use crate::faults::{Commands, left_out};
-use crate::interrupt::Interrupt;
-use crate::names::{Names, ROOT, RUNS};
-use crate::results::Results;
-use crate::store::Found;
+use crate::error::LiveError;
+use crate::faults::{FaultCommands, unsupported_faults};
+use crate::interrupt::InterruptFlag;
+use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
+use crate::results::SessionResults;
+use crate::runner::PlanRunner;
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::{for_real_members, live_plan};
-use gatehouse_clients::plan::{Plan, Step, scenarios};
+use gatehouse_clients::plan::{Plan, PlanStep, scenarios};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What plans come from.
-enum Source {
+/// Source of the plans to run.
+enum PlanSource {
     Scenarios(Vec<Arc<Plan>>),
-    Drawn,
+    Generated,
 }
 
-/// Carries out what the command line asks for; gives what came of it.
-pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
-    let (files, commands) = args.what();
-    let source = source(files, &commands)?;
+/// Runs the plans that the command line selects, and returns their results.
+pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
+    let (files, commands) = args.scenarios_and_commands();
+    let source = load_plans(files, &commands)?;
     let members = Arc::new(args.members()?);
-    let interrupt = Interrupt::watch();
-    let mut results = Results::new(args.format, &args.report)?;
-    let found = tokio::select! {
+    let interrupt = InterruptFlag::listen();
+    let mut results = SessionResults::new(args.format, &args.report)?;
+    let initial = tokio::select! {
         biased;
         () = interrupt.wait() => {
             results.finish()?;
             return Ok(results);
         }
-        found = members.find() => found?,
+        initial = members.read_auth_state() => initial?,
     };
     if args.clean {
-        members.clean(&found, &Names::of_all()).await?;
+        members.clean(&initial, &PlanNamespace::all_runs()).await?;
         return Ok(results);
     }
-    check(&found, args.beside_others)?;
-    let looking = tokio::spawn({
+    ensure_cluster_is_usable(&initial, args.beside_others)?;
+    let leader_tracker = tokio::spawn({
         let members = Arc::clone(&members);
-        async move { members.look().await }
+        async move { members.track_leader().await }
     });
-    let ground = Ground {
+    let runner = PlanRunner {
         members,
-        found,
+        initial,
         commands,
         interrupt,
     };
-    let run = format!("{RUNS}{:08x}", random_u64() >> 32);
+    let run = format!("{RUN_PREFIX}{:08x}", random_u64() >> 32);
     let start = Instant::now();
     let is_time_over = || {
         args.minutes
@@ -61,105 +61,124 @@ pub(crate) async fn run(args: &Args) -> Result<Results, Failure> {
     };
     for (number, seed) in (0_usize..).zip(args.seed..) {
         let mut plan = match &source {
-            Source::Scenarios(plans) if args.minutes.is_none() && number >= plans.len() => break,
-            Source::Scenarios(plans) => Arc::clone(&plans[number % plans.len()]),
-            Source::Drawn => Arc::new(drawn(seed, &ground)),
+            PlanSource::Scenarios(plans) if args.minutes.is_none() && number >= plans.len() => {
+                break;
+            }
+            PlanSource::Scenarios(plans) => Arc::clone(&plans[number % plans.len()]),
+            PlanSource::Generated => Arc::new(generate_plan(seed, &runner)),
         };
-        if !ground.found.others.is_empty() {
-            if switches(&plan) {
-                return Err(Failure::Usage(format!(
-                    "{}: it switches authentication off, which others need",
+        if !runner.initial.other_users.is_empty() {
+            if disables_auth(&plan) {
+                return Err(LiveError::Usage(format!(
+                    "{}: cannot run this plan, because it disables authentication and the cluster has other users \
+                     who rely on authentication",
                     plan.name
                 )));
             }
-            begin_with_auth(Arc::make_mut(&mut plan));
+            add_auth_setup(Arc::make_mut(&mut plan));
         }
-        if ground.interrupt.came() || is_time_over() {
+        if runner.interrupt.is_set() || is_time_over() {
             break;
         }
         results.begin(&plan.name, seed);
-        let names = Names::of(&format!("{run}/{seed}"));
-        let attempt = match ground.attempt(Arc::clone(&plan), seed, names).await {
-            // A member that has never served is a wrong endpoint; one that has is a finding.
-            Err(failure @ Failure::Cluster(_)) if number > 0 => {
-                ground.outage(&plan, seed).await.ok_or(failure)?
+        let names = PlanNamespace::new(&format!("{run}/{seed}"));
+        let result = match runner.run_plan(Arc::clone(&plan), seed, names).await {
+            // A member that never served is a wrong endpoint. A member that stops after the first plan is a finding.
+            Err(failure @ LiveError::Cluster(_)) if number > 0 => {
+                runner.check_outage(&plan, seed).await.ok_or(failure)?
             }
-            attempt => attempt?,
+            result => result?,
         };
-        results.add(&attempt)?;
-        if attempt.is_last || args.until_violation && attempt.verdict.kind == VerdictKind::Violation
+        results.add(&result)?;
+        if result.is_cluster_down
+            || args.until_violation && result.verdict.kind == VerdictKind::Violation
         {
             break;
         }
     }
-    looking.abort();
+    leader_tracker.abort();
     results.finish()?;
     Ok(results)
 }
 
-/// The scenarios in these files, as far as real members can be told what they say.
-fn source(files: &[PathBuf], commands: &Commands) -> Result<Source, Failure> {
+/// Loads the scenarios in `files` and adapts them to a real cluster. If `files` is empty, the result tells the caller
+/// to generate random plans instead.
+fn load_plans(files: &[PathBuf], commands: &FaultCommands) -> Result<PlanSource, LiveError> {
     if files.is_empty() {
-        return Ok(Source::Drawn);
+        return Ok(PlanSource::Generated);
     }
     let mut plans = Vec::new();
     for scenario in scenarios::from_files(files)? {
         let mut plan = Plan::clone(&scenario.plan);
-        let missing = left_out(&plan.faults, commands);
+        let missing = unsupported_faults(&plan.faults, commands);
         if !missing.is_empty() {
             let (name, missing) = (&plan.name, missing.join(", "));
-            eprintln!("{name}: left out, because no --on has a command for it: {missing}");
+            eprintln!("{name}: skipping faults that have no --on command: {missing}");
         }
         let steps = adapt(&mut plan)?;
         if steps > 0 {
             let name = &plan.name;
-            eprintln!("{name}: {steps} steps left out, whose answers clients alone cannot judge");
+            eprintln!(
+                "{name}: skipping {steps} steps that cannot be checked from client responses alone"
+            );
         }
         plans.push(Arc::new(plan));
     }
-    Ok(Source::Scenarios(plans))
+    Ok(PlanSource::Scenarios(plans))
 }
 
-/// Refuses a cluster in which plans would disturb others, or lock them out.
-fn check(found: &Found, beside_others: bool) -> Result<(), Failure> {
-    let refused = |why: &str| Err(Failure::Usage(why.to_owned()));
-    let of_runs = found.others.iter().filter(|user| user.starts_with(RUNS));
-    let left = of_runs.count();
-    if left > 0 && !beside_others {
-        return refused(&format!(
-            "the cluster has {left} users of a run that was killed, or goes on: --clean removes what such runs have left"
+/// Rejects a cluster in which plans would disturb other users or lock them out.
+fn ensure_cluster_is_usable(
+    initial: &InitialAuthState,
+    beside_others: bool,
+) -> Result<(), LiveError> {
+    let reject = |reason: &str| Err(LiveError::Usage(reason.to_owned()));
+    let run_users = initial
+        .other_users
+        .iter()
+        .filter(|user| user.starts_with(RUN_PREFIX));
+    let leftover = run_users.count();
+    if leftover > 0 && !beside_others {
+        return reject(&format!(
+            "the cluster has {leftover} users that another gatehouse-live run created; that run was killed or is \
+             still active: use --clean to remove those users"
         ));
     }
-    match found.others.len() {
-        0 if found.has_root && !found.is_on => refused(
-            "authentication is off, and there is a user root, whose password nobody can check: switch it on, or delete the user",
+    match initial.other_users.len() {
+        0 if initial.has_root && !initial.is_auth_enabled => reject(
+            "cannot verify root's password, because the root user exists but authentication is off: either enable \
+             authentication or delete the root user",
         ),
         0 => Ok(()),
-        _ if !found.is_on => refused(
-            "authentication is off, and others have users: they would have to log in while plans run",
+        _ if !initial.is_auth_enabled => reject(
+            "cannot test this cluster, because it has users other than root while authentication is off: test \
+             plans enable authentication, which would force those users to log in",
         ),
-        others if !beside_others => refused(&format!(
-            "the cluster has {others} users beside root: --beside-others runs plans all the same"
+        others if !beside_others => reject(&format!(
+            "the cluster has {others} users besides root: use --beside-others to run anyway"
         )),
         _ => Ok(()),
     }
 }
 
-/// The plan of a seed, with faults for which there are commands.
-fn drawn(seed: u64, ground: &Ground) -> Plan {
+/// Generates the test plan for `seed`. The plan contains only the kinds of faults for which the user has given a shell
+/// command with `--on`.
+fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     let mut plan = live_plan(seed);
-    plan.faults = ground.commands.draw(seed);
-    if !ground.found.others.is_empty() {
-        // Others need authentication as it is.
+    plan.faults = runner.commands.generate_faults(seed);
+    if !runner.initial.other_users.is_empty() {
+        // The cluster's other users need authentication to stay enabled.
         for client in &mut plan.clients {
-            client.steps.retain(|step| !is_switch(&step.op));
+            client.steps.retain(|step| !is_auth_disable(&step.op));
         }
     }
     plan
 }
 
-/// Has the set-up say that authentication is on, as it is.
-fn begin_with_auth(plan: &mut Plan) {
+/// Adds set-up steps that create the root user and enable authentication, unless the plan already has such steps. This
+/// is for a cluster in which authentication was enabled before the plan started. The added steps appear in the recorded
+/// history, so the checker learns that authentication is enabled.
+fn add_auth_setup(plan: &mut Plan) {
     let has = |wanted: fn(&Op) -> bool| plan.setup.iter().any(|step| wanted(&step.op));
     let (user, role) = (|| ROOT.into(), || ROOT.into());
     let mut missing = Vec::new();
@@ -177,24 +196,27 @@ fn begin_with_auth(plan: &mut Plan) {
     if !has(|op| *op == Op::AuthEnable {}) {
         missing.push(Op::AuthEnable {});
     }
-    plan.setup.extend(missing.into_iter().map(Step::plain));
+    plan.setup.extend(missing.into_iter().map(PlanStep::plain));
 }
 
-fn switches(plan: &Plan) -> bool {
+fn disables_auth(plan: &Plan) -> bool {
     let mut steps = plan.clients.iter().flat_map(|client| &client.steps);
-    steps.any(|step| is_switch(&step.op))
+    steps.any(|step| is_auth_disable(&step.op))
 }
 
-fn is_switch(op: &Op) -> bool {
+fn is_auth_disable(op: &Op) -> bool {
     matches!(op, Op::AuthDisable {})
 }
 
-/// Fits a scenario to members that tell clients alone; gives how many steps it loses.
-fn adapt(plan: &mut Plan) -> Result<usize, Failure> {
+/// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
+/// removed.
+fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
-    let unfit = |why: &str| Err(Failure::Usage(format!("{}: {why}", plan.name)));
+    let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {
-        return unfit("it is about certificates or keys that only simulated members have");
+        return unsupported(
+            "the scenario needs certificates or signing keys that only simulated members have",
+        );
     }
     for step in steps {
         let is_about_root = match &step.op {
@@ -206,7 +228,9 @@ fn adapt(plan: &mut Plan) -> Result<usize, Failure> {
             _ => false,
         };
         if is_about_root {
-            return unfit("it changes the user or the role root, which the cluster needs");
+            return unsupported(
+                "the scenario changes the root user or the root role, which must stay unchanged on a real cluster",
+            );
         }
     }
     Ok(for_real_members(plan))

@@ -1,13 +1,13 @@
-//! A cluster that somebody runs, as the clients of a plan find it.
+//! Implements [`ClientEnvironment`], the clients' interface to the cluster, for a real cluster.
 
-use crate::members::Members;
-use crate::names::{Names, ROOT};
+use crate::members::AdminClient;
+use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions;
 use gatehouse::platform::{Channel, random_bytes};
-use gatehouse_clients::chance::Rng;
-use gatehouse_clients::labels::Labels;
-use gatehouse_clients::plan::{Issue, MemberName, Members as Chosen, Plan};
-use gatehouse_clients::site::Site;
+use gatehouse_clients::environment::ClientEnvironment;
+use gatehouse_clients::labels::StepLabels;
+use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
+use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, Event, Op, Reply, Signed, What};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -17,86 +17,90 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 
-/// What was taken down.
+/// The history events that were recorded during a test plan, and the number of calls among them.
 #[derive(Default)]
-pub(crate) struct Notes {
+pub(crate) struct RecordedEvents {
     pub(crate) events: Vec<Event>,
     pub(crate) calls: u64,
 }
 
-/// One plan on the cluster.
-pub(crate) struct Live {
+/// The [`ClientEnvironment`] for a real cluster, as opposed to a simulated one. The clients of one test plan reach the
+/// cluster through it.
+pub(crate) struct LiveClusterEnvironment {
     plan: Arc<Plan>,
     seed: u64,
-    labels: Labels,
-    members: Arc<Members>,
-    names: Names,
-    /// The cluster's revision before the first step.
+    labels: StepLabels,
+    members: Arc<AdminClient>,
+    names: PlanNamespace,
+    /// The cluster's revision before the plan's first step.
     base: i64,
-    /// Whether the cluster had its administrator before the plan added one.
+    /// Whether the cluster already had a root user before the plan.
     has_root: bool,
-    /// Whether the set-up is over.
-    has_begun: AtomicBool,
+    /// Whether the plan's setup has finished.
+    is_setup_done: AtomicBool,
     passwords: Mutex<BTreeMap<String, String>>,
     start: Instant,
-    notes: Mutex<Notes>,
+    recorded: Mutex<RecordedEvents>,
 }
 
-impl Live {
+impl LiveClusterEnvironment {
     pub(crate) fn new(
         (plan, seed): (Arc<Plan>, u64),
-        members: Arc<Members>,
-        names: Names,
+        members: Arc<AdminClient>,
+        names: PlanNamespace,
         (base, has_root): (i64, bool),
-    ) -> Live {
-        let roots = plan.setup.iter().find_map(|step| match &step.op {
+    ) -> LiveClusterEnvironment {
+        let root_password_id = plan.setup.iter().find_map(|step| match &step.op {
             Op::UserAdd { user, password } if user == ROOT => Some(password.to_string()),
             _ => None,
         });
-        let passwords = roots.map(|id| (id, members.password().to_owned()));
-        Live {
-            labels: Labels::new(&plan),
+        let passwords = root_password_id.map(|id| (id, members.password().to_owned()));
+        LiveClusterEnvironment {
+            labels: StepLabels::new(&plan),
             plan,
             seed,
             members,
             names,
             base,
             has_root,
-            has_begun: AtomicBool::new(false),
+            is_setup_done: AtomicBool::new(false),
             passwords: Mutex::new(passwords.into_iter().collect()),
             start: Instant::now(),
-            notes: Mutex::default(),
+            recorded: Mutex::default(),
         }
     }
 
-    /// The set-up is over: from now on every call is whose it says.
-    pub(crate) fn begin(&self) {
-        self.has_begun.store(true, Ordering::Relaxed);
+    /// Records that the set-up has finished. During the set-up, calls without a token are sent as root; from now on
+    /// they are sent anonymously.
+    pub(crate) fn finish_setup(&self) {
+        self.is_setup_done.store(true, Ordering::Relaxed);
     }
 
-    /// What was taken down so far; what comes later is lost.
-    pub(crate) fn take(&self) -> Notes {
-        std::mem::take(&mut self.notes())
+    /// Removes and returns the events recorded so far, which form the plan's history. An event that is recorded after
+    /// this call is not part of the history.
+    pub(crate) fn take_recorded(&self) -> RecordedEvents {
+        std::mem::take(&mut self.lock_recorded())
     }
 
-    fn notes(&self) -> MutexGuard<'_, Notes> {
-        // Every change is one push.
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_recorded(&self) -> MutexGuard<'_, RecordedEvents> {
+        // Every update is a single push, so a poisoned lock still holds consistent data.
+        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, notes: &mut Notes, what: What) {
+    fn push(&self, recorded: &mut RecordedEvents, what: What) {
         let at_us = u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX);
-        notes.events.push(Event { at_us, what });
+        recorded.events.push(Event { at_us, what });
     }
 
-    /// Whether the cluster has already done what the operation asks for.
-    fn is_done(&self, op: &Op) -> bool {
+    /// Returns whether `op` is a set-up step that is unnecessary because the cluster already has a `root` user. Such a
+    /// step either creates the user `root` or grants it the role `root`.
+    fn is_redundant_root_setup(&self, op: &Op) -> bool {
         let is_about_root = match op {
             Op::UserAdd { user, .. } => user == ROOT,
             Op::GrantRole { user, role } => user == ROOT && role == ROOT,
             _ => false,
         };
-        is_about_root && self.has_root && !self.has_begun.load(Ordering::Relaxed)
+        is_about_root && self.has_root && !self.is_setup_done.load(Ordering::Relaxed)
     }
 
     fn followers(&self) -> Vec<u64> {
@@ -111,7 +115,7 @@ impl Live {
     }
 }
 
-impl Site for Live {
+impl ClientEnvironment for LiveClusterEnvironment {
     fn plan(&self) -> &Arc<Plan> {
         &self.plan
     }
@@ -120,14 +124,14 @@ impl Site for Live {
         self.seed
     }
 
-    fn labels(&self) -> &Labels {
+    fn labels(&self) -> &StepLabels {
         &self.labels
     }
 
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
-        let mut notes = self.notes();
-        notes.calls += 1;
-        let call = notes.calls;
+        let mut recorded = self.lock_recorded();
+        recorded.calls += 1;
+        let call = recorded.calls;
         let what = What::Invoke {
             call,
             client: client.into(),
@@ -135,15 +139,16 @@ impl Site for Live {
             token,
             op: Box::new(op.clone()),
         };
-        self.push(&mut notes, what);
+        self.push(&mut recorded, what);
         call
     }
 
     fn event(&self, what: What) {
-        self.push(&mut self.notes(), what);
+        self.push(&mut self.lock_recorded(), what);
     }
 
-    /// What a scenario expects of the simulated cluster, another one need not do.
+    /// Does nothing. This method is called when a step's outcome differs from the step's `expect` field. Those
+    /// expectations are written for the simulated cluster and need not hold for a real one.
     fn unmet(&self, _call: u64, _sentence: String) {}
 
     fn connect(&self, member: u64, _certificate: Option<&str>) -> Channel {
@@ -157,18 +162,18 @@ impl Site for Live {
     fn choose(&self, members: &Chosen, turn: &mut usize, rng: &mut Rng) -> u64 {
         let any = |rng: &mut Rng| rng.between(1, self.members.count());
         match members {
-            Chosen::One(member) => self.members.fit(*member),
+            Chosen::One(member) => self.members.wrap_member(*member),
             Chosen::Rotate(list) => {
                 let member = list[*turn % list.len()];
                 *turn += 1;
-                self.members.fit(member)
+                self.members.wrap_member(member)
             }
-            Chosen::Named(MemberName::Any) => any(rng),
-            Chosen::Named(MemberName::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
-            Chosen::Named(MemberName::Follower) => {
+            Chosen::Named(MemberRole::Any) => any(rng),
+            Chosen::Named(MemberRole::Leader) => self.members.leader().unwrap_or_else(|| any(rng)),
+            Chosen::Named(MemberRole::Follower) => {
                 rng.pick(&self.followers()).copied().unwrap_or(1)
             }
-            Chosen::Named(MemberName::LastFollower) => {
+            Chosen::Named(MemberRole::LastFollower) => {
                 self.followers().last().copied().unwrap_or(1)
             }
         }
@@ -187,7 +192,7 @@ impl Site for Live {
             .passwords
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let drawn = || {
+        let generate = || {
             random_bytes::<16>()
                 .iter()
                 .fold(String::new(), |mut text, byte| {
@@ -195,10 +200,14 @@ impl Site for Live {
                     text
                 })
         };
-        passwords.entry(id.to_owned()).or_insert_with(drawn).clone()
+        passwords
+            .entry(id.to_owned())
+            .or_insert_with(generate)
+            .clone()
     }
 
-    /// A token that says something of itself has three parts; what it says, only the cluster can check.
+    /// Returns placeholder claims if `token` looks like a JWT, that is, if it has three parts separated by dots.
+    /// Returns `None` otherwise. The claims are placeholders because only the cluster can verify the real ones.
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
         (token.split('.').count() == 3).then(|| Signed {
             call,
@@ -209,25 +218,25 @@ impl Site for Live {
         })
     }
 
-    fn issue(&self, _told: AuthStatus, _issue: &Issue) -> Option<String> {
+    fn issue(&self, _status: AuthStatus, _issue: &ExternalJwt) -> Option<String> {
         None
     }
 
     fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
-        let has_begun = self.has_begun.load(Ordering::Relaxed);
-        self.members.token().filter(|_| !has_begun)
+        let is_setup_done = self.is_setup_done.load(Ordering::Relaxed);
+        self.members.token().filter(|_| !is_setup_done)
     }
 
     fn outward<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
-        if self.is_done(op) {
+        if self.is_redundant_root_setup(op) {
             return Cow::Owned(Op::UserGet { user: ROOT.into() });
         }
-        let mut op = self.names.outward(op);
-        revisions::outward(self.base, &mut op);
+        let mut op = self.names.add_prefixes(op);
+        revisions::convert_op_to_cluster(self.base, &mut op);
         Cow::Owned(op)
     }
 
     fn inward(&self, op: &Op, reply: Reply) -> Reply {
-        self.names.inward(op, reply)
+        self.names.strip_prefixes(op, reply)
     }
 }

@@ -1,35 +1,35 @@
-//! How fast the simulator is, in the two figures that decide what a night of fuzzing sees: seeds a minute of the login
-//! scenario (three members, about 70 calls, 8 virtual seconds, judged), and virtual seconds a second of an idle cluster.
+//! Benchmark of the simulator. It prints two figures that determine how much a night of fuzzing covers:
 //!
-//! `cargo bench -p gatehouse-sim` prints them; one job and as many as there are processors.
+//! - runs per minute of the login scenario (three members, about 70 calls, 8 virtual seconds), including the checker;
+//! - virtual seconds simulated per real second for an idle cluster.
+//!
+//! Run it with `cargo bench -p gatehouse-sim`. The first figure is measured with one job and with one job per
+//! processor.
 
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, scenarios};
-use gatehouse_sim::run::{Options, Work, run, run_all};
+use gatehouse_sim::run::{RunOptions, RunSpec, run, run_all};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Seeds of one measurement: some ten seconds of work.
+/// Number of simulator runs per measurement, each with its own seed. The runs take about ten seconds in total.
 const SEEDS: u64 = 200;
 
-/// Virtual seconds of the idle run.
+/// Duration of the idle run in virtual seconds.
 const IDLE_SECONDS: u32 = 1_000;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let scenario = scenarios::named("login-vs-change-password")?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     for jobs in [1, cores] {
-        let one = |seed| Work {
+        let spec_for_seed = |seed| RunSpec {
             plan: Arc::clone(&scenario.plan),
             seed,
-            options: Options::default(),
+            options: RunOptions::default(),
         };
-        let work: Vec<Work> = (1..=SEEDS).map(one).collect();
+        let work: Vec<RunSpec> = (1..=SEEDS).map(spec_for_seed).collect();
         let start = Instant::now();
         let mut ok = 0;
         run_all(&work, jobs, |run| {
@@ -42,9 +42,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "login-vs-change-password, {jobs} job(s): {ok} of {SEEDS} ok in {seconds:.2} s = {rate:.0} seeds/min"
         );
     }
-    let idle = Arc::new(idle()?);
+    let idle = Arc::new(idle_plan()?);
     let start = Instant::now();
-    let run = run(&idle, 1, &Options::default());
+    let run = run(&idle, 1, &RunOptions::default());
     let rate = run.virtual_time.as_secs_f64() / start.elapsed().as_secs_f64();
     println!(
         "idle cluster of three, {:.0} virtual seconds: {rate:.0} times real time",
@@ -53,8 +53,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Three members with nothing to do: one call after a long pause.
-fn idle() -> Result<Plan, Box<dyn std::error::Error>> {
+/// Returns a plan for three idle members, with a single call after a long pause.
+fn idle_plan() -> Result<Plan, Box<dyn std::error::Error>> {
     let pause = IDLE_SECONDS * 1_000;
     let text = format!(
         "version = 1\nname = \"idle\"\nlimit_ms = {}\n[[client]]\nname = \"sleeper\"\n\

@@ -1,11 +1,12 @@
-//! Gives the plans' reader the scenarios.
+//! Embeds the scenario files in the crate.
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::{env, fs, io};
 
-/// Writes the lists that `src/plan/scenarios.rs` takes in. They are empty in a checkout's builds for development: whoever
-/// writes a scenario there runs it without a new build.
+/// Generates the lists of scenario files that `src/plan/scenarios.rs` embeds in the program. In a development build
+/// from a source checkout, the lists are empty. The program then reads the files at run time, so a new or edited
+/// scenario runs without a rebuild.
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=GATEHOUSE_CHECKOUT");
@@ -24,7 +25,10 @@ fn main() -> io::Result<()> {
                 files.push(entry?.path());
             }
         }
-        files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
+        files.retain(|file| {
+            file.extension()
+                .is_some_and(|extension| extension == "toml")
+        });
         files.sort();
         let _ = writeln!(lists, "const {name}: &[(&str, &str)] = &[");
         for file in files {
@@ -34,6 +38,8 @@ fn main() -> io::Result<()> {
         }
         lists.push_str("];\n");
     }
-    let out = env::var_os("OUT_DIR").ok_or_else(|| io::Error::other("cargo sets OUT_DIR"))?;
+    let out = env::var_os("OUT_DIR").ok_or_else(|| {
+        io::Error::other("OUT_DIR is not set; run the build script through cargo")
+    })?;
     fs::write(Path::new(&out).join("built_in.rs"), lists)
 }

@@ -1,9 +1,6 @@
-//! Runs judged by what clients saw alone: everything that members recorded is taken out of the history first.
+//! Tests the checker on client-only histories, from which all events reported by members have been removed.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::record::{History, Outcome, What};
@@ -11,31 +8,33 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::live_plan;
 use gatehouse_sim::plan::scenarios;
-use gatehouse_sim::run::{Options, Run, run};
+use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;
 
 const LIVE_PLANS: u64 = 40;
 
-/// Lines of an explanation, with what stands before it of the state: more would not be read.
-const LINES_MAX: usize = 32;
+/// Maximum length, in lines, of the checker's explanation of a violation. The tests treat a longer explanation as
+/// unreadable. The lines that describe the state before the violation count too.
+const EXPLANATION_LINES_MAX: usize = 32;
 
-fn simulated(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> Run {
+fn run_scenario(name: &str, seed: u64, bug: Option<&str>, brief: bool) -> FinishedRun {
     let scenario = scenarios::named(name).unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: bug.map(|slug| Bug::named(slug)[0]),
         general: true,
         brief,
-        ..Options::default()
+        ..RunOptions::default()
     };
     run(&scenario.plan, seed, &options)
 }
 
-/// A run's history without a word from any member.
-fn told_by_clients(name: &str, seed: u64, bug: Option<&str>) -> History {
-    stripped(simulated(name, seed, bug, true).history)
+/// Runs a scenario and returns a history like that of a real cluster: the internal events that the simulated members
+/// reported are removed.
+fn client_only_history(name: &str, seed: u64, bug: Option<&str>) -> History {
+    without_member_events(run_scenario(name, seed, bug, true).history)
 }
 
-fn stripped(mut history: History) -> History {
+fn without_member_events(mut history: History) -> History {
     history.events.retain(|event| {
         matches!(
             event.what,
@@ -46,37 +45,40 @@ fn stripped(mut history: History) -> History {
 }
 
 #[test]
-fn right_runs_are_ok_by_what_clients_saw() {
+fn checker_accepts_correct_histories_that_contain_only_client_calls() {
     for name in ["single-member", "login-vs-change-password", "stolen-token"] {
         for seed in 1..=3 {
-            let verdict = verdict_of(&told_by_clients(name, seed, None));
+            let verdict = verdict_of(&client_only_history(name, seed, None));
             assert_eq!(verdict.kind, VerdictKind::Ok, "{name} {seed}: {verdict:?}");
         }
     }
 }
 
-/// Plans for real members, whose words nobody has, in a simulation of them.
+/// A history from a real cluster contains only client calls, because real members report no internal events. This test
+/// shows that the checker can work with so little. It simulates the plans that are generated for real clusters, removes
+/// the members' events from each history, and checks the rest. No verdict may be a violation, and at least 90 % of the
+/// verdicts must be "ok".
 #[test]
-fn drawn_plans_for_real_members_are_settled_by_what_clients_saw() {
-    let options = Options {
+fn client_calls_suffice_to_check_most_plans_for_real_clusters() {
+    let options = RunOptions {
         general: true,
         brief: true,
-        ..Options::default()
+        ..RunOptions::default()
     };
-    let mut settled = 0;
+    let mut passed = 0;
     for seed in 1..=LIVE_PLANS {
         let plan = live_plan(seed);
         plan.check().unwrap();
         let run = run(&Arc::new(plan), seed, &options);
-        let verdict = verdict_of(&stripped(run.history));
+        let verdict = verdict_of(&without_member_events(run.history));
         assert_ne!(verdict.kind, VerdictKind::Violation, "{seed}: {verdict:?}");
-        settled += u64::from(verdict.kind == VerdictKind::Ok);
+        passed += u64::from(verdict.kind == VerdictKind::Ok);
     }
-    assert!(settled * 10 >= LIVE_PLANS * 9, "{settled} of {LIVE_PLANS}");
+    assert!(passed * 10 >= LIVE_PLANS * 9, "{passed} of {LIVE_PLANS}");
 }
 
 #[test]
-fn planted_bugs_show_in_what_clients_saw() {
+fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
     for (name, bug) in [
         ("login-vs-change-password", "authn-changepw-toctou/a"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
@@ -84,8 +86,8 @@ fn planted_bugs_show_in_what_clients_saw() {
         ("role-deleted", "role-delete-keeps-cache"),
     ] {
         for seed in 1..=2 {
-            let run = simulated(name, seed, Some(bug), false);
-            let verdict = verdict_of(&stripped(run.history));
+            let run = run_scenario(name, seed, Some(bug), false);
+            let verdict = verdict_of(&without_member_events(run.history));
             assert_eq!(
                 verdict.kind,
                 VerdictKind::Violation,
@@ -93,30 +95,37 @@ fn planted_bugs_show_in_what_clients_saw() {
             );
             assert!(verdict.calls.len() <= 9, "{bug} {seed}: {verdict:?}");
             let explanation = &run.verdict.explanation;
-            let says = |words: &str| explanation.iter().any(|line| line.contains(words));
+            let mentions = |text: &str| explanation.iter().any(|line| line.contains(text));
             assert!(
-                says("the clients' answers alone also show a mistake"),
+                mentions("visible to clients: no order explains the answers of"),
                 "{bug} {seed}: {explanation:?}"
             );
-            assert!(says(" index "), "{bug} {seed}: {explanation:?}");
-            assert!(explanation.len() <= LINES_MAX, "{explanation:?}");
+            assert!(mentions(" index "), "{bug} {seed}: {explanation:?}");
+            assert!(
+                explanation.len() <= EXPLANATION_LINES_MAX,
+                "{explanation:?}"
+            );
         }
     }
 }
 
-/// The answers of the calls that are named are enough for the contradiction, and each of them is needed.
+/// The checker's counterexample for a violation names a set of calls. The responses to these calls must be enough to
+/// show the violation, and none of them may be superfluous.
 #[test]
-fn the_calls_that_are_named_contradict_each_other_and_no_fewer_do() {
+fn counterexample_keeps_only_the_responses_needed_to_show_the_violation() {
     let minimal = std::thread::scope(|scope| {
-        // The search takes half a minute for seed 1 of the last one.
-        let tried = (2..=4).map(|seed| scope.spawn(move || how_many_are_minimal(seed)));
-        let tried: Vec<_> = tried.collect();
-        tried.into_iter().map(|it| it.join().unwrap()).sum::<u32>()
+        // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
+        let threads = (2..=4).map(|seed| scope.spawn(move || count_minimal_counterexamples(seed)));
+        let threads: Vec<_> = threads.collect();
+        threads
+            .into_iter()
+            .map(|handle| handle.join().unwrap())
+            .sum::<u32>()
     });
     assert!(minimal >= 8, "only {minimal} of 12 are known to be minimal");
 }
 
-fn how_many_are_minimal(seed: u64) -> u32 {
+fn count_minimal_counterexamples(seed: u64) -> u32 {
     let mut minimal = 0;
     for (name, bug) in [
         ("login-vs-change-password", "authn-changepw-toctou/a"),
@@ -124,24 +133,28 @@ fn how_many_are_minimal(seed: u64) -> u32 {
         ("role-deleted", "role-delete-keeps-cache"),
         ("login-vs-change-password", "authn-changepw-toctou/c"),
     ] {
-        let history = told_by_clients(name, seed, Some(bug));
+        let history = client_only_history(name, seed, Some(bug));
         let verdict = verdict_of(&history);
         assert_eq!(verdict.kind, VerdictKind::Violation, "{name} {seed}");
-        let named = &verdict.calls;
-        let alone = verdict_of(&lost_but(&history, named));
+        let counterexample = &verdict.calls;
+        let alone = verdict_of(&with_only_responses_of(&history, counterexample));
         assert_eq!(
             alone.kind,
             VerdictKind::Violation,
             "{name} {seed}: {verdict:#?} {alone:#?}"
         );
-        // Whether a call can be spared may take more than the budget to find out.
-        if named.len() > 1 && !verdict.explanation[0].contains("without any one") {
+        // The checker may run out of budget before it can prove that the counterexample is minimal.
+        if counterexample.len() > 1 && !verdict.explanation[0].contains("without any one") {
             continue;
         }
         minimal += 1;
-        for call in named {
-            let fewer: Vec<u64> = named.iter().copied().filter(|it| it != call).collect();
-            let rest = verdict_of(&lost_but(&history, &fewer));
+        for call in counterexample {
+            let fewer: Vec<u64> = counterexample
+                .iter()
+                .copied()
+                .filter(|other| other != call)
+                .collect();
+            let rest = verdict_of(&with_only_responses_of(&history, &fewer));
             assert_eq!(
                 rest.kind,
                 VerdictKind::Ok,
@@ -152,13 +165,14 @@ fn how_many_are_minimal(seed: u64) -> u32 {
     minimal
 }
 
-/// Whatever is left out of a right history, nothing contradicts the rest.
+/// Takes the history of a correct run and changes the outcome of some calls to "unknown", as if their responses were
+/// lost. The checker must never report a violation for the result.
 #[test]
-fn a_right_run_with_lost_answers_is_no_violation() {
-    let history = told_by_clients("role-deleted", 1, None);
+fn checker_accepts_a_correct_history_with_lost_responses() {
+    let history = client_only_history("role-deleted", 1, None);
     for call in [20, 25, 26, 48, 60] {
         for kept in [vec![call], vec![20, call], vec![25, 48, call]] {
-            let verdict = verdict_of(&lost_but(&history, &kept));
+            let verdict = verdict_of(&with_only_responses_of(&history, &kept));
             assert_ne!(
                 verdict.kind,
                 VerdictKind::Violation,
@@ -168,8 +182,8 @@ fn a_right_run_with_lost_answers_is_no_violation() {
     }
 }
 
-/// The history with the answers of only these calls; what clients heard of the others says nothing.
-fn lost_but(history: &History, kept: &[u64]) -> History {
+/// Returns a copy of `history` in which every call except those in `kept` has an unknown outcome.
+fn with_only_responses_of(history: &History, kept: &[u64]) -> History {
     let mut history = history.clone();
     for event in &mut history.events {
         if let What::Return { call, outcome } = &mut event.what

@@ -1,5 +1,5 @@
-//! A program that was written against an earlier version still builds and does what it did: whoever says all that a member must be
-//! told starts one, without a word about what has come since.
+//! Backward compatibility test: a program written against an earlier release must still compile and behave the same. It
+//! starts a member with only the settings that were required in that release.
 
 #![expect(
     clippy::unwrap_used,
@@ -63,7 +63,7 @@ async fn serve() {
 }
 
 #[test]
-fn a_member_starts_as_it_always_did() {
+fn member_starts_with_the_configuration_of_an_earlier_release() {
     let runtime = Runtime::with_seed_and_config(1, madsim::Config::default());
     let machine = runtime.create_node().ip("10.0.0.1".parse().unwrap());
     let _machine = machine.init(serve).build();

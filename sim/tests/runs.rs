@@ -1,18 +1,16 @@
-//! What a run says when it is not simply "ok": no progress, too little seen, a scenario's own expectation not met; that
-//! every kind of fault strikes and heals; and what became of the messages that it hit.
+//! Tests of whole simulation runs. They cover the verdicts for lack of progress, insufficient coverage and unmet
+//! scenario expectations. They also cover the injection and healing of each kind of fault, and the recording of whether
+//! raft messages were delivered.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse_judge::record::{MessageEnd, Messages, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
-use gatehouse_sim::run::{Options, Run, run};
+use gatehouse_sim::run::{FinishedRun, RunOptions, run};
 use std::sync::Arc;
 
-/// A cluster of three without auth, and one client.
+/// Base plan: three members, auth disabled, and one client that writes.
 const BASE: &str = r#"
 version = 1
 name = "small"
@@ -22,26 +20,26 @@ member = [1, 2, 3]
 steps = [{ do = "put", key = "k", value = "v", after_ms = [50, 150], repeat = 20, timeout_ms = 500 }]
 "#;
 
-fn simulated(text: &str, general: bool) -> Run {
+fn run_plan(text: &str, general: bool) -> FinishedRun {
     let plan: Plan = toml::from_str(text).unwrap();
     plan.check().unwrap();
     run(
         &Arc::new(plan),
         1,
-        &Options {
+        &RunOptions {
             general,
-            ..Options::default()
+            ..RunOptions::default()
         },
     )
 }
 
-fn verdict(run: &Run) -> (VerdictKind, Option<&str>) {
+fn verdict(run: &FinishedRun) -> (VerdictKind, Option<&str>) {
     (run.verdict.kind, run.verdict.property.as_deref())
 }
 
 #[test]
-fn a_run_that_saw_enough_is_ok() {
-    let run = simulated(&format!("{BASE}[expect]\nallowed = 20\n"), false);
+fn verdict_is_ok_if_a_run_has_as_many_calls_as_expected() {
+    let run = run_plan(&format!("{BASE}[expect]\nallowed = 20\n"), false);
     assert_eq!(
         verdict(&run),
         (VerdictKind::Ok, None),
@@ -52,14 +50,14 @@ fn a_run_that_saw_enough_is_ok() {
 }
 
 #[test]
-fn a_run_that_saw_too_little_is_undecided_even_without_the_scenarios_expectations() {
+fn verdict_is_undecided_if_a_run_has_fewer_calls_than_expected() {
     for general in [false, true] {
-        let run = simulated(&format!("{BASE}[expect]\ndenied = 1\n"), general);
+        let run = run_plan(&format!("{BASE}[expect]\ndenied = 1\n"), general);
         assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
         assert!(
             run.verdict
                 .sentence
-                .contains("denied calls: 0 of at least 1"),
+                .contains("denied calls: 0, expected at least 1"),
             "{}",
             run.verdict.sentence
         );
@@ -67,61 +65,61 @@ fn a_run_that_saw_too_little_is_undecided_even_without_the_scenarios_expectation
 }
 
 #[test]
-fn a_run_over_its_limit_is_stuck() {
-    let run = simulated(
+fn verdict_is_stuck_if_the_run_exceeds_its_time_limit() {
+    let run = run_plan(
         &BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1),
         false,
     );
     assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
     assert_eq!(
         run.verdict.sentence,
-        "the run was not over after 2000 ms of virtual time"
+        "the run did not finish within 2000 ms of virtual time"
     );
     assert!(
         !run.history.events.is_empty(),
-        "what happened until then is kept"
+        "the events before the time limit must be kept"
     );
 }
 
 #[test]
-fn an_expectation_of_the_scenario_counts_unless_the_properties_alone_judge() {
+fn verdict_is_violation_if_a_step_has_an_unexpected_outcome() {
     let text = BASE.replacen("repeat = 20", "repeat = 20, expect = \"refused\"", 1);
-    let run = simulated(&text, false);
+    let run = run_plan(&text, false);
     assert_eq!(verdict(&run), (VerdictKind::Violation, Some("scenario")));
     let call = run.verdict.calls[0];
     assert_eq!(
         run.verdict.sentence,
         format!(
-            "client \"writer\", call {call}: the scenario expects \"refused\" of put k, and it was done with revision 2"
+            "client \"writer\", call {call}: the scenario expects the outcome \"refused\" for put k, but the call was done with revision 2"
         )
     );
-    assert_eq!(verdict(&simulated(&text, true)), (VerdictKind::Ok, None));
+    assert_eq!(verdict(&run_plan(&text, true)), (VerdictKind::Ok, None));
 }
 
 #[test]
-fn a_gap_longer_than_the_scenario_allows_is_stuck() {
+fn verdict_is_stuck_if_a_client_waits_longer_than_the_scenario_allows() {
     let faulty = format!(
         "{}[expect]\nmax_gap_ms = 300\n[[fault]]\nkind = \"kill\"\nmember = \"leader\"\nat_ms = 300\nfor_ms = 3000\n",
         BASE.replacen("member = [1, 2, 3]", "member = [1, 2, 3]\nretry = true", 1)
     );
-    let run = simulated(&faulty, false);
+    let run = run_plan(&faulty, false);
     assert_eq!(verdict(&run), (VerdictKind::Stuck, Some("P17")));
     assert!(
         run.verdict.sentence.contains("the scenario allows 300 ms"),
         "{}",
         run.verdict.sentence
     );
-    assert_eq!(verdict(&simulated(&faulty, true)), (VerdictKind::Ok, None));
+    assert_eq!(verdict(&run_plan(&faulty, true)), (VerdictKind::Ok, None));
 }
 
 #[test]
-fn a_setup_that_is_refused_is_no_run() {
+fn verdict_is_undecided_if_the_cluster_rejects_a_setup_step() {
     let text = BASE.replacen(
         "name = \"small\"",
         "name = \"small\"\nsetup = [{ do = \"user-delete\", user = \"nobody\" }]",
         1,
     );
-    let run = simulated(&text, false);
+    let run = run_plan(&text, false);
     assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("setup")));
     assert_eq!(
         run.verdict.sentence,
@@ -130,7 +128,7 @@ fn a_setup_that_is_refused_is_no_run() {
 }
 
 #[test]
-fn every_kind_of_fault_strikes_and_heals() {
+fn cluster_recovers_from_every_kind_of_injected_fault() {
     let faults = [
         ("kind = \"kill\"\nmember = \"leader\"", "kill n"),
         ("kind = \"kill\"\nmember = 1\nfor_ms = 300", "restart n1"),
@@ -170,8 +168,8 @@ fn every_kind_of_fault_strikes_and_heals() {
         ),
         ("kind = \"heal\"", "heal"),
     ];
-    for (fault, said) in faults {
-        let run = simulated(
+    for (fault, expected_prefix) in faults {
+        let run = run_plan(
             &format!("{BASE}[[fault]]\nat_ms = [200, 400]\n{fault}\n"),
             false,
         );
@@ -181,7 +179,7 @@ fn every_kind_of_fault_strikes_and_heals() {
             "{fault}: {}",
             run.verdict.sentence
         );
-        let mut told = run
+        let mut recorded = run
             .history
             .events
             .iter()
@@ -190,15 +188,15 @@ fn every_kind_of_fault_strikes_and_heals() {
                 _ => None,
             });
         assert!(
-            said.is_empty() || told.any(|what| what.starts_with(said)),
+            expected_prefix.is_empty() || recorded.any(|what| what.starts_with(expected_prefix)),
             "{fault}"
         );
     }
 }
 
-/// n1 signs tokens that live for two seconds, and its clock is ten seconds behind those of the others.
+/// Member n1 signs JWTs with a TTL of two seconds, and its clock is ten seconds behind the other members' clocks.
 #[test]
-fn a_client_gives_up_where_no_new_token_can_be_good() {
+fn client_stops_retrying_when_clock_skew_expires_every_new_jwt() {
     let text = r#"
 version = 1
 name = "apart"
@@ -232,12 +230,14 @@ member = 3
 ms = 10000
 at_ms = 0
 "#;
-    let run = simulated(text, false);
+    let run = run_plan(text, false);
     assert_eq!(verdict(&run), (VerdictKind::Ok, None), "{}", run.verdict);
 }
 
-/// Every message of a run by itself: when it was sent, what became of it, and its group.
-fn messages(run: &Run) -> Vec<(u64, &MessageEnd, &Messages)> {
+/// Returns one tuple for each raft message of a run. The tuple holds the time at which the message was sent, whether it
+/// arrived, and its contents. The history stores the contents only once for all identical messages, in a `Messages`
+/// value.
+fn messages(run: &FinishedRun) -> Vec<(u64, &MessageEnd, &Messages)> {
     let events = run.history.events.iter();
     let groups = events.flat_map(|event| match &event.what {
         What::Messages { messages } => &messages[..],
@@ -249,18 +249,18 @@ fn messages(run: &Run) -> Vec<(u64, &MessageEnd, &Messages)> {
 }
 
 #[test]
-fn every_message_of_a_calm_run_arrives() {
-    let run = simulated(BASE, false);
-    let over = run.history.events.last().unwrap().at_us / 1000;
+fn raft_messages_arrive_promptly_in_a_fault_free_run() {
+    let run = run_plan(BASE, false);
+    let end_ms = run.history.events.last().unwrap().at_us / 1000;
     for (sent, end, group) in messages(&run) {
-        let is_right = match end {
-            // The network takes 10 ms at most, and none of these waits for another one.
+        let is_expected = match end {
+            // The network latency is at most 10 ms, and no message here is queued behind another.
             MessageEnd::Arrived(at) => (1..15).contains(&(at - sent)),
-            // Members come up one after the other.
+            // Messages can be lost at first, because the members start one after another.
             MessageEnd::Lost(_) => sent < 1_000,
-            MessageEnd::Open => sent + 15 > over,
+            MessageEnd::Open => sent + 15 > end_ms,
         };
-        assert!(is_right, "{sent} ms, {end:?}: {group:?}");
+        assert!(is_expected, "{sent} ms, {end:?}: {group:?}");
     }
     let kinds = [
         ("app", 40),
@@ -269,25 +269,28 @@ fn every_message_of_a_calm_run_arrives() {
         ("prop", 10),
         ("vote-resp", 1),
     ];
-    for (kind, least) in kinds {
+    for (kind, minimum) in kinds {
         let messages = messages(&run);
-        let many = messages.iter().filter(|(.., it)| &*it.kind == kind).count();
-        assert!(many >= least, "{kind}: {many}");
+        let count = messages
+            .iter()
+            .filter(|(.., message)| &*message.kind == kind)
+            .count();
+        assert!(count >= minimum, "{kind}: {count}");
     }
 }
 
 #[test]
-fn a_lost_message_says_why() {
+fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
     let rows = [
         ("kind = \"cut-off\"\nmember = 2\nfor_ms = 3000", "partition"),
         ("kind = \"isolate\"\nmember = 2\nfor_ms = 3000", "partition"),
         (
             "kind = \"kill\"\nmember = 2\nfor_ms = 1000",
-            "receiver away",
+            "receiver unavailable",
         ),
         (
             "kind = \"pause\"\nmember = 2\nfor_ms = 3000",
-            "receiver away",
+            "receiver unavailable",
         ),
         (
             "kind = \"messages\"\nfates = { lost = 0.3, twice = 0.2, late = 0.2, ms = [0, 100] }\nfor_ms = 500",
@@ -295,29 +298,31 @@ fn a_lost_message_says_why() {
         ),
     ];
     for (fault, reason) in rows {
-        let run = simulated(&format!("{BASE}[[fault]]\nat_ms = 500\n{fault}\n"), false);
+        let run = run_plan(&format!("{BASE}[[fault]]\nat_ms = 500\n{fault}\n"), false);
         let mut lost = messages(&run);
         lost.retain(|(_, end, _)| **end == MessageEnd::Lost(reason.into()));
-        let is_missed = |(.., it): &(u64, &MessageEnd, &Messages)| &*it.kind == "app" && it.to == 2;
-        assert!(lost.iter().any(is_missed), "{fault}");
-        let is_hit = |it: &Messages| reason == "message loss" || [it.from, it.to].contains(&2);
-        assert!(lost.iter().all(|(.., it)| is_hit(it)), "{fault}");
+        let is_append_to_n2 =
+            |(.., group): &(u64, &MessageEnd, &Messages)| &*group.kind == "app" && group.to == 2;
+        assert!(lost.iter().any(is_append_to_n2), "{fault}");
+        let is_affected =
+            |group: &Messages| reason == "message loss" || [group.from, group.to].contains(&2);
+        assert!(lost.iter().all(|(.., group)| is_affected(group)), "{fault}");
     }
 }
 
 #[test]
-fn to_keep_messages_changes_no_run_and_costs_little_room() {
+fn recording_raft_messages_does_not_change_the_trace_hash() {
     let scenario = gatehouse_sim::plan::scenarios::named("new-enemy").unwrap();
     let [with, without] = [false, true].map(|brief| {
-        let options = Options {
+        let options = RunOptions {
             brief,
-            ..Options::default()
+            ..RunOptions::default()
         };
         run(&scenario.plan, 1, &options)
     });
     assert_eq!(with.trace_hash, without.trace_hash);
     assert!(messages(&without).is_empty());
-    let bytes = |run: &Run| serde_json::to_vec(&run.history).unwrap().len();
+    let bytes = |run: &FinishedRun| serde_json::to_vec(&run.history).unwrap().len();
     let (with, without) = (bytes(&with), bytes(&without));
     assert!(
         with < without + without / 2,
@@ -326,40 +331,44 @@ fn to_keep_messages_changes_no_run_and_costs_little_room() {
 }
 
 #[test]
-fn a_history_says_how_its_run_ended() {
+fn history_records_whether_the_run_completed_or_got_stuck() {
     let limited = BASE.replacen("name = \"small\"", "name = \"small\"\nlimit_ms = 2000", 1);
-    let stuck = simulated(&limited, false);
-    let judged = gatehouse_judge::verdict_of(&stuck.history);
-    assert_eq!(judged.kind, VerdictKind::Stuck);
-    assert_eq!(judged.sentence, stuck.verdict.sentence);
-    let ended = simulated(BASE, false).history;
+    let stuck = run_plan(&limited, false);
+    let checked = gatehouse_judge::verdict_of(&stuck.history);
+    assert_eq!(checked.kind, VerdictKind::Stuck);
+    assert_eq!(checked.sentence, stuck.verdict.sentence);
+    let ended = run_plan(BASE, false).history;
     assert_eq!(ended.end(), Some(Ok(())));
 }
 
 #[test]
-fn what_explains_a_verdict_speaks_of_its_calls() {
+fn explanation_of_a_violation_mentions_one_of_the_offending_calls() {
     let scenario = gatehouse_sim::plan::scenarios::named("stolen-token").unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: gatehouse::planted::Bug::named("credential-change-keeps-tokens/a")
             .first()
             .copied(),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let found = run(&scenario.plan, 1, &options).verdict;
     let mut lines = found.explanation.iter();
-    let told = lines
+    let summary = lines
         .find(|line| line.contains("explains the answers of"))
         .unwrap();
-    let named = |call: &u64| told.split([' ', ',']).any(|word| word == call.to_string());
+    let is_mentioned = |call: &u64| {
+        summary
+            .split([' ', ','])
+            .any(|word| word == call.to_string())
+    };
     assert!(
-        found.calls.iter().any(named),
+        found.calls.iter().any(is_mentioned),
         "{found}\n{}",
         found.explanation.join("\n")
     );
 }
 
 #[test]
-fn a_final_check_without_room_for_its_tokens_is_undecided() {
+fn verdict_is_undecided_if_the_token_limit_blocks_the_liveness_check() {
     let plan = r#"
 version = 1
 name = "full"
@@ -373,9 +382,9 @@ tokens = { per_user_max = 3, total_max = 4 }
 liveness = { user = "root", password = "root-1" }
 client = [{ name = "alice", steps = [{ do = "login", user = "alice", password = "alice-1", repeat = 3 }] }]
 "#;
-    let run = simulated(plan, false);
+    let run = run_plan(plan, false);
     assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("P17")));
     assert!(run.verdict.sentence.contains("tokens.total_max = 4"));
-    let roomy = simulated(&plan.replace("total_max = 4", "total_max = 6"), false);
-    assert_eq!(verdict(&roomy), (VerdictKind::Ok, None));
+    let with_higher_limit = run_plan(&plan.replace("total_max = 4", "total_max = 6"), false);
+    assert_eq!(verdict(&with_higher_limit), (VerdictKind::Ok, None));
 }

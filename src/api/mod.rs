@@ -1,5 +1,5 @@
-//! What clients talk to: etcd's calls. [`service`] holds each of them as plain Rust; [`grpc`] is the shell that puts them
-//! on the wire, and [`http`] has what is asked without gRPC. Nothing here decides who may do what.
+//! The client-facing API. [`service`] implements each etcd RPC as plain Rust, [`grpc`] exposes those RPCs over gRPC,
+//! and [`http`] serves the plain HTTP endpoints. Permission checks are not implemented here.
 
 mod grpc;
 mod http;
@@ -9,65 +9,72 @@ mod service;
 mod tests;
 
 use crate::node::Node;
-use crate::platform::{Traffic, Watched};
+use crate::platform::{TrafficCounters, WatchedValue};
 use crate::state::v2::V2Auth;
 use axum::Router;
-pub(crate) use http::BrowserRules;
-pub(crate) use http::waiting::waiting;
-pub(crate) use service::Credentials;
+pub(crate) use http::BrowserAccessRules;
+pub(crate) use http::waiting::waiting_router;
+pub(crate) use service::CredentialVerifiers;
 use std::sync::Arc;
 
-/// What is answered besides etcd's calls.
-pub(crate) struct Rules {
-    /// Whether etcd's calls are answered as JSON.
+/// Options for the client-facing API. They select the optional endpoints, restrict the allowed CORS origins and host
+/// names, and configure monitoring.
+pub(crate) struct ApiOptions {
+    /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
-    pub(crate) browsers: BrowserRules,
-    /// Whether the metrics say how long calls take.
-    pub(crate) times_calls: bool,
-    /// Whether the member says that it does not serve while its store is built anew.
-    pub(crate) yields_to_defragment: bool,
-    /// Whether etcd's v2 API is answered, and who decides there.
+    pub(crate) browsers: BrowserAccessRules,
+    /// Whether the metrics include histograms of call durations.
+    pub(crate) record_call_durations: bool,
+    /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
+    pub(crate) not_serving_during_defrag: bool,
+    /// Whether etcd's v2 API is served, and where the permissions of its requests are checked. `None` disables the v2
+    /// API.
     pub(crate) v2: Option<V2Auth>,
-    /// Becomes true when the member is about to stop. Calls that may last for ever end then.
-    pub(crate) closing: Watched<bool>,
+    /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
+    pub(crate) closing: WatchedValue<bool>,
 }
 
-/// What each kind of listener answers.
-pub(crate) struct Answers {
-    /// gRPC; over HTTP/2, requests for nothing of it are unknown.
+/// HTTP and gRPC routers of one member, one for each kind of listener.
+pub(crate) struct ApiRouters {
+    /// Router for the gRPC services. It answers an HTTP/2 request that matches no service with gRPC's error for an
+    /// unknown method.
     pub(crate) grpc: Router,
-    /// What is asked by those who watch over the member.
-    pub(crate) observation: Router,
-    /// What goes over the connections of gRPC's clients.
-    pub(crate) traffic: Arc<Traffic>,
+    /// Router for the monitoring endpoints: metrics and health checks.
+    pub(crate) monitoring: Router,
+    /// Byte counters for the connections of gRPC clients.
+    pub(crate) traffic: Arc<TrafficCounters>,
     http: Router,
-    rules: Arc<BrowserRules>,
+    rules: Arc<BrowserAccessRules>,
 }
 
-impl Answers {
-    /// Those of one member.
-    pub(crate) fn new(node: Node, credentials: Credentials, rules: Rules) -> Answers {
-        let traffic = Arc::<Traffic>::default();
-        let telling = service::Telling {
-            times_calls: rules.times_calls,
+impl ApiRouters {
+    /// Builds the routers of one member.
+    pub(crate) fn new(
+        node: Node,
+        credentials: CredentialVerifiers,
+        options: ApiOptions,
+    ) -> ApiRouters {
+        let traffic = Arc::<TrafficCounters>::default();
+        let monitoring_options = service::MonitoringOptions {
+            record_call_durations: options.record_call_durations,
             traffic: Arc::clone(&traffic),
-            yields_to_defragment: rules.yields_to_defragment,
-            closing: rules.closing,
+            not_serving_during_defrag: options.not_serving_during_defrag,
+            closing: options.closing,
         };
-        let api = Arc::new(service::Api::new(node, credentials, telling));
+        let api = Arc::new(service::Api::new(node, credentials, monitoring_options));
         let grpc = grpc::router(Arc::clone(&api));
-        let calls = rules.gateway.then(|| grpc.clone());
-        Answers {
+        let gateway_services = options.gateway.then(|| grpc.clone());
+        ApiRouters {
             grpc,
-            http: http::router(Arc::clone(&api), calls, rules.v2),
-            observation: http::observation(api),
+            http: http::router(Arc::clone(&api), gateway_services, options.v2),
+            monitoring: http::monitoring_router(api),
             traffic,
-            rules: Arc::new(rules.browsers),
+            rules: Arc::new(options.browsers),
         }
     }
 
-    /// Everything that clients ask without gRPC, over connections that are secured or not.
+    /// Returns the router for plain HTTP (non-gRPC) requests. `secure` says whether the listener uses TLS.
     pub(crate) fn http(&self, secure: bool) -> Router {
-        http::guarded(self.http.clone(), Arc::clone(&self.rules), secure)
+        http::with_browser_rules(self.http.clone(), Arc::clone(&self.rules), secure)
     }
 }

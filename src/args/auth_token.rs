@@ -1,4 +1,4 @@
-//! `--auth-token`: `simple`, or `jwt` with its options as etcd takes them (`server/auth/options.go`).
+//! Parses `--auth-token`: `simple`, or `jwt` with the same options as in etcd (`server/auth/options.go`).
 
 use super::duration::duration;
 use gatehouse::credential::jwt::{Jwt, JwtError};
@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// How long signed tokens live if nothing is said.
-const TTL: Duration = Duration::from_secs(300);
+/// Default lifetime of a JWT.
+const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
-/// Which tokens logins get.
+/// Value of the `--auth-token` flag. It selects the kind of token that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AuthToken {
-    /// Random text, known to every member.
+pub(crate) enum AuthTokenFlagValue {
+    /// Simple tokens, as in etcd: random strings that every member can look up in the replicated state.
     Simple,
-    /// Signed text.
+    /// Signed JSON Web Tokens.
     Jwt(JwtOptions),
 }
 
-/// What `jwt,…` says.
+/// Options of `--auth-token=jwt,…`: key files, signing method and token lifetime.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JwtOptions {
     public: Option<PathBuf>,
@@ -27,14 +27,14 @@ pub(crate) struct JwtOptions {
     ttl: Option<Duration>,
 }
 
-impl FromStr for AuthToken {
+impl FromStr for AuthTokenFlagValue {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<AuthToken, String> {
+    fn from_str(text: &str) -> Result<AuthTokenFlagValue, String> {
         let mut parts = text.split(',');
         match parts.next() {
-            Some("simple") if text == "simple" => Ok(AuthToken::Simple),
-            Some("jwt") => options(parts).map(AuthToken::Jwt),
+            Some("simple") if text == "simple" => Ok(AuthTokenFlagValue::Simple),
+            Some("jwt") => options(parts).map(AuthTokenFlagValue::Jwt),
             _ => {
                 Err("must be 'simple' or 'jwt,sign-method=…,priv-key=…,pub-key=…,ttl=…'".to_owned())
             }
@@ -48,21 +48,21 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
         let (name, value) = part
             .split_once('=')
             .filter(|(_, value)| !value.is_empty() && !value.contains('='))
-            .ok_or_else(|| format!("'{part}' is not option=value"))?;
-        let again = match name {
+            .ok_or_else(|| format!("'{part}' must have the form option=value"))?;
+        let is_duplicate = match name {
             "pub-key" => options.public.replace(value.into()).is_some(),
             "priv-key" => options.private.replace(value.into()).is_some(),
             "sign-method" => !std::mem::replace(&mut options.method, value.into()).is_empty(),
             "ttl" => {
                 let ttl = duration(value).map_err(|reason| format!("ttl: {reason}"))?;
                 if ttl < Duration::from_secs(1) {
-                    return Err("ttl: at least one second".to_owned());
+                    return Err("ttl: must be at least one second".to_owned());
                 }
                 options.ttl.replace(ttl).is_some()
             }
             _ => return Err(format!("unknown option '{name}'")),
         };
-        if again {
+        if is_duplicate {
             return Err(format!("'{name}' is given twice"));
         }
     }
@@ -73,17 +73,17 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
 }
 
 impl JwtOptions {
-    /// Reads the keys.
+    /// Reads the key files that the options name, and returns a `Jwt` that signs and verifies tokens with those keys.
     ///
     /// # Errors
-    /// Which file or option is wrong, and how; nothing of a key's content.
+    /// Returns a message that names the invalid file or option. The message never includes key material.
     pub(crate) fn load(&self) -> Result<Jwt, String> {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
         };
         let private = self.private.as_deref().map(read).transpose()?;
         let public = self.public.as_deref().map(read).transpose()?;
-        let ttl = self.ttl.unwrap_or(TTL);
+        let ttl = self.ttl.unwrap_or(DEFAULT_JWT_TTL);
         Jwt::new(&self.method, private.as_deref(), public.as_deref(), ttl)
             .map_err(|error: JwtError| error.to_string())
     }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_are_read_as_etcd_writes_them() {
+    fn auth_token_flag_accepts_the_same_syntax_as_etcd() {
         let all = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1h30m";
         let expected = JwtOptions {
             public: Some("a.pub".into()),
@@ -102,37 +102,46 @@ mod tests {
             method: "RS256".to_owned(),
             ttl: Some(Duration::from_secs(5400)),
         };
-        assert_eq!(all.parse(), Ok(AuthToken::Jwt(expected)));
-        assert_eq!("simple".parse(), Ok(AuthToken::Simple));
+        assert_eq!(all.parse(), Ok(AuthTokenFlagValue::Jwt(expected)));
+        assert_eq!("simple".parse(), Ok(AuthTokenFlagValue::Simple));
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn error_for_invalid_auth_token_flag_names_the_bad_option() {
         for (text, expected) in [
             ("", "must be 'simple' or"),
             ("simple,ttl=3s", "must be 'simple' or"),
             ("jwt", "sign-method is missing"),
-            ("jwt,sign-method", "'sign-method' is not option=value"),
-            ("jwt,sign-method=", "'sign-method=' is not option=value"),
+            (
+                "jwt,sign-method",
+                "'sign-method' must have the form option=value",
+            ),
+            (
+                "jwt,sign-method=",
+                "'sign-method=' must have the form option=value",
+            ),
             (
                 "jwt,sign-method=a=b",
-                "'sign-method=a=b' is not option=value",
+                "'sign-method=a=b' must have the form option=value",
             ),
             (
                 "jwt,sign-method=RS256,sign-method=RS256",
                 "'sign-method' is given twice",
             ),
             ("jwt,sign-method=RS256,ttl=soon", "ttl: "),
-            ("jwt,sign-method=RS256,ttl=0s", "ttl: at least one second"),
+            (
+                "jwt,sign-method=RS256,ttl=0s",
+                "ttl: must be at least one second",
+            ),
             ("jwt,sign-method=RS256,kid=7", "unknown option 'kid'"),
         ] {
-            let error = text.parse::<AuthToken>().unwrap_err();
+            let error = text.parse::<AuthTokenFlagValue>().unwrap_err();
             assert!(error.starts_with(expected), "{text}: {error}");
         }
-        let missing: AuthToken = "jwt,sign-method=RS256,priv-key=/nowhere/a.key"
+        let missing: AuthTokenFlagValue = "jwt,sign-method=RS256,priv-key=/nowhere/a.key"
             .parse()
             .unwrap();
-        let AuthToken::Jwt(options) = missing else {
+        let AuthTokenFlagValue::Jwt(options) = missing else {
             panic!()
         };
         assert!(

@@ -1,15 +1,16 @@
-//! Flags that say who a member is and which cluster it begins with: the server has them, and so has `restore`.
+//! Flags that identify a member and its initial cluster. The server and `restore` share them.
 
 use super::error::ArgsError;
-use super::url::{HttpUrl, NamedUrl, joined};
+use super::url::{HttpUrl, MemberNameAndUrl, joined};
 use gatehouse::config::{Member, cluster_id};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Members of one cluster: raft sends every entry to each of them.
+/// Maximum number of members in `--initial-cluster`. The limit exists because the leader sends every log entry to each
+/// member.
 const MEMBERS_MAX: usize = 9;
 
-/// Who the member is, and who the others are.
+/// Flags that set the member's name, its data directory and the members of the initial cluster.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct ClusterArgs {
     /// Name of this member.
@@ -30,14 +31,15 @@ pub(super) struct ClusterArgs {
     )]
     initial_advertise_peer_urls: Vec<HttpUrl>,
 
-    /// All members as name=URL, comma-separated; repeat the name for each further URL [default: this member alone].
+    /// All members of the initial cluster as name=URL, comma-separated; list a member once for each of its URLs
+    /// [default: this member alone].
     #[arg(
         long,
         env = "ETCD_INITIAL_CLUSTER",
         value_name = "MEMBERS",
         value_delimiter = ','
     )]
-    initial_cluster: Option<Vec<NamedUrl>>,
+    initial_cluster: Option<Vec<MemberNameAndUrl>>,
 
     /// Text that distinguishes this cluster from others with the same addresses.
     #[arg(
@@ -51,49 +53,50 @@ pub(super) struct ClusterArgs {
 }
 
 impl ClusterArgs {
-    /// What the member is called.
+    /// Returns the member's name.
     ///
     /// # Errors
-    /// [`ArgsError`] for a name that cannot be one.
+    /// Returns an [`ArgsError`] if the name is empty or contains a forbidden character.
     pub(super) fn name(&self) -> Result<&str, ArgsError> {
-        let misplaced = |c: char| c.is_control() || "/\\,=".contains(c);
-        if self.name.is_empty() || self.name.contains(misplaced) {
-            // It is part of a path, of --initial-cluster and of log lines.
-            let reason = "must not be empty, and no '/', '\\', ',', '=' or control character may stand in it";
+        let is_forbidden = |c: char| c.is_control() || "/\\,=".contains(c);
+        if self.name.is_empty() || self.name.contains(is_forbidden) {
+            // The name is used in a path, in `--initial-cluster` and in log lines.
+            let reason = "must not be empty or contain '/', '\\', ',', '=' or a control character";
             return Err(ArgsError::new("name", self.name.escape_default(), reason));
         }
         Ok(&self.name)
     }
 
-    /// Where its data lies.
+    /// Returns the path of the data directory, which defaults to `NAME.etcd`.
     pub(super) fn data_dir(&self) -> PathBuf {
         let default = || PathBuf::from(format!("{}.etcd", self.name));
         self.data_dir.clone().unwrap_or_else(default)
     }
 
-    /// Every URL at which a member is reached by others.
+    /// Returns all peer URLs that the flags mention: the URLs that this member advertises, followed by the URLs in
+    /// `--initial-cluster`.
     pub(super) fn peer_urls(&self) -> impl Iterator<Item = &HttpUrl> {
         let listed = self.initial_cluster.iter().flatten();
         let own = self.initial_advertise_peer_urls.iter();
         own.chain(listed.map(|member| &member.url))
     }
 
-    /// The cluster's id and this member's.
+    /// Returns the cluster id and this member's id.
     pub(super) fn ids(&self, members: &[Member]) -> (u64, u64) {
         let token = &self.initial_cluster_token;
         let own = member(&self.name, &self.initial_advertise_peer_urls, token);
         (cluster_id(members, token), own.id)
     }
 
-    /// All members by id.
+    /// Returns the members of the initial cluster, sorted by id.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
+    /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(super) fn members(&self) -> Result<Vec<Member>, ArgsError> {
         let mut own = self.initial_advertise_peer_urls.clone();
         own.sort_unstable();
         own.dedup();
-        let named = |url: &HttpUrl| NamedUrl {
+        let named = |url: &HttpUrl| MemberNameAndUrl {
             name: self.name.clone(),
             url: url.clone(),
         };
@@ -101,7 +104,7 @@ impl ClusterArgs {
         let listed = self.initial_cluster.clone().unwrap_or_else(alone);
         let bad = |reason: String| Err(ArgsError::new("initial-cluster", joined(&listed), reason));
         let mut members: BTreeMap<&str, Vec<HttpUrl>> = BTreeMap::new();
-        for (at, NamedUrl { name, url }) in listed.iter().enumerate() {
+        for (at, MemberNameAndUrl { name, url }) in listed.iter().enumerate() {
             if listed[..at].iter().any(|other| other.url == *url) {
                 return bad(format!("the URL {url} appears twice"));
             }
@@ -112,10 +115,18 @@ impl ClusterArgs {
             return bad(format!("more than {MEMBERS_MAX} members"));
         }
         match members.get(self.name.as_str()) {
-            None => return bad(format!("this member, --name '{}', is not in it", self.name)),
+            None => {
+                return bad(format!(
+                    "does not contain this member (--name '{}')",
+                    self.name
+                ));
+            }
             Some(listed) if *listed != own => {
                 let listed = joined(listed);
-                let reason = format!("--initial-cluster says {listed} for member '{}'", self.name);
+                let reason = format!(
+                    "--initial-cluster lists {listed} for member '{}'",
+                    self.name
+                );
                 let flag = "initial-advertise-peer-urls";
                 return Err(ArgsError::new(flag, joined(&own), reason));
             }
@@ -129,7 +140,8 @@ impl ClusterArgs {
     }
 }
 
-/// A member. All others must see its URLs in one order, in whatever order they are given, since the first gives it its id.
+/// Builds a `Member` from its name and its peer URLs. The member id is derived from the first URL. The URLs are
+/// therefore sorted first, so that all members compute the same id regardless of the order in their flags.
 fn member(name: &str, urls: &[HttpUrl], cluster_token: &str) -> Member {
     let mut urls: Vec<&HttpUrl> = urls.iter().collect();
     urls.sort_unstable();

@@ -1,4 +1,4 @@
-//! Flags about compaction that nobody has to ask for, as etcd has them.
+//! Flags for automatic compaction, with the same meaning as in etcd.
 
 use super::duration::duration;
 use super::error::ArgsError;
@@ -6,14 +6,15 @@ use clap::ValueEnum;
 use gatehouse::config::Retention;
 use std::time::Duration;
 
-/// Shortest time that can be kept: the revision is looked at ten times in it.
+/// Shortest period of time that `--auto-compaction-retention` accepts. The limit exists because the member samples the
+/// current revision ten times in each period.
 const RETENTION_MIN: Duration = Duration::from_millis(1);
 
-/// What is kept of the past of keys.
+/// Flags that set how much key history automatic compaction retains.
 #[derive(clap::Args, Clone, Debug)]
 pub(super) struct CompactionArgs {
-    /// How much history of keys is kept. By time: hours, or a duration such as 5m or 1h30m. By revision: a number of revisions. 0
-    /// keeps everything.
+    /// Amount of key history to keep. In periodic mode: hours, or a duration such as 5m or 1h30m. In revision mode: a
+    /// number of revisions. 0 keeps everything.
     #[arg(
         long,
         env = "ETCD_AUTO_COMPACTION_RETENTION",
@@ -23,37 +24,37 @@ pub(super) struct CompactionArgs {
     )]
     auto_compaction_retention: String,
 
-    /// What --auto-compaction-retention counts.
+    /// Whether --auto-compaction-retention is a time or a number of revisions.
     #[arg(long, env = "ETCD_AUTO_COMPACTION_MODE", default_value = "periodic")]
-    auto_compaction_mode: Mode,
+    auto_compaction_mode: CompactionMode,
 }
 
-/// What a retention counts.
+/// Value of `--auto-compaction-mode`: whether history is retained by time or by number of revisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Mode {
-    /// Keep the history of a period of time.
+enum CompactionMode {
+    /// Keep the key history of a period of time.
     Periodic,
     /// Keep a number of revisions.
     Revision,
 }
 
 impl CompactionArgs {
-    /// What was asked for.
+    /// Builds the retention policy for automatic compaction from the flags.
     ///
     /// # Errors
-    /// [`ArgsError`] where the retention does not fit the mode.
+    /// Returns an [`ArgsError`] if the retention value is invalid for the mode.
     pub(super) fn retention(&self) -> Result<Retention, ArgsError> {
         let text = self.auto_compaction_retention.as_str();
         let retention = match self.auto_compaction_mode {
-            Mode::Periodic => time(text),
-            Mode::Revision => revisions(text),
+            CompactionMode::Periodic => parse_time_retention(text),
+            CompactionMode::Revision => parse_revision_retention(text),
         };
         retention.map_err(|reason| ArgsError::new("auto-compaction-retention", text, reason))
     }
 }
 
-fn time(text: &str) -> Result<Retention, String> {
-    // A number alone means hours.
+fn parse_time_retention(text: &str) -> Result<Retention, String> {
+    // A number without a unit means hours.
     let is_number = text.parse::<i64>().is_ok_and(|hours| hours >= 0);
     let time = if is_number {
         duration(&format!("{text}h"))
@@ -69,7 +70,7 @@ fn time(text: &str) -> Result<Retention, String> {
     Ok(Retention::Time(time))
 }
 
-fn revisions(text: &str) -> Result<Retention, String> {
+fn parse_revision_retention(text: &str) -> Result<Retention, String> {
     match text.parse() {
         Ok(0) => Ok(Retention::Everything),
         Ok(count) if count > 0 => Ok(Retention::Revisions(count)),

@@ -1,8 +1,9 @@
-//! Times as etcd takes them: `1h30m`, `1.5h`, `300ms`.
+//! Parses durations in etcd's (Go's) syntax, such as `1h30m`, `1.5h` and `300ms`.
 
 use std::time::Duration;
 
-/// Units and their length in nanoseconds; `ms` before `m`, with which it begins.
+/// The units that a duration may use, each with its length in nanoseconds. The parser picks the first unit that matches
+/// the start of the text. `ms` must therefore be listed before `m`.
 const UNITS: [(&str, u128); 8] = [
     ("ns", 1),
     ("us", 1_000),
@@ -14,45 +15,47 @@ const UNITS: [(&str, u128); 8] = [
     ("h", 3_600_000_000_000),
 ];
 
-/// Digits behind a decimal point that matter: an hour has no more nanoseconds.
+/// Maximum number of digits after the decimal point that are read from a duration such as `1.5h`. Further digits are
+/// ignored. They amount to less than one nanosecond even for the largest unit, hours.
 const DECIMALS_MAX: usize = 13;
 
-/// Reads a time. Beyond etcd's own form, words are taken that people use: `2days`, `1h 30min`.
+/// Parses a duration in Go's syntax, or in a longer form such as `2days` or `1h 30min`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns a message that explains the problem if `text` is not a duration, or if the duration is too long.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let words = || {
+    let parse_long_form = || {
         humantime::parse_duration(text)
             .map(|time| time.as_nanos())
             .ok()
     };
-    let nanos = as_go(text)
-        .or_else(words)
-        .ok_or("must be a time, as 1h30m, 1.5h or 300ms")?;
-    // As many as etcd can count: 292 years.
+    let nanos = parse_go_duration(text)
+        .or_else(parse_long_form)
+        .ok_or("must be a duration such as 1h30m, 1.5h or 300ms")?;
+    // Like etcd, accept at most `i64::MAX` nanoseconds, which is 292 years.
     match i64::try_from(nanos) {
         Ok(nanos) => Ok(Duration::from_nanos(nanos.unsigned_abs())),
         Err(_) => Err("is too long".to_owned()),
     }
 }
 
-/// The nanoseconds of a time in etcd's own form.
-fn as_go(text: &str) -> Option<u128> {
+/// Parses a duration in Go's syntax into nanoseconds.
+fn parse_go_duration(text: &str) -> Option<u128> {
     let mut rest = text.strip_prefix('+').unwrap_or(text);
     if rest == "0" {
         return Some(0);
     }
     let mut nanos = None;
     while !rest.is_empty() {
-        let (part, after) = first_part(rest)?;
+        let (part, after) = parse_component(rest)?;
         (rest, nanos) = (after, Some(nanos.unwrap_or(0_u128).saturating_add(part)));
     }
     nanos
 }
 
-/// The nanoseconds of the first number with its unit, and what stands behind them.
-fn first_part(text: &str) -> Option<(u128, &str)> {
+/// Parses the first number and unit of a duration, such as `1h` in `1h30m`. Returns that part in nanoseconds, and the
+/// rest of the text.
+fn parse_component(text: &str) -> Option<(u128, &str)> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, rest) = text.split_at(end);
     let (unit, nanos) = UNITS.iter().find(|(unit, _)| rest.starts_with(unit))?;
@@ -76,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_etcd_reads_them() {
+    fn durations_are_parsed_as_in_etcd() {
         for (text, millis) in [
             ("0", 0),
             ("0s", 0),
@@ -100,8 +103,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
-        let form = "must be a time, as 1h30m, 1.5h or 300ms";
+    fn malformed_and_overflowing_durations_are_rejected() {
+        let form = "must be a duration such as 1h30m, 1.5h or 300ms";
         for (text, reason) in [
             ("", form),
             ("5", form),

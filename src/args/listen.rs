@@ -1,9 +1,9 @@
-//! Flags that say where a member listens, and where its clients find it.
+//! Flags for a member's listen addresses and advertised client URLs.
 
 use super::cluster::ClusterArgs;
 use super::error::ArgsError;
-use super::tls::{Certificates, TlsArgs};
-use super::url::{ByScheme, HttpUrl, by_scheme, joined, one_scheme};
+use super::tls::{CertificateSource, TlsArgs};
+use super::url::{HttpUrl, ListenAddresses, joined, require_same_scheme, split_by_scheme};
 use std::net::{Ipv4Addr, SocketAddr};
 
 #[derive(clap::Args, Debug)]
@@ -17,7 +17,7 @@ pub(super) struct ListenArgs {
     )]
     listen_client_urls: Option<Vec<HttpUrl>>,
 
-    /// Where clients reach this member, comma-separated; needed with --listen-client-urls.
+    /// URLs at which clients reach this member, comma-separated; required if --listen-client-urls is given.
     #[arg(
         long,
         env = "ETCD_ADVERTISE_CLIENT_URLS",
@@ -37,41 +37,48 @@ pub(super) struct ListenArgs {
     listen_peer_urls: Vec<HttpUrl>,
 }
 
-/// Where a member is found.
-pub(super) struct Places {
-    pub(super) clients: ByScheme,
-    pub(super) peers: ByScheme,
-    /// Certificates for clients and for other members, where URLs ask for them.
-    pub(super) tls: [Option<Certificates>; 2],
-    /// Whether the other members are reached over TLS.
-    pub(super) reaches_secured: bool,
-    /// What clients are told, and other members say of this one.
+/// The validated network settings of a member: its listen addresses, its advertised URLs and its TLS certificates.
+pub(super) struct MemberEndpoints {
+    pub(super) clients: ListenAddresses,
+    pub(super) peers: ListenAddresses,
+    /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
+    /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
+    pub(super) tls: [Option<CertificateSource>; 2],
+    /// Whether this member connects to its peers over TLS.
+    pub(super) peers_use_tls: bool,
+    /// Client URLs that this member advertises to clients and peers.
     pub(super) advertised: Vec<String>,
 }
 
 impl ListenArgs {
-    /// All that was said of places.
+    /// Validates the URL flags and returns the member's endpoints.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
-    pub(super) fn places(&self, cluster: &ClusterArgs, tls: &TlsArgs) -> Result<Places, ArgsError> {
+    /// Returns an [`ArgsError`] that names the first invalid flag.
+    pub(super) fn endpoints(
+        &self,
+        cluster: &ClusterArgs,
+        tls: &TlsArgs,
+    ) -> Result<MemberEndpoints, ArgsError> {
         let clients = self.listen_client_urls.as_deref().unwrap_or_default();
         let advertised = self.advertise_client_urls.as_deref().unwrap_or_default();
-        let secured = clients.iter().any(|url| url.secure);
-        let tls_clients = tls.clients(secured, &[clients, advertised].concat())?;
-        let reached: Vec<HttpUrl> = cluster.peer_urls().cloned().collect();
-        let reaches_secured = one_scheme("initial-advertise-peer-urls", &reached)?;
+        let clients_use_tls = clients.iter().any(|url| url.secure);
+        let tls_clients =
+            tls.client_certificate_source(clients_use_tls, &[clients, advertised].concat())?;
+        let peer_urls: Vec<HttpUrl> = cluster.peer_urls().cloned().collect();
+        let peers_use_tls = require_same_scheme("initial-advertise-peer-urls", &peer_urls)?;
         let peers = &self.listen_peer_urls;
-        if peers.iter().all(|url| url.secure != reaches_secured) {
-            let reason = "no URL here has the scheme of --initial-advertise-peer-urls";
+        if peers.iter().all(|url| url.secure != peers_use_tls) {
+            let reason =
+                "at least one URL must have the same scheme as --initial-advertise-peer-urls";
             return Err(ArgsError::new("listen-peer-urls", joined(peers), reason));
         }
-        let tls_peers = tls.peers(peers.iter().any(|url| url.secure), peers)?;
-        Ok(Places {
+        let tls_peers = tls.peer_certificate_source(peers.iter().any(|url| url.secure), peers)?;
+        Ok(MemberEndpoints {
             clients: self.clients()?,
-            peers: by_scheme("listen-peer-urls", peers)?,
+            peers: split_by_scheme("listen-peer-urls", peers)?,
             tls: [tls_clients, tls_peers],
-            reaches_secured,
+            peers_use_tls,
             advertised: match &self.advertise_client_urls {
                 Some(urls) => urls.iter().map(HttpUrl::to_string).collect(),
                 None => vec!["http://localhost:2379".to_owned()],
@@ -79,16 +86,16 @@ impl ListenArgs {
         })
     }
 
-    fn clients(&self) -> Result<ByScheme, ArgsError> {
+    fn clients(&self) -> Result<ListenAddresses, ArgsError> {
         let Some(urls) = &self.listen_client_urls else {
             let default = SocketAddr::from((Ipv4Addr::LOCALHOST, 2379));
             return Ok((vec![default], Vec::new()));
         };
         if self.advertise_client_urls.is_none() {
-            // As in etcd: an address to listen at (0.0.0.0, say) is often none to connect to.
+            // etcd requires this too, because clients often cannot connect to a listen address such as 0.0.0.0.
             let reason = "--advertise-client-urls is required when this is given";
             return Err(ArgsError::new("listen-client-urls", joined(urls), reason));
         }
-        by_scheme("listen-client-urls", urls)
+        split_by_scheme("listen-client-urls", urls)
     }
 }

@@ -1,11 +1,11 @@
-//! Flags about the log: how much of it, in which form, and where to.
+//! Flags for the log level, format and outputs.
 
 use clap::ValueEnum;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// What is logged.
+/// Flags that configure logging.
 #[derive(clap::Args, Debug)]
 pub(super) struct LogArgs {
     /// Least severe messages to log.
@@ -17,19 +17,19 @@ pub(super) struct LogArgs {
     )]
     log_level: LogLevel,
 
-    /// As --log-level=debug.
+    /// Same as --log-level=debug.
     #[arg(long, env = "ETCD_DEBUG", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     debug: bool,
 
-    /// Other levels for parts of the server, by etcd's names for them: `auth=DEBUG,raft=WARNING`, or `*` for all.
+    /// Log levels for parts of the server, by etcd's package names: `auth=DEBUG,raft=WARNING`, or `*` for all.
     #[arg(
         long,
         env = "ETCD_LOG_PACKAGE_LEVELS",
         value_name = "LEVELS",
         value_delimiter = ','
     )]
-    log_package_levels: Vec<PackageLevel>,
+    log_package_levels: Vec<LogLevelForPackage>,
 
     /// Where the log goes, comma-separated: `stderr`, `stdout`, or files, which are appended to; `default` is standard error.
     #[arg(
@@ -41,16 +41,16 @@ pub(super) struct LogArgs {
     )]
     log_outputs: Vec<LogOutput>,
 
-    /// Form of the log's lines [default: console, and json with --logger=zap].
+    /// Format of log lines [default: console, and json with --logger=zap].
     #[arg(long, env = "ETCD_LOG_FORMAT")]
     log_format: Option<LogFormat>,
 
-    /// Format of the log, by the names of etcd's libraries: `zap` for json, `capnslog` for console.
+    /// Log format, given as the name of one of etcd's logging libraries: `zap` means json, `capnslog` means console.
     #[arg(long, env = "ETCD_LOGGER", default_value = "capnslog")]
-    logger: Logger,
+    logger: EtcdLoggingLibrary,
 }
 
-/// How much is logged.
+/// Minimum severity of the messages that are logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogLevel {
     Trace,
@@ -63,58 +63,61 @@ pub(crate) enum LogLevel {
     Error,
 }
 
-/// Form of a line.
+/// Format of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LogFormat {
-    /// Text for people.
+    /// Human-readable text.
     Console,
     /// One JSON object per line, with etcd's field names.
     Json,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Logger {
+enum EtcdLoggingLibrary {
     Zap,
     Capnslog,
 }
 
-/// Where lines go.
+/// A destination for log lines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LogOutput {
     /// Standard error.
     Stderr,
     /// Standard output.
     Stdout,
-    /// The end of a file.
+    /// A file, to which lines are appended.
     File(PathBuf),
 }
 
-/// The level of a part of the server.
+/// One item of `--log-package-levels`, such as `auth=DEBUG`. It sets the log level for the code that corresponds to one
+/// etcd package.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct PackageLevel {
-    /// The modules of this name; none if etcd's name has no counterpart here.
+struct LogLevelForPackage {
+    /// Path of the Gatehouse module that corresponds to the named etcd package. It is `None` if no module corresponds
+    /// to that package.
     target: Option<&'static str>,
     level: LogLevel,
 }
 
-/// What the program needs to know to log.
+/// Validated logging settings: levels, outputs and format.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Log {
-    /// Least severe messages.
+pub(crate) struct LogSettings {
+    /// Minimum severity of the messages that are logged.
     pub(crate) level: LogLevel,
-    /// The same for modules, by the beginning of their names; the longest counts.
+    /// Log levels that apply to individual modules. Each item pairs a prefix of a module path with a level. If several
+    /// prefixes match a module, the longest one applies.
     pub(crate) targets: Vec<(&'static str, LogLevel)>,
-    /// Each of them once.
+    /// Destinations of the log, without duplicates.
     pub(crate) outputs: Vec<LogOutput>,
     pub(crate) format: LogFormat,
 }
 
-/// All that this server says itself.
-pub(crate) const SERVER: &str = "gatehouse";
+/// Prefix of the `tracing` target of every message that Gatehouse's own code logs.
+pub(crate) const SERVER_TARGET: &str = "gatehouse";
 
-/// Etcd's packages, and the modules that do their work.
+/// Maps each etcd package name that `--log-package-levels` accepts to the Gatehouse module that does the same job.
 const PACKAGES: [(&str, &str); 11] = [
-    ("*", SERVER),
+    ("*", SERVER_TARGET),
     ("etcdmain", "gatehouse::program"),
     ("embed", "gatehouse::server"),
     ("etcdserver", "gatehouse::node"),
@@ -128,24 +131,24 @@ const PACKAGES: [(&str, &str); 11] = [
 ];
 
 impl LogArgs {
-    /// What was asked for, or the defaults.
-    pub(super) fn log(&self) -> Log {
+    /// Builds the logging settings from the flags.
+    pub(super) fn log(&self) -> LogSettings {
         let mut outputs = self.log_outputs.clone();
         outputs.sort_unstable();
         outputs.dedup();
         let levels = self.log_package_levels.iter();
         let by_logger = match self.logger {
-            Logger::Zap => LogFormat::Json,
-            Logger::Capnslog => LogFormat::Console,
+            EtcdLoggingLibrary::Zap => LogFormat::Json,
+            EtcdLoggingLibrary::Capnslog => LogFormat::Console,
         };
-        Log {
+        LogSettings {
             level: if self.debug {
                 LogLevel::Debug
             } else {
                 self.log_level
             },
             targets: levels
-                .filter_map(|it| Some((it.target?, it.level)))
+                .filter_map(|package| Some((package.target?, package.level)))
                 .collect(),
             outputs,
             format: self.log_format.unwrap_or(by_logger),
@@ -158,7 +161,7 @@ impl FromStr for LogOutput {
 
     fn from_str(text: &str) -> Result<LogOutput, Infallible> {
         Ok(match text {
-            // The journal reads what services write there.
+            // The systemd journal captures the standard error of services.
             "default" | "stderr" | "systemd/journal" => LogOutput::Stderr,
             "stdout" => LogOutput::Stdout,
             path => LogOutput::File(path.into()),
@@ -166,15 +169,15 @@ impl FromStr for LogOutput {
     }
 }
 
-impl FromStr for PackageLevel {
+impl FromStr for LogLevelForPackage {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<PackageLevel, String> {
+    fn from_str(text: &str) -> Result<LogLevelForPackage, String> {
         let (package, level) = text.split_once('=').ok_or("must be PACKAGE=LEVEL")?;
         let level = LogLevel::from_str(level.trim(), true)?;
         let known = PACKAGES.iter().find(|(known, _)| *known == package.trim());
         let target = known.map(|(_, target)| *target);
-        Ok(PackageLevel { target, level })
+        Ok(LogLevelForPackage { target, level })
     }
 }
 
@@ -184,19 +187,19 @@ mod tests {
     use clap::Parser as _;
 
     #[derive(Debug, clap::Parser)]
-    struct Line {
+    struct LogFlagsTestParser {
         #[command(flatten)]
         log: LogArgs,
     }
 
-    fn log(line: &str) -> Result<Log, String> {
+    fn log(line: &str) -> Result<LogSettings, String> {
         let words = std::iter::once("gatehouse").chain(line.split_whitespace());
-        let line = Line::try_parse_from(words).map_err(|error| error.to_string())?;
+        let line = LogFlagsTestParser::try_parse_from(words).map_err(|error| error.to_string())?;
         Ok(line.log.log())
     }
 
     #[test]
-    fn levels_are_etcds_of_any_release() {
+    fn log_level_flags_from_every_etcd_release_are_accepted() {
         for (line, level) in [
             ("", LogLevel::Info),
             ("--log-level=warn", LogLevel::Warn),
@@ -209,7 +212,7 @@ mod tests {
         }
         let by_part = log("--log-package-levels=*=WARNING,auth=DEBUG,pkg/flags=TRACE");
         let expected = [
-            (SERVER, LogLevel::Warn),
+            (SERVER_TARGET, LogLevel::Warn),
             ("gatehouse::credential", LogLevel::Debug),
         ];
         assert_eq!(by_part.unwrap().targets, expected);
@@ -221,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn each_output_is_written_once() {
+    fn duplicate_log_outputs_are_merged() {
         let file = |path: &str| LogOutput::File(path.into());
         for (line, outputs) in [
             ("", vec![LogOutput::Stderr]),
@@ -239,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn the_form_of_lines_follows_etcds_library() {
+    fn default_log_format_depends_on_the_logger_flag() {
         for (line, format) in [
             ("", LogFormat::Console),
             ("--logger=zap", LogFormat::Json),

@@ -1,16 +1,18 @@
-//! The command line: etcd's flag names, etcd's `ETCD_*` variables, etcd's defaults. [`given`] brings what was said into one list,
-//! [`table`] knows what becomes of each flag, and [`Args`] has those that work. What was typed becomes [`Settings`] once, here;
-//! nothing further in reads arguments or the environment.
+//! Command-line parsing, with etcd's flag names, `ETCD_*` variables and defaults.
+//!
+//! [`input`] merges flags, variables and the configuration file into one list, [`table`] defines how each of etcd's
+//! flags is handled, and [`Args`] declares the supported ones. The input is validated into [`ServerSettings`] once, here. No
+//! other module of the server reads arguments or the environment.
 
 mod auth_token;
 mod clients;
 mod cluster;
 pub(crate) mod commands;
 mod compaction;
-mod comparisons;
+mod corruption_check;
 mod duration;
 mod error;
-pub(crate) mod given;
+pub(crate) mod input;
 mod listen;
 pub(crate) mod log;
 pub(crate) mod table;
@@ -18,50 +20,52 @@ mod tls;
 mod url;
 pub(crate) mod usage;
 
-pub(crate) use auth_token::AuthToken;
+pub(crate) use auth_token::AuthTokenFlagValue;
 use clap::builder::RangedU64ValueParser;
 use clap::{Parser, ValueEnum};
-use clients::ClientArgs;
+use clients::ClientConnectionArgs;
 use clients::http::HttpArgs;
-use clients::observation::ObservationArgs;
+use clients::monitoring::MonitoringArgs;
 use cluster::ClusterArgs;
-use commands::Command;
+use commands::CliSubcommand;
 use compaction::CompactionArgs;
-use comparisons::ComparisonArgs;
+use corruption_check::CorruptionCheckArgs;
 use duration::duration;
 use error::ArgsError;
 use gatehouse::config::{
-    Config, Extras, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
+    Config, ExtraConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
     TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchRules,
 };
 use gatehouse::platform::TlsRules;
-use gatehouse::state::{NotAVersion, Version};
+use gatehouse::state::{ParseVersionError, Version};
 use listen::ListenArgs;
-use log::{Log, LogArgs};
+use log::{LogArgs, LogSettings};
 use std::path::PathBuf;
 use std::time::Duration;
-pub(crate) use tls::Certificates;
+pub(crate) use tls::CertificateSource;
 
-/// Longest election timeout, milliseconds: etcd's bound.
+/// Maximum `--election-timeout`, in milliseconds. The limit is etcd's.
 const ELECTION_TIMEOUT_MS_MAX: u64 = 50_000;
 
-/// Longest `--auth-token-ttl`, seconds: etcd takes any 32-bit number.
+/// Maximum value of `--auth-token-ttl`, in seconds. etcd accepts any 32-bit number.
 const TOKEN_TTL_SECS_MAX: u64 = u32::MAX as u64;
 
-/// Largest `--max-txn-ops`: a transaction holds up every member for as long as it is applied.
+/// Maximum value of `--max-txn-ops`. The limit exists because a member can do no other work while it applies a
+/// transaction, and every member applies each transaction.
 const TXN_OPS_MAX: u64 = 65_536;
 
-/// Largest `--snapshot-count`: a start reads the whole log.
+/// Maximum value of `--snapshot-count`. The limit exists because a member reads the whole raft log when it starts.
 const SNAPSHOT_COUNT_MAX: u64 = 100_000_000;
 
-/// Shortest `--watch-progress-notify-interval`: each watch that asks for it is sent a message as often.
+/// Minimum value of `--watch-progress-notify-interval`. The limit bounds the load on the server, which may have to send
+/// one message per interval to every watch that has requested progress notifications.
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
 
-/// Longest `--watch-progress-notify-interval`.
+/// Maximum `--watch-progress-notify-interval`.
 const PROGRESS_MAX: Duration = Duration::from_hours(24);
 
-/// The quota if nothing is said: etcd's.
-const QUOTA_BYTES: u64 = 2 << 30;
+/// Default of `--quota-backend-bytes`, as in etcd.
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// An etcd-v3-compatible key-value server with authentication.
 #[derive(Debug, Parser)]
@@ -70,15 +74,15 @@ const QUOTA_BYTES: u64 = 2 << 30;
     version,
     max_term_width = 100,
     args_conflicts_with_subcommands = true,
-    after_long_help = table::others()
+    after_long_help = table::other_flags_help()
 )]
 pub(crate) struct Args {
-    /// What to do instead of serving.
+    /// Subcommand to run instead of the server.
     #[command(subcommand)]
-    pub(crate) command: Option<Command>,
+    pub(crate) command: Option<CliSubcommand>,
 
     #[command(flatten)]
-    read_before: ReadBefore,
+    read_before: ConfigFileAndFeatureGateArgs,
 
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -88,19 +92,19 @@ pub(crate) struct Args {
 
     /// `new` for a new cluster, `existing` for a member that was added to a running one.
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_STATE", default_value = "new")]
-    initial_cluster_state: ClusterState,
+    initial_cluster_state: InitialClusterState,
 
-    /// Tokens that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for signed ones. A member
-    /// without the private key verifies tokens but issues none.
+    /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
+    /// JWTs. A member without the private key verifies tokens but issues none.
     #[arg(
         long,
         env = "ETCD_AUTH_TOKEN",
         default_value = "simple",
         value_name = "KIND"
     )]
-    auth_token: AuthToken,
+    auth_token: AuthTokenFlagValue,
 
-    /// How long simple tokens live after their last use, seconds.
+    /// Lifetime of a simple token after its last use, in seconds.
     #[arg(long, env = "ETCD_AUTH_TOKEN_TTL", value_name = "SECONDS", default_value_t = TOKEN_TTL.as_secs(),
           value_parser = clap::value_parser!(u64).range(1..=TOKEN_TTL_SECS_MAX))]
     auth_token_ttl: u64,
@@ -110,33 +114,35 @@ pub(crate) struct Args {
           value_parser = clap::value_parser!(u32).range(4..=31))]
     bcrypt_cost: u32,
 
-    /// Time between a leader's heartbeats, milliseconds.
+    /// Time between a leader's heartbeats, in milliseconds.
     #[arg(long, env = "ETCD_HEARTBEAT_INTERVAL", value_name = "MS", default_value_t = 100,
           value_parser = clap::value_parser!(u64).range(1..=ELECTION_TIMEOUT_MS_MAX / 5))]
     heartbeat_interval: u64,
 
-    /// How long a member waits for a leader, milliseconds; at least five heartbeats.
+    /// Time without a leader after which a member starts an election, in milliseconds; at least five heartbeat
+    /// intervals.
     #[arg(long, env = "ETCD_ELECTION_TIMEOUT", value_name = "MS", default_value_t = 1000,
           value_parser = clap::value_parser!(u64).range(5..=ELECTION_TIMEOUT_MS_MAX))]
     election_timeout: u64,
 
-    /// Most operations in one transaction.
+    /// Maximum number of operations in one transaction.
     #[arg(long, env = "ETCD_MAX_TXN_OPS", value_name = "COUNT", default_value_t = 128,
           value_parser = RangedU64ValueParser::<usize>::new().range(1..=TXN_OPS_MAX))]
     max_txn_ops: usize,
 
-    /// Largest request, bytes.
+    /// Maximum size of a request, in bytes.
     #[arg(long, env = "ETCD_MAX_REQUEST_BYTES", value_name = "BYTES", default_value_t = 1_572_864,
           value_parser = RangedU64ValueParser::<usize>::new().range(1024..=REQUEST_BYTES_MAX as u64))]
     max_request_bytes: usize,
 
-    /// Applied entries after which old log entries are removed; a member that still needs them gets a snapshot.
+    /// Number of applied entries after which old raft log entries are removed; a member that still needs them gets a
+    /// snapshot.
     #[arg(long, env = "ETCD_SNAPSHOT_COUNT", value_name = "COUNT", default_value_t = SNAPSHOT_COUNT,
           value_parser = clap::value_parser!(u64).range(1..=SNAPSHOT_COUNT_MAX))]
     snapshot_count: u64,
 
-    /// Most bytes of keys and values, including old versions; beyond it, writes are refused. 0 for 2 GiB, below 0 for
-    /// no limit.
+    /// Maximum total size of keys and values in bytes, including old versions; beyond it, writes are refused. 0 means 2
+    /// GiB, and a negative value means no limit.
     #[arg(
         long,
         env = "ETCD_QUOTA_BACKEND_BYTES",
@@ -150,128 +156,134 @@ pub(crate) struct Args {
     compaction: CompactionArgs,
 
     #[command(flatten)]
-    clients: ClientArgs,
+    clients: ClientConnectionArgs,
 
     #[command(flatten)]
     http: HttpArgs,
 
     #[command(flatten)]
-    comparisons: ComparisonArgs,
+    comparisons: CorruptionCheckArgs,
 
     #[command(flatten)]
     tls: tls::TlsArgs,
 
-    /// When the permission for a watch is checked: at every auth change, which ends watches that are no longer allowed,
-    /// or only when it is created, as in etcd.
+    /// Point at which the permission for a watch is checked: at every auth change, which ends watches that are no
+    /// longer allowed, or only when the watch is created, as in etcd.
     #[arg(long, env = "ETCD_WATCH_AUTH", default_value = "changes")]
-    watch_auth: WatchAuth,
+    watch_auth: WatchAuthMode,
 
-    /// How often an idle watch gets a progress notification, if it asked for them; a number alone is in milliseconds.
+    /// Interval between progress notifications for an idle watch that requested them; a number without a unit means
+    /// milliseconds.
     #[arg(long, env = "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", value_name = "TIME", default_value = "10m",
           value_parser = progress_interval)]
     watch_progress_notify_interval: Duration,
 
-    /// Act as this earlier version, such as 0.1, so that the cluster version does not rise and members of that version can
-    /// join.
-    #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = emulated)]
+    /// Behave like this earlier Gatehouse version, such as 0.1, so that the cluster version is not raised and members
+    /// of that version can still join.
+    #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = parse_emulated_version)]
     emulated_version: Option<Version>,
 
     #[command(flatten)]
-    observation: ObservationArgs,
+    observation: MonitoringArgs,
 
     #[command(flatten)]
     log: LogArgs,
 }
 
-/// What has done its work when the other flags are read.
+/// The `--config-file` and `--feature-gates` flags. Gatehouse processes both itself before clap parses the other flags.
+/// They are declared here only so that clap accepts them and lists them in `--help`.
 #[derive(clap::Args, Debug)]
-struct ReadBefore {
+struct ConfigFileAndFeatureGateArgs {
     /// Configuration file in etcd's format (YAML); replaces all flags and variables.
     #[arg(long, env = "ETCD_CONFIG_FILE", value_name = "FILE")]
     config_file: Option<PathBuf>,
 
-    /// Features by their names, as `InitialCorruptCheck=true`, comma-separated.
+    /// Features to switch on or off, comma-separated, such as `InitialCorruptCheck=true`.
     #[arg(long, env = "ETCD_FEATURE_GATES", value_name = "FEATURES")]
     feature_gates: Option<String>,
 }
 
-/// Whether the cluster is being created.
+/// Value of `--initial-cluster-state`: whether the member starts a new cluster or joins an existing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ClusterState {
+enum InitialClusterState {
     /// Start a new cluster, or restart one of its members.
     New,
-    /// The member joins others that run already.
+    /// Join a cluster that is already running.
     Existing,
 }
 
-/// When the right to a watch is decided.
+/// Value of the `--watch-auth` flag. It selects when the server checks that a client has permission for its watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum WatchAuth {
-    /// At every change of auth.
+enum WatchAuthMode {
+    /// Check the permission at every auth change.
     Changes,
-    /// When it is created.
+    /// Check the permission only when the watch is created.
     Create,
 }
 
-/// What the server needs, validated.
+/// Validated settings of the server, built from the flags.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Settings {
-    /// How the member runs.
+pub(crate) struct ServerSettings {
+    /// Configuration of the member.
     pub(crate) config: Config,
-    pub(crate) extras: Extras,
-    /// Which tokens logins get.
-    pub(crate) auth_token: AuthToken,
-    /// Certificates for clients and for other members, where URLs ask for them.
-    pub(crate) tls: [Option<Certificates>; 2],
-    /// Revocation lists for clients and for other members.
-    pub(crate) revoked: [Option<PathBuf>; 2],
-    /// Whether the other members are reached over TLS.
-    pub(crate) reaches_secured: bool,
-    /// What is spoken with both.
+    pub(crate) extras: ExtraConfig,
+    /// Kind of auth token that a login returns: a simple token or a JWT.
+    pub(crate) auth_token: AuthTokenFlagValue,
+    /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
+    /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
+    pub(crate) tls: [Option<CertificateSource>; 2],
+    /// Certificate revocation lists for client and for peer connections, in that order.
+    pub(crate) crl_files: [Option<PathBuf>; 2],
+    /// Whether this member connects to its peers over TLS.
+    pub(crate) peers_use_tls: bool,
+    /// TLS versions and cipher suites for both client and peer connections.
     pub(crate) tls_rules: TlsRules,
-    /// Where its data lies.
+    /// Path of the member's data directory.
     pub(crate) data_dir: PathBuf,
-    /// What is logged, and where.
-    pub(crate) log: Log,
-    /// Flags that promise encryption where nothing is encrypted.
-    pub(crate) unused: Vec<&'static str>,
+    /// Log level, format and outputs.
+    pub(crate) log: LogSettings,
+    /// TLS flags that were given but have no effect, because no URL uses `https://`.
+    pub(crate) unused_tls_flags: Vec<&'static str>,
 }
 
 impl Args {
-    /// What the server needs, from what was typed. `cpus` is how many passwords may be hashed at a time.
+    /// Validates the flags and builds the server's settings from them. `cpus` sets how many passwords the server may
+    /// hash at the same time.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
-    pub(crate) fn settings(self, cpus: usize) -> Result<Settings, ArgsError> {
+    /// Returns an [`ArgsError`] that names the first invalid flag.
+    pub(crate) fn settings(self, cpus: usize) -> Result<ServerSettings, ArgsError> {
         let name = self.cluster.name()?.to_owned();
         let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
         if election < 5 * heartbeat {
-            let reason =
-                format!("must be at least five times --heartbeat-interval, {heartbeat} ms");
+            let reason = format!(
+                "must be at least five times --heartbeat-interval, which is {heartbeat} ms"
+            );
             return Err(ArgsError::new("election-timeout", election, reason));
         }
         let ttl = self.auth_token_ttl;
         if ttl * 1000 < u64::from(TOKEN_TTL_HEARTBEATS_MIN) * heartbeat {
-            let reason = format!("must be at least ten times --heartbeat-interval, {heartbeat} ms");
+            let reason =
+                format!("must be at least ten times --heartbeat-interval, which is {heartbeat} ms");
             return Err(ArgsError::new("auth-token-ttl", ttl, reason));
         }
         let members = self.cluster.members()?;
-        let places = self.listen.places(&self.cluster, &self.tls)?;
-        let [clients, peers] = &places.tls;
-        let unused = self.tls.unused(clients.is_some(), peers.is_some());
-        let secured = clients.is_some();
-        // Where it joins, only the cluster knows them.
+        let endpoints = self.listen.endpoints(&self.cluster, &self.tls)?;
+        let [clients, peers] = &endpoints.tls;
+        let unused = self.tls.unused_flags(clients.is_some(), peers.is_some());
+        let clients_use_tls = clients.is_some();
+        // A joining member learns both ids from the cluster.
         let (cluster_id, member_id) = match self.initial_cluster_state {
-            ClusterState::New => self.cluster.ids(&members),
-            ClusterState::Existing => (0, 0),
+            InitialClusterState::New => self.cluster.ids(&members),
+            InitialClusterState::Existing => (0, 0),
         };
-        let (listen_client, listen_client_plain) = places.clients;
-        let (listen_peer, listen_peer_plain) = places.peers;
+        let (listen_client, listen_client_plain) = endpoints.clients;
+        let (listen_peer, listen_peer_plain) = endpoints.peers;
         let config = Config {
             joins: self.joins(),
             cluster_id,
             name,
-            advertise_client: places.advertised,
+            advertise_client: endpoints.advertised,
             member_id,
             members,
             listen_client,
@@ -284,40 +296,42 @@ impl Args {
             token_limits: TOKEN_LIMITS,
             certificate_names: self.tls.client_cert_auth,
             watch: WatchRules {
-                rechecks: matches!(self.watch_auth, WatchAuth::Changes),
+                rechecks: matches!(self.watch_auth, WatchAuthMode::Changes),
                 progress: self.watch_progress_notify_interval,
             },
             max_txn_ops: self.max_txn_ops,
             max_request_bytes: self.max_request_bytes,
             snapshot_count: self.snapshot_count,
             quota_bytes: match self.quota_backend_bytes {
-                0 => QUOTA_BYTES,
+                0 => DEFAULT_QUOTA_BYTES,
                 bytes => u64::try_from(bytes).unwrap_or(u64::MAX),
             },
             snapshot_part_bytes: SNAPSHOT_PART_BYTES,
-            comparisons: self.comparisons.comparisons(),
+            comparisons: self.comparisons.check_config(),
         };
-        let mut extras = self.extras()?;
-        extras.http = self.http.rules(secured)?;
+        let mut extras = self.extra_config()?;
+        extras.http = self.http.rules(clients_use_tls)?;
         extras.listen_client_plain = listen_client_plain;
         extras.listen_peer_plain = listen_peer_plain;
-        Ok(Settings {
+        Ok(ServerSettings {
             config,
             extras,
             auth_token: self.auth_token,
-            tls: places.tls,
-            revoked: self.tls.revoked(),
-            reaches_secured: places.reaches_secured,
+            tls: endpoints.tls,
+            crl_files: self.tls.crl_files(),
+            peers_use_tls: endpoints.peers_use_tls,
             tls_rules: self.tls.rules()?,
             data_dir: self.cluster.data_dir(),
             log: self.log.log(),
-            unused,
+            unused_tls_flags: unused,
         })
     }
 
-    /// What goes beyond the [`Config`], but for places to listen at.
-    fn extras(&self) -> Result<Extras, ArgsError> {
-        let mut extras = Extras::default();
+    /// Builds the member's optional settings, which are not part of [`Config`]. They cover the limits for client
+    /// connections, automatic compaction, monitoring and the emulated version. The listen addresses and the HTTP
+    /// options keep their defaults, and the caller sets them afterwards.
+    fn extra_config(&self) -> Result<ExtraConfig, ArgsError> {
+        let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);
@@ -326,19 +340,19 @@ impl Args {
     }
 
     fn joins(&self) -> bool {
-        self.initial_cluster_state == ClusterState::Existing
+        self.initial_cluster_state == InitialClusterState::Existing
     }
 }
 
-fn emulated(text: &str) -> Result<Version, String> {
+fn parse_emulated_version(text: &str) -> Result<Version, String> {
     let version: Version = text
         .parse()
-        .map_err(|error: NotAVersion| error.to_string())?;
+        .map_err(|error: ParseVersionError| error.to_string())?;
     if (Version::OLDEST..=Version::CURRENT).contains(&version) {
         return Ok(version);
     }
     let (oldest, own) = (Version::OLDEST, Version::CURRENT);
-    Err(format!("must be {oldest} to {own}"))
+    Err(format!("must be a version between {oldest} and {own}"))
 }
 
 fn progress_interval(text: &str) -> Result<Duration, String> {
@@ -347,7 +361,7 @@ fn progress_interval(text: &str) -> Result<Duration, String> {
     if (PROGRESS_MIN..=PROGRESS_MAX).contains(&interval) {
         Ok(interval)
     } else {
-        Err("must be 100ms to 24h".to_owned())
+        Err("must be a duration between 100ms and 24h".to_owned())
     }
 }
 

@@ -1,18 +1,18 @@
-//! What is typed and what becomes of it.
+//! Tests of flag parsing and validation.
 
 use super::*;
-use gatehouse::config::{Comparisons, Member, Retention};
+use gatehouse::config::{CorruptionCheckConfig, Member, Retention};
 
-fn parse(flags: &str) -> Result<Settings, String> {
+fn parse(flags: &str) -> Result<ServerSettings, String> {
     let words = flags.split_whitespace().map(Into::into);
-    let read = given::read(words, [], |_| unreachable!("no file is named"));
+    let read = input::read(words, [], |_| unreachable!("no file is named"));
     let read = read.map_err(|error| error.to_string())?;
     let settings = read.args.settings(2);
-    settings.map_err(|error| read.given.misfit(&error).to_string())
+    settings.map_err(|error| read.merged_flags.to_usage_error(&error).to_string())
 }
 
-/// The first line of the message, which is the one that counts.
-fn refusal(flags: &str) -> String {
+/// Returns the first line of the error message for invalid `flags`.
+fn error_message(flags: &str) -> String {
     let message = parse(flags).expect_err(flags);
     message
         .lines()
@@ -23,13 +23,13 @@ fn refusal(flags: &str) -> String {
 }
 
 #[test]
-fn the_flags_are_consistent() {
+fn clap_definition_is_valid() {
     use clap::CommandFactory;
     Args::command().debug_assert();
 }
 
 #[test]
-fn without_flags_etcds_defaults_hold() {
+fn flag_defaults_match_etcd() {
     let settings = parse("").unwrap();
     let Config {
         members,
@@ -55,7 +55,7 @@ fn without_flags_etcds_defaults_hold() {
 }
 
 #[test]
-fn members_agree_on_the_cluster_whatever_the_order() {
+fn cluster_and_member_ids_are_independent_of_initial_cluster_order() {
     let one = parse(
         "--name=a --initial-advertise-peer-urls=http://h:1 --initial-cluster a=http://h:1,b=http://h:2",
     );
@@ -70,9 +70,9 @@ fn members_agree_on_the_cluster_whatever_the_order() {
 }
 
 #[test]
-fn data_is_compared_when_either_name_of_a_flag_says_so() {
+fn corruption_check_flags_also_work_under_their_experimental_names() {
     let comparisons = |flags| {
-        let Comparisons { at_start, every } = parse(flags).unwrap().config.comparisons;
+        let CorruptionCheckConfig { at_start, every } = parse(flags).unwrap().config.comparisons;
         (at_start, every.as_secs())
     };
     for (flags, expected) in [
@@ -90,25 +90,25 @@ fn data_is_compared_when_either_name_of_a_flag_says_so() {
 }
 
 #[test]
-fn what_is_told_of_calls_and_defragmentations_is_as_asked_for() {
-    let told = |flags| {
+fn metrics_flag_and_defrag_flag_are_copied_to_the_configuration() {
+    let monitoring = |flags| {
         let extras = parse(flags).unwrap().extras;
         (extras.times_calls, extras.yields_to_defragment)
     };
-    assert_eq!(told("--metrics=basic"), (false, false));
-    assert_eq!(told("--metrics extensive"), (true, false));
+    assert_eq!(monitoring("--metrics=basic"), (false, false));
+    assert_eq!(monitoring("--metrics extensive"), (true, false));
     assert_eq!(
-        told("--experimental-stop-grpc-service-on-defrag"),
+        monitoring("--experimental-stop-grpc-service-on-defrag"),
         (false, true)
     );
     assert_eq!(
-        told("--feature-gates=StopGRPCServiceOnDefrag=true"),
+        monitoring("--feature-gates=StopGRPCServiceOnDefrag=true"),
         (false, true)
     );
 }
 
 #[test]
-fn a_retention_is_hours_a_time_or_a_number_of_revisions() {
+fn compaction_retention_can_be_given_as_hours_duration_or_revision_count() {
     let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
     for (flags, expected) in [
         ("", Retention::Everything),
@@ -135,12 +135,12 @@ fn a_retention_is_hours_a_time_or_a_number_of_revisions() {
 }
 
 #[test]
-fn a_retention_that_makes_no_sense_is_refused() {
-    let wrong = |value: &str, reason: &str| {
+fn invalid_compaction_retention_is_rejected() {
+    let expected_error = |value: &str, reason: &str| {
         format!("invalid value '{value}' for '--auto-compaction-retention': {reason}")
     };
     let count = "must be a number of revisions with --auto-compaction-mode=revision";
-    let time = "must be a time, as 1h30m, 1.5h or 300ms";
+    let time = "must be a duration such as 1h30m, 1.5h or 300ms";
     for (mode, value, reason) in [
         ("periodic", "5x", time),
         ("periodic", "-5", time),
@@ -151,16 +151,16 @@ fn a_retention_that_makes_no_sense_is_refused() {
         ("revision", "-5", count),
     ] {
         let flags = format!("--auto-compaction-mode={mode} --auto-compaction-retention={value}");
-        assert_eq!(refusal(&flags), wrong(value, reason));
+        assert_eq!(error_message(&flags), expected_error(value, reason));
     }
-    check_refusals(&[(
+    assert_errors(&[(
         "--auto-compaction-mode=hourly",
         "invalid value 'hourly' for '--auto-compaction-mode <AUTO_COMPACTION_MODE>'",
     )]);
 }
 
 #[test]
-fn a_member_with_several_urls_is_one_member() {
+fn member_listed_twice_in_initial_cluster_gets_both_urls() {
     let all = "--initial-cluster=a=http://h:2,b=http://h:3,a=http://h:1";
     let one = parse(&format!(
         "--name=a --initial-advertise-peer-urls=http://h:1,http://h:2 {all}"
@@ -176,19 +176,19 @@ fn a_member_with_several_urls_is_one_member() {
 }
 
 #[track_caller]
-fn check_refusals(rows: &[(&str, &str)]) {
+fn assert_errors(rows: &[(&str, &str)]) {
     for (flags, expected) in rows {
-        assert_eq!(refusal(flags), *expected, "{flags}");
+        assert_eq!(error_message(flags), *expected, "{flags}");
     }
 }
 
 #[test]
-fn a_refusal_names_the_flag_the_value_and_the_reason() {
-    check_refusals(&[
+fn error_for_invalid_flag_names_the_flag_value_and_reason() {
+    assert_errors(&[
         (
             "--election-timeout 400",
             "invalid value '400' for '--election-timeout': \
-             must be at least five times --heartbeat-interval, 100 ms",
+             must be at least five times --heartbeat-interval, which is 100 ms",
         ),
         (
             "--listen-client-urls http://localhost:1",
@@ -203,17 +203,17 @@ fn a_refusal_names_the_flag_the_value_and_the_reason() {
         (
             "--initial-cluster default=http://localhost:9",
             "invalid value 'http://localhost:2380' for '--initial-advertise-peer-urls': \
-             --initial-cluster says http://localhost:9 for member 'default'",
+             --initial-cluster lists http://localhost:9 for member 'default'",
         ),
         (
             "--initial-cluster other=http://localhost:9",
             "invalid value 'other=http://localhost:9' for '--initial-cluster': \
-             this member, --name 'default', is not in it",
+             does not contain this member (--name 'default')",
         ),
         (
             "--initial-cluster default=http://h:1,default=http://h:2",
             "invalid value 'http://localhost:2380' for '--initial-advertise-peer-urls': \
-             --initial-cluster says http://h:1,http://h:2 for member 'default'",
+             --initial-cluster lists http://h:1,http://h:2 for member 'default'",
         ),
         (
             "--initial-cluster default=http://h:1,other=http://h:1",
@@ -231,7 +231,7 @@ fn a_refusal_names_the_flag_the_value_and_the_reason() {
         (
             "--auth-token-ttl 1 --heartbeat-interval 101",
             "invalid value '1' for '--auth-token-ttl': \
-             must be at least ten times --heartbeat-interval, 101 ms",
+             must be at least ten times --heartbeat-interval, which is 101 ms",
         ),
         (
             "--auth-token=jwt",
@@ -240,34 +240,34 @@ fn a_refusal_names_the_flag_the_value_and_the_reason() {
         (
             "--listen-peer-urls=https://127.0.0.1:1 --initial-advertise-peer-urls=https://127.0.0.1:1 \
              --initial-cluster=default=https://127.0.0.1:1 --peer-auto-tls --peer-trusted-ca-file=x",
-            "invalid value 'true' for '--peer-auto-tls': certificates that members make have no authority: leave out \
-             --peer-trusted-ca-file",
+            "invalid value 'true' for '--peer-auto-tls': cannot be used with --peer-trusted-ca-file, because \
+             self-signed certificates have no CA",
         ),
         (
             "--name ../elsewhere",
             "invalid value '../elsewhere' for '--name': \
-             must not be empty, and no '/', '\\', ',', '=' or control character may stand in it",
+             must not be empty or contain '/', '\\', ',', '=' or a control character",
         ),
         (
             "--name=",
             "invalid value '' for '--name': \
-             must not be empty, and no '/', '\\', ',', '=' or control character may stand in it",
+             must not be empty or contain '/', '\\', ',', '=' or a control character",
         ),
     ]);
 }
 
 #[test]
-fn only_plain_http_urls_with_a_port_are_taken() {
-    check_refusals(&[
+fn url_without_http_scheme_or_valid_port_is_rejected() {
+    assert_errors(&[
         (
             "--listen-peer-urls unix://localhost:1",
             "invalid value 'unix://localhost:1' for '--listen-peer-urls <URLS>': \
-             must start with http:// or https:// (sockets by path are not supported)",
+             must start with http:// or https:// (Unix sockets are not supported)",
         ),
         (
             "--listen-peer-urls http://localhost",
             "invalid value 'http://localhost' for '--listen-peer-urls <URLS>': \
-             must name a port, as http://host:port",
+             must include a port, as in http://host:port",
         ),
         (
             "--listen-peer-urls http://localhost:0",
@@ -278,7 +278,7 @@ fn only_plain_http_urls_with_a_port_are_taken() {
 }
 
 #[test]
-fn addresses_are_read_as_written() {
+fn listen_urls_may_use_ipv6_addresses_or_the_wildcard_address() {
     let settings = parse(
         "--listen-client-urls http://[::1]:1,http://0.0.0.0:2 --advertise-client-urls http://me.example:1/",
     );
@@ -290,26 +290,30 @@ fn addresses_are_read_as_written() {
 }
 
 #[test]
-fn a_backup_is_looked_at_or_restored_instead_of_serving() {
-    use commands::backup::{SnapshotCommand, StatusFormat};
+fn snapshot_status_command_and_restore_command_parse_their_arguments() {
+    use commands::backup::{SnapshotCommand, SnapshotStatusFormat};
     let parse = |line: &str| Args::try_parse_from(line.split(' ')).map(|args| args.command);
     let status = parse("gatehouse snapshot status a.db -w json").unwrap();
-    let Some(Command::Snapshot {
+    let Some(CliSubcommand::Snapshot {
         command: SnapshotCommand::Status { file, write_out },
     }) = status
     else {
         panic!("{status:?}");
     };
-    assert_eq!((file, write_out), ("a.db".into(), StatusFormat::Json));
+    assert_eq!(
+        (file, write_out),
+        ("a.db".into(), SnapshotStatusFormat::Json)
+    );
     let cluster = "--name=b --initial-advertise-peer-urls=http://h:2 --initial-cluster=a=http://h:1,b=http://h:2";
-    let Some(Command::Restore(args)) = parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
+    let Some(CliSubcommand::Restore(args)) =
+        parse(&format!("gatehouse restore a.db {cluster}")).unwrap()
     else {
-        panic!("no restore");
+        panic!("expected the restore subcommand");
     };
     let restore = args.settings().unwrap();
     let (file, data_dir) = (restore.file, restore.data_dir);
     assert_eq!((file, data_dir), ("a.db".into(), "b.etcd".into()));
-    // The member that is made is the one that starts.
+    // `restore` must compute the same ids and members as a server that starts with the same flags.
     let config = parse_flags(cluster).config;
     let new = restore.member;
     assert_eq!(
@@ -321,30 +325,32 @@ fn a_backup_is_looked_at_or_restored_instead_of_serving() {
 }
 
 #[test]
-fn a_mirror_has_two_clusters_and_tells_no_password() {
-    use commands::mirror::{Mirror, Reached, Trust};
+fn mirror_command_validates_flags_and_redacts_passwords_in_debug_output() {
+    use commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorSettings};
     let settings = |flags: &str| {
         let line = format!("gatehouse mirror --from http://a:1,http://b:1 {flags}");
         match Args::try_parse_from(line.split(' ')).map(|args| args.command) {
-            Ok(Some(Command::Mirror(args))) => args.settings().map_err(|error| error.to_string()),
+            Ok(Some(CliSubcommand::Mirror(args))) => {
+                args.settings().map_err(|error| error.to_string())
+            }
             other => Err(format!("{other:?}")),
         }
     };
     let flags = "--to https://c:2 --to-cacert ca --to-cert cert --to-key key --user r:a:b --to-user alice:x --prefix /app/";
-    let told = settings(flags).unwrap();
-    assert!(!format!("{told:?}").contains("a:b"), "{told:?}");
-    let Mirror {
+    let parsed = settings(flags).unwrap();
+    assert!(!format!("{parsed:?}").contains("a:b"), "{parsed:?}");
+    let MirrorSettings {
         from,
         to,
         prefix,
-        position,
+        position_key: position,
         overwrite,
         max_txn_ops,
-    } = told;
-    let Reached {
+    } = parsed;
+    let MirrorConnectionSettings {
         members,
         login,
-        trust,
+        tls: trust,
     } = from;
     let member = |host: &str| (format!("http://{host}:1"), format!("{host}:1"));
     assert_eq!((members, trust), (vec![member("a"), member("b")], None));
@@ -354,11 +360,11 @@ fn a_mirror_has_two_clusters_and_tells_no_password() {
         ("r".into(), Some("a:b".into()))
     );
     assert_eq!(to.login.unwrap().name, "alice");
-    let trust = Trust {
+    let trust = ClientTlsFiles {
         authority: "ca".into(),
-        own: Some(("cert".into(), "key".into())),
+        client_certificate: Some(("cert".into(), "key".into())),
     };
-    assert_eq!(to.trust, Some(trust));
+    assert_eq!(to.tls, Some(trust));
     assert_eq!(
         (prefix, position),
         ("/app/".into(), "gatehouse-mirror//app/".into())
@@ -368,17 +374,17 @@ fn a_mirror_has_two_clusters_and_tells_no_password() {
         ("--to https://c:2", "'--to-cacert': is needed for https://"),
         (
             "--to http://c:2 --to-cacert ca",
-            "certificates are for https://",
+            "certificate flags require https://",
         ),
         ("--to http://c:2 --user alice", "the password is missing"),
-        ("--to http://c:2 --position=", "a key has a name"),
+        ("--to http://c:2 --position=", "must not be empty"),
         ("--to c:2", "must start with http://"),
     ] {
-        let refused = settings(flags).unwrap_err();
-        assert!(refused.contains(reason), "{refused}");
+        let message = settings(flags).unwrap_err();
+        assert!(message.contains(reason), "{message}");
     }
 }
 
-fn parse_flags(flags: &str) -> Settings {
+fn parse_flags(flags: &str) -> ServerSettings {
     parse(flags).unwrap()
 }

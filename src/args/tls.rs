@@ -1,4 +1,4 @@
-//! Flags about certificates, for clients and for other members.
+//! TLS flags for client and peer connections.
 
 use super::error::ArgsError;
 use super::url::HttpUrl;
@@ -6,26 +6,28 @@ use clap::ValueEnum;
 use gatehouse::platform::{TlsFiles, TlsRules};
 use std::path::PathBuf;
 
-/// Longest `--self-signed-cert-validity`, years.
-const SELF_MADE_YEARS_MAX: i64 = 100;
+/// Maximum `--self-signed-cert-validity`, in years.
+const SELF_SIGNED_YEARS_MAX: i64 = 100;
 
-/// Where the certificate of one side comes from.
+/// Source of the certificate for client or peer connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Certificates {
-    /// From files.
+pub(crate) enum CertificateSource {
+    /// The certificate and key are read from files.
     Files(TlsFiles),
-    /// The member makes it.
-    SelfMade {
-        /// Names and addresses at which the member is reached.
+    /// The member generates a self-signed certificate.
+    SelfSigned {
+        /// Host names and IP addresses to include in the certificate.
         hosts: Vec<String>,
-        /// How long it is good.
+        /// Time for which the generated certificate is valid, in years.
         years: u32,
-        /// Authority whose certificates the other side must have.
+        /// Path of the file with the CA certificates. They are used to verify the certificate that the other end of a
+        /// connection presents.
         authority: Option<PathBuf>,
     },
 }
 
-/// Certificates and keys, in PEM.
+/// Flags that configure TLS. They name the certificate and key files, which are in PEM format, and they select the TLS
+/// versions and cipher suites.
 #[derive(clap::Args, Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TlsArgs {
     /// Server certificate for clients, with intermediate certificates; a renewed file is read without a restart.
@@ -40,17 +42,18 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_TRUSTED_CA_FILE", value_name = "FILE")]
     trusted_ca_file: Option<PathBuf>,
 
-    /// Revocation lists for client certificates, several in PEM or one in DER; reloaded when the file changes.
+    /// Revocation lists for client certificates: a PEM file with one or more lists, or a DER file with one; reloaded
+    /// when the file changes.
     #[arg(long, env = "ETCD_CLIENT_CRL_FILE", value_name = "FILE")]
     client_crl_file: Option<PathBuf>,
 
-    /// Without --cert-file, make a certificate for clients under the data directory. It encrypts
-    /// connections but does not prove who the member is.
+    /// If --cert-file is not given, generate a self-signed certificate for client connections in the data directory. It
+    /// encrypts connections but does not prove the member's identity.
     #[arg(long, env = "ETCD_AUTO_TLS", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     auto_tls: bool,
 
-    /// A client without a token is the user in the common name of its certificate.
+    /// Authenticate a client that sends no token as the user named by the common name (CN) of its certificate.
     #[arg(long, env = "ETCD_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub(crate) client_cert_auth: bool,
@@ -67,11 +70,12 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
 
-    /// Revocation lists for peer certificates, several in PEM or one in DER; reloaded when the file changes.
+    /// Revocation lists for peer certificates: a PEM file with one or more lists, or a DER file with one; reloaded when
+    /// the file changes.
     #[arg(long, env = "ETCD_PEER_CRL_FILE", value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
 
-    /// As in etcd; members always check each other's certificates.
+    /// Accepted for compatibility with etcd; members always check each other's certificates.
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_client_cert_auth: bool,
@@ -82,9 +86,9 @@ pub(crate) struct TlsArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     peer_auto_tls: bool,
 
-    /// Lifetime of the certificates that the member makes itself, years; after that, the next start makes new ones.
+    /// Validity of generated self-signed certificates, in years; an expired certificate is replaced at the next start.
     #[arg(long, env = "ETCD_SELF_SIGNED_CERT_VALIDITY", value_name = "YEARS", default_value_t = 1,
-          value_parser = clap::value_parser!(u32).range(1..=SELF_MADE_YEARS_MAX))]
+          value_parser = clap::value_parser!(u32).range(1..=SELF_SIGNED_YEARS_MAX))]
     self_signed_cert_validity: u32,
 
     /// Lowest version of TLS, for clients and for other members.
@@ -105,8 +109,8 @@ pub(crate) struct TlsArgs {
     )]
     tls_max_version: TlsVersion,
 
-    /// Cipher suites of TLS 1.2, comma-separated [default: all with forward secrecy and authenticated encryption; there are no
-    /// others].
+    /// Cipher suites of TLS 1.2, comma-separated [default: all supported ones, which have forward secrecy and
+    /// authenticated encryption].
     #[arg(
         long,
         env = "ETCD_CIPHER_SUITES",
@@ -116,7 +120,7 @@ pub(crate) struct TlsArgs {
     cipher_suites: Vec<String>,
 }
 
-/// A version of TLS.
+/// A TLS protocol version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum TlsVersion {
     #[value(name = "TLS1.2")]
@@ -126,25 +130,31 @@ enum TlsVersion {
 }
 
 impl TlsArgs {
-    /// What clients need; `https` says whether their URLs, `urls`, ask for it.
+    /// Determines where the certificate for client connections comes from. `urls` are the member's client URLs. `https`
+    /// is true if clients connect over TLS.
     ///
     /// # Errors
-    /// The flag that is missing.
-    pub(super) fn clients(
+    /// Returns an error if a required flag is missing.
+    pub(super) fn client_certificate_source(
         &self,
         https: bool,
         urls: &[HttpUrl],
-    ) -> Result<Option<Certificates>, ArgsError> {
+    ) -> Result<Option<CertificateSource>, ArgsError> {
         if self.client_cert_auth && self.trusted_ca_file.is_none() && https {
             let reason = "needs --trusted-ca-file";
             return Err(ArgsError::new("client-cert-auth", true, reason));
         }
         if self.client_crl_file.is_some() && self.trusted_ca_file.is_none() && https {
-            let reason = "needs --trusted-ca-file, or clients have no certificates";
-            return Err(given("client-crl-file", &self.client_crl_file, reason));
+            let reason =
+                "needs --trusted-ca-file, without which client certificates are not checked";
+            return Err(file_flag_error(
+                "client-crl-file",
+                &self.client_crl_file,
+                reason,
+            ));
         }
         if https && self.auto_tls && self.cert_file.is_none() {
-            return Ok(Some(self.self_made(urls, self.trusted_ca_file.clone())));
+            return Ok(Some(self.self_signed(urls, self.trusted_ca_file.clone())));
         }
         let certificate = ("cert-file", &self.cert_file);
         files(
@@ -155,27 +165,30 @@ impl TlsArgs {
         )
     }
 
-    /// What other members need. Members without an authority cannot tell each other from strangers, and do without one only where
-    /// that is asked for.
+    /// Determines where the certificate for peer connections comes from. The flags must name a CA, because members
+    /// cannot authenticate each other without one. The only exception is `--peer-auto-tls`, which needs no CA.
     ///
     /// # Errors
-    /// The flag that is missing, or contradicts another.
-    pub(super) fn peers(
+    /// Returns an error if a required flag is missing or two flags conflict.
+    pub(super) fn peer_certificate_source(
         &self,
         https: bool,
         urls: &[HttpUrl],
-    ) -> Result<Option<Certificates>, ArgsError> {
+    ) -> Result<Option<CertificateSource>, ArgsError> {
         if https && self.peer_auto_tls && self.peer_cert_file.is_none() {
             if self.peer_trusted_ca_file.is_some() {
-                let reason = "certificates that members make have no authority: leave out --peer-trusted-ca-file";
+                let reason = "cannot be used with --peer-trusted-ca-file, because self-signed certificates have no CA";
                 return Err(ArgsError::new("peer-auto-tls", true, reason));
             }
             if self.peer_crl_file.is_some() {
-                let reason =
-                    "certificates that members make have no authority that could take them back";
-                return Err(given("peer-crl-file", &self.peer_crl_file, reason));
+                let reason = "cannot be used with --peer-auto-tls, because self-signed certificates have no CA that could revoke them";
+                return Err(file_flag_error(
+                    "peer-crl-file",
+                    &self.peer_crl_file,
+                    reason,
+                ));
             }
-            return Ok(Some(self.self_made(urls, None)));
+            return Ok(Some(self.self_signed(urls, None)));
         }
         if https && self.peer_trusted_ca_file.is_none() {
             let reason = "is needed for https:// between members";
@@ -186,15 +199,17 @@ impl TlsArgs {
         files(https, certificate, key, &self.peer_trusted_ca_file)
     }
 
-    /// The revocation lists for clients, and for other members.
-    pub(super) fn revoked(&self) -> [Option<PathBuf>; 2] {
+    /// Returns the paths of the certificate revocation lists. The first path is for client connections, and the second
+    /// is for peer connections.
+    pub(super) fn crl_files(&self) -> [Option<PathBuf>; 2] {
         [self.client_crl_file.clone(), self.peer_crl_file.clone()]
     }
 
-    /// What is spoken with clients and other members.
+    /// Returns the TLS versions and the cipher suites that the flags allow. They apply to both client connections and
+    /// peer connections.
     ///
     /// # Errors
-    /// There would be no version left.
+    /// Returns an error if `--tls-min-version` is higher than `--tls-max-version`.
     pub(super) fn rules(&self) -> Result<TlsRules, ArgsError> {
         let (min, max) = (self.tls_min_version, self.tls_max_version);
         if min > max {
@@ -211,8 +226,10 @@ impl TlsArgs {
         })
     }
 
-    /// Flags that are given and do nothing, because neither clients nor members speak TLS.
-    pub(super) fn unused(&self, clients: bool, peers: bool) -> Vec<&'static str> {
+    /// Returns the names of the TLS flags that were given but have no effect, because the connections that they
+    /// configure do not use TLS. `clients` is true if client connections use TLS. `peers` is true if peer connections
+    /// use TLS.
+    pub(super) fn unused_flags(&self, clients: bool, peers: bool) -> Vec<&'static str> {
         let flags = [
             (clients, "cert-file", self.cert_file.is_some()),
             (clients, "key-file", self.key_file.is_some()),
@@ -234,12 +251,12 @@ impl TlsArgs {
         unused.map(|(_, flag, _)| flag).collect()
     }
 
-    fn self_made(&self, urls: &[HttpUrl], authority: Option<PathBuf>) -> Certificates {
+    fn self_signed(&self, urls: &[HttpUrl], authority: Option<PathBuf>) -> CertificateSource {
         let host = |url: &HttpUrl| url.host.trim_matches(['[', ']']).to_owned();
         let mut hosts: Vec<String> = urls.iter().map(host).collect();
         hosts.sort_unstable();
         hosts.dedup();
-        Certificates::SelfMade {
+        CertificateSource::SelfSigned {
             hosts,
             years: self.self_signed_cert_validity,
             authority,
@@ -247,28 +264,32 @@ impl TlsArgs {
     }
 }
 
-/// What is wrong with the file that a flag names.
-fn given(flag: &'static str, file: &Option<PathBuf>, reason: &'static str) -> ArgsError {
+/// Builds the error for an invalid flag whose value is a file path. The error names the flag, the path and the reason.
+fn file_flag_error(flag: &'static str, file: &Option<PathBuf>, reason: &'static str) -> ArgsError {
     let file = file.as_ref().map(|file| file.display().to_string());
     ArgsError::new(flag, file.unwrap_or_default(), reason)
 }
 
-/// The files of one side; each needed flag comes with its name.
+/// Returns the certificate files to use for client connections or for peer connections. Returns `None` if `https` is
+/// false.
+///
+/// `certificate` and `key` are each a pair of a flag's name and that flag's value. The name is only used in error
+/// messages.
 fn files(
     https: bool,
     certificate: (&'static str, &Option<PathBuf>),
     key: (&'static str, &Option<PathBuf>),
     authority: &Option<PathBuf>,
-) -> Result<Option<Certificates>, ArgsError> {
+) -> Result<Option<CertificateSource>, ArgsError> {
     if !https {
-        // As in etcd, where certificates without https:// are unused.
+        // As in etcd, certificate flags are ignored unless a URL uses `https://`.
         return Ok(None);
     }
     let needed = |(flag, path): (&'static str, &Option<PathBuf>)| {
         let path = path.clone();
         path.ok_or_else(|| ArgsError::new(flag, "", "is needed for https://"))
     };
-    Ok(Some(Certificates::Files(TlsFiles {
+    Ok(Some(CertificateSource::Files(TlsFiles {
         certificate: needed(certificate)?,
         key: needed(key)?,
         authority: authority.clone(),

@@ -1,11 +1,11 @@
-//! URLs as flags take them.
+//! Parses and validates URLs in flag values.
 
 use super::error::ArgsError;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
 
-/// Values as they are typed: comma-separated.
+/// Joins `values` with commas, which is how a list is written in the value of a flag.
 pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
     values
         .iter()
@@ -14,21 +14,32 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
         .join(",")
 }
 
-/// Addresses to listen at as the certificates say, and those to listen at without TLS although there are certificates.
-pub(super) type ByScheme = (Vec<SocketAddr>, Vec<SocketAddr>);
+/// The socket addresses to listen on, as two lists.
+///
+/// If at least one listen URL uses `https://`, the first list holds the TLS addresses and the second list holds the
+/// plaintext addresses. If no URL uses `https://`, the first list holds the plaintext addresses and the second list is
+/// empty.
+pub(super) type ListenAddresses = (Vec<SocketAddr>, Vec<SocketAddr>);
 
-/// Addresses to listen at, by the URLs' schemes.
-pub(super) fn by_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<ByScheme, ArgsError> {
+/// Converts listen URLs to socket addresses, and separates the `https://` addresses from the `http://` addresses.
+pub(super) fn split_by_scheme(
+    flag: &'static str,
+    urls: &[HttpUrl],
+) -> Result<ListenAddresses, ArgsError> {
     let (secure, plain): (Vec<_>, Vec<_>) = urls.iter().cloned().partition(|url| url.secure);
-    let (secure, plain) = (addresses(flag, &secure)?, addresses(flag, &plain)?);
+    let (secure, plain) = (
+        socket_addresses(flag, &secure)?,
+        socket_addresses(flag, &plain)?,
+    );
     Ok(match secure.is_empty() {
         true => (plain, secure),
         false => (secure, plain),
     })
 }
 
-/// Whether the URLs say https; they must agree, since a member is reached with TLS or without.
-pub(super) fn one_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
+/// Checks that all `urls` have the same scheme, and returns true if that scheme is `https://`. A mix of `http://` and
+/// `https://` is an error, because a cluster uses TLS either for all of its members or for none.
+pub(super) fn require_same_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, ArgsError> {
     let secure = urls.iter().filter(|url| url.secure).count();
     if secure != 0 && secure != urls.len() {
         let reason = "http:// and https:// cannot be mixed";
@@ -37,8 +48,9 @@ pub(super) fn one_scheme(flag: &'static str, urls: &[HttpUrl]) -> Result<bool, A
     Ok(secure != 0)
 }
 
-/// Addresses to listen at. Names are not looked up, as in etcd: a listener must not depend on a name server.
-pub(super) fn addresses(
+/// Converts listen URLs to socket addresses. The host must be an IP address or `localhost`. As in etcd, other host
+/// names are not resolved, so that opening a listener never depends on DNS.
+pub(super) fn socket_addresses(
     flag: &'static str,
     urls: &[HttpUrl],
 ) -> Result<Vec<SocketAddr>, ArgsError> {
@@ -56,18 +68,18 @@ pub(super) fn addresses(
     urls.iter().map(address).collect()
 }
 
-/// `http://host:port` or `https://host:port`, and nothing after it.
+/// A URL of the form `http://host:port` or `https://host:port`, without a path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HttpUrl {
-    /// Whether it is `https`.
+    /// Whether the scheme is `https`.
     pub(super) secure: bool,
-    /// A name, an IPv4 address, or an IPv6 address in brackets.
+    /// Host name, IPv4 address, or IPv6 address in brackets.
     pub(super) host: String,
     pub(super) port: u16,
 }
 
 impl HttpUrl {
-    /// Host and port.
+    /// Returns `host:port`.
     pub(super) fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
@@ -90,18 +102,18 @@ impl FromStr for HttpUrl {
             .strip_prefix("https://")
             .or(text.strip_prefix("http://"));
         let Some(address) = address else {
-            return Err("must start with http:// or https:// (sockets by path are not supported)");
+            return Err("must start with http:// or https:// (Unix sockets are not supported)");
         };
         let address = address.strip_suffix('/').unwrap_or(address);
         if address.contains(['/', '?', '#', '@']) {
             return Err("must be http://host:port, without a path");
         }
         let Some((host, port)) = address.rsplit_once(':') else {
-            return Err("must name a port, as http://host:port");
+            return Err("must include a port, as in http://host:port");
         };
         let bracketed = host.starts_with('[') && host.ends_with(']');
         if host.is_empty() || (host.contains(':') && !bracketed) {
-            return Err("must name a host, an IPv6 address in brackets");
+            return Err("must include a host; an IPv6 address must be in brackets");
         }
         match port.parse() {
             Ok(0) | Err(_) => Err("the port must be a number from 1 to 65535"),
@@ -114,27 +126,27 @@ impl FromStr for HttpUrl {
     }
 }
 
-/// `name=URL`: one member.
+/// One item of `--initial-cluster`: a member name and a peer URL, written as `name=URL`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NamedUrl {
+pub(super) struct MemberNameAndUrl {
     pub(super) name: String,
     pub(super) url: HttpUrl,
 }
 
-impl fmt::Display for NamedUrl {
+impl fmt::Display for MemberNameAndUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}={}", self.name, self.url)
     }
 }
 
-impl FromStr for NamedUrl {
+impl FromStr for MemberNameAndUrl {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<NamedUrl, String> {
+    fn from_str(text: &str) -> Result<MemberNameAndUrl, String> {
         match text.trim().split_once('=') {
             Some((name, url)) if !name.is_empty() => {
                 let url = url.parse().map_err(|reason| format!("'{url}': {reason}"))?;
-                Ok(NamedUrl {
+                Ok(MemberNameAndUrl {
                     name: name.to_owned(),
                     url,
                 })

@@ -1,88 +1,102 @@
-//! The rows of a bucket, in order. All buckets are rows of one that has no name.
+//! Cursor over the key-value pairs (rows) of a bbolt bucket, in key order. The top-level buckets are themselves the
+//! rows of an unnamed root bucket.
 
-use super::database::{Bucket, Database, Page};
+use super::database::{BoltDatabase, BoltPage, BucketLocation};
 use super::error::BoltError;
-use super::page::{HEAD_BYTES, Head, Kind, LeafElement, child, number_u64};
+use super::page::{BoltLeafElement, BoltPageHeader, BoltPageType, HEADER_BYTES, child, read_u64};
 use bytes::Bytes;
 use std::io::{Read, Seek};
 
-/// Bytes of a bucket's value before the page that may lie in it.
-const BUCKET_BYTES: usize = 16;
+/// Size in bytes of the header with which every stored bbolt bucket begins. If a bucket is small enough to fit into one
+/// page, that page is stored directly after the header.
+const BUCKET_HEADER_BYTES: usize = 16;
 
-/// A key and its value.
+/// A key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
-    /// The key.
+pub struct BoltRow {
+    /// The key of this key-value pair.
     pub key: Bytes,
-    /// Its value.
-    pub value: Value,
+    /// The value stored under the key.
+    pub value: BoltValue,
 }
 
-/// What stands under a key.
+/// The value of one key-value pair in a bbolt bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Value {
-    /// Bytes.
+pub enum BoltValue {
+    /// A plain byte string.
     Bytes(Bytes),
-    /// A bucket of its own.
-    Bucket(Bucket),
+    /// A nested bucket.
+    Bucket(BucketLocation),
 }
 
-/// A place between two rows of a bucket. It holds one page for each level of the tree.
+/// Cursor over the key-value pairs of a bbolt bucket, in key order. It holds one page per level of the B+tree in
+/// memory.
 #[derive(Debug)]
-pub struct Cursor {
-    /// Not looked into yet.
-    begin: Option<Bucket>,
-    /// From the tree's root to a leaf, each with the element that comes next.
-    path: Vec<(Page, usize)>,
-    /// Pages that were visited.
+pub struct BucketCursor {
+    /// The bucket to iterate over, as long as the iteration has not begun. The first call of `next` loads the bucket's
+    /// root page and sets this field to `None`.
+    unopened: Option<BucketLocation>,
+    /// The cursor's path through the B+tree, from the root page to the current leaf page. Each page is paired with the
+    /// index of the next element to visit in that page.
+    path: Vec<(BoltPage, usize)>,
+    /// Number of pages visited so far, used to detect cycles.
     visited: u64,
-    /// Key of the row before.
-    before: Option<Bytes>,
+    /// The key that the cursor returned last. It is used to verify that the keys are in ascending order.
+    previous_key: Option<Bytes>,
 }
 
-impl Cursor {
-    /// Before the first row.
-    pub fn new(bucket: Bucket) -> Cursor {
-        Cursor {
-            begin: Some(bucket),
+impl BucketCursor {
+    /// Creates a cursor positioned before the first row of `bucket`.
+    pub fn new(bucket: BucketLocation) -> BucketCursor {
+        BucketCursor {
+            unopened: Some(bucket),
             path: Vec::new(),
             visited: 0,
-            before: None,
+            previous_key: None,
         }
     }
 
-    /// The next row; `None` behind the last.
+    /// Returns the next key-value pair of the bucket, or `None` after the last pair.
     ///
     /// # Errors
-    /// [`BoltError::Failed`], [`BoltError::Damaged`]; there is nothing to be had of the bucket then.
+    /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page. After an error,
+    /// the rest of the bucket cannot be read.
     pub fn next<F: Read + Seek>(
         &mut self,
-        database: &mut Database<F>,
-    ) -> Result<Option<Row>, BoltError> {
-        match self.begin.take() {
-            Some(Bucket::Tree(root)) => self.visit(database, root)?,
-            Some(Bucket::Inline(bytes)) => self.path.push((inline(bytes)?, 0)),
+        database: &mut BoltDatabase<F>,
+    ) -> Result<Option<BoltRow>, BoltError> {
+        match self.unopened.take() {
+            Some(BucketLocation::Tree(root)) => self.visit(database, root)?,
+            Some(BucketLocation::Inline(bytes)) => self.path.push((parse_inline_page(bytes)?, 0)),
             None => {}
         }
         while let Some((page, at)) = self.path.last_mut() {
-            if *at == usize::from(page.head.count) {
+            if *at == usize::from(page.header.count) {
                 self.path.pop();
                 continue;
             }
-            let (number, element) = (page.head.number, *at);
+            let (number, element) = (page.header.number, *at);
             *at += 1;
             let damaged = |what| BoltError::Damaged { page: number, what };
-            if page.head.kind == Kind::Leaf {
-                let row = row(&page.bytes, element);
-                let row = row.ok_or(damaged("has a row that does not lie in it"))?;
-                if self.before.as_ref().is_some_and(|key| *key >= row.key) {
-                    return Err(damaged("has keys that are not in order"));
+            if page.header.kind == BoltPageType::Leaf {
+                let row = parse_row(&page.bytes, element);
+                let row = row.ok_or(damaged(
+                    "has a key-value pair that extends beyond the end of the page",
+                ))?;
+                if self
+                    .previous_key
+                    .as_ref()
+                    .is_some_and(|key| *key >= row.key)
+                {
+                    return Err(damaged("has unsorted keys"));
                 }
-                self.before = Some(row.key.clone());
+                self.previous_key = Some(row.key.clone());
                 return Ok(Some(row));
             }
             let child = child(&page.bytes, element);
-            let child = child.ok_or(damaged("names more pages than fit into it"))?;
+            let child = child.ok_or(damaged(
+                "is too small for the number of child pointers that its header claims",
+            ))?;
             self.visit(database, child)?;
         }
         Ok(None)
@@ -90,13 +104,13 @@ impl Cursor {
 
     fn visit<F: Read + Seek>(
         &mut self,
-        database: &mut Database<F>,
+        database: &mut BoltDatabase<F>,
         number: u64,
     ) -> Result<(), BoltError> {
         let page = database.page(number)?;
-        self.visited += 1 + u64::from(page.head.overflow);
+        self.visited += 1 + u64::from(page.header.overflow);
         if self.visited > database.pages() {
-            // Each page belongs to one place, so that a sound tree has no more of them than the file.
+            // In a valid tree each page has one parent, so the tree cannot have more pages than the file.
             let what = "is reached twice";
             return Err(BoltError::Damaged { page: number, what });
         }
@@ -105,18 +119,18 @@ impl Cursor {
     }
 }
 
-impl<F: Read + Seek> Database<F> {
-    /// The buckets by name, in order.
+impl<F: Read + Seek> BoltDatabase<F> {
+    /// Returns the top-level buckets with their names, sorted by name.
     ///
     /// # Errors
-    /// [`BoltError::Failed`], [`BoltError::Damaged`].
-    pub fn buckets(&mut self) -> Result<Vec<(Bytes, Bucket)>, BoltError> {
+    /// Returns [`BoltError::Failed`] on an I/O error and [`BoltError::Damaged`] for an invalid page.
+    pub fn buckets(&mut self) -> Result<Vec<(Bytes, BucketLocation)>, BoltError> {
         let root = self.root();
-        let mut cursor = Cursor::new(Bucket::Tree(root));
+        let mut cursor = BucketCursor::new(BucketLocation::Tree(root));
         let mut buckets = Vec::new();
-        while let Some(Row { key, value }) = cursor.next(self)? {
-            let Value::Bucket(bucket) = value else {
-                let what = "leads to a value where a bucket belongs";
+        while let Some(BoltRow { key, value }) = cursor.next(self)? {
+            let BoltValue::Bucket(bucket) = value else {
+                let what = "contains a plain value where a bucket was expected";
                 return Err(BoltError::Damaged { page: root, what });
             };
             buckets.push((key, bucket));
@@ -125,26 +139,31 @@ impl<F: Read + Seek> Database<F> {
     }
 }
 
-fn row(page: &Bytes, at: usize) -> Option<Row> {
-    let LeafElement { bucket, key, value } = LeafElement::parse(page, at)?;
+fn parse_row(page: &Bytes, at: usize) -> Option<BoltRow> {
+    let BoltLeafElement { bucket, key, value } = BoltLeafElement::parse(page, at)?;
     let (key, value) = (page.slice_ref(key), page.slice_ref(value));
     let value = if bucket {
-        let root = value.get(..BUCKET_BYTES)?;
-        Value::Bucket(match number_u64(root, 0) {
-            0 => Bucket::Inline(value.slice(BUCKET_BYTES..)),
-            root => Bucket::Tree(root),
+        let root = value.get(..BUCKET_HEADER_BYTES)?;
+        BoltValue::Bucket(match read_u64(root, 0) {
+            0 => BucketLocation::Inline(value.slice(BUCKET_HEADER_BYTES..)),
+            root => BucketLocation::Tree(root),
         })
     } else {
-        Value::Bytes(value)
+        BoltValue::Bytes(value)
     };
-    Some(Row { key, value })
+    Some(BoltRow { key, value })
 }
 
-fn inline(bytes: Bytes) -> Result<Page, BoltError> {
-    let head = bytes.first_chunk::<HEAD_BYTES>().and_then(Head::parse);
-    // A page that has no place of its own can name no other.
-    let head = head.filter(|head| head.kind == Kind::Leaf && head.number == 0);
-    let what = "is said to lie in a row, and does not";
+fn parse_inline_page(bytes: Bytes) -> Result<BoltPage, BoltError> {
+    let head = bytes
+        .first_chunk::<HEADER_BYTES>()
+        .and_then(BoltPageHeader::parse);
+    // An inline page has no page number and cannot have children.
+    let head = head.filter(|head| head.kind == BoltPageType::Leaf && head.number == 0);
+    let what = "(the inline page of a small bucket) is not a valid leaf page";
     let head = head.ok_or(BoltError::Damaged { page: 0, what })?;
-    Ok(Page { head, bytes })
+    Ok(BoltPage {
+        header: head,
+        bytes,
+    })
 }

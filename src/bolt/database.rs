@@ -1,50 +1,55 @@
-//! A file that is read, page by page.
+//! Page-level read access to a bbolt file.
 
 use super::error::BoltError;
-use super::meta::{META_BYTES, Meta, PAGE_SIZES};
-use super::page::{HEAD_BYTES, Head, Kind};
+use super::meta::{BoltMetaPage, META_BYTES, PAGE_SIZES};
+use super::page::{BoltPageHeader, BoltPageType, HEADER_BYTES};
 use bytes::Bytes;
 use std::io::{Read, Seek, SeekFrom};
 
-/// Longest page that is read, bytes, with those that it goes on in: far above one with the largest value that etcd takes.
+/// Maximum size in bytes of a page together with its overflow pages. This is far more than the largest etcd value
+/// requires.
 const PAGE_BYTES_MAX: u64 = 1 << 30;
 
-/// A file, as of its newest commit.
+/// A bbolt file that is open for reading. Reads see the data of the file's most recently committed transaction.
 #[derive(Debug)]
-pub struct Database<F> {
+pub struct BoltDatabase<F> {
     file: F,
-    meta: Meta,
+    meta: BoltMetaPage,
 }
 
-/// Where the rows of a bucket are.
+/// Location of a bucket's key-value pairs in a bbolt file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Bucket {
-    /// In the tree that begins with this page.
+pub enum BucketLocation {
+    /// The bucket's key-value pairs are stored in a B+tree of their own. The field is the page number of the tree's
+    /// root.
     Tree(u64),
-    /// In this page, which lies in the bucket's own value.
+    /// The bucket is small, so its key-value pairs fit into one page that is stored inline, in the parent bucket. The
+    /// field holds the bytes of that page.
     Inline(Bytes),
 }
 
-/// A branch or leaf page.
+/// A branch or leaf page of a bbolt B+tree.
 #[derive(Clone, Debug)]
-pub(super) struct Page {
-    pub(super) head: Head,
-    /// With its head.
+pub(super) struct BoltPage {
+    pub(super) header: BoltPageHeader,
+    /// The raw page, including its header.
     pub(super) bytes: Bytes,
 }
 
-impl<F: Read + Seek> Database<F> {
-    /// Looks at the first pages of `file`, whose first `length` bytes are the database.
+impl<F: Read + Seek> BoltDatabase<F> {
+    /// Opens a bbolt database for reading, and reads its meta pages. The database occupies the first `length` bytes of
+    /// `file`.
     ///
     /// # Errors
-    /// [`BoltError::Failed`], [`BoltError::Foreign`], [`BoltError::CutShort`].
-    pub fn open(mut file: F, length: u64) -> Result<Database<F>, BoltError> {
+    /// Returns [`BoltError::Failed`] on an I/O error, [`BoltError::Foreign`] if neither meta page is valid, and
+    /// [`BoltError::CutShort`] if the file is truncated.
+    pub fn open(mut file: F, length: u64) -> Result<BoltDatabase<F>, BoltError> {
         let first = meta_at(&mut file, length, 0)?;
-        // Where the second page begins, only the first one says.
-        let places = PAGE_SIZES.into_iter();
-        let places = places.filter(|size| first.is_none_or(|first| first.page_size == *size));
+        // The offset of the second meta page is the page size. If the first meta page is invalid, try every size.
+        let offsets = PAGE_SIZES.into_iter();
+        let offsets = offsets.filter(|size| first.is_none_or(|first| first.page_size == *size));
         let mut second = None;
-        for size in places {
+        for size in offsets {
             let found = meta_at(&mut file, length, size)?;
             second = second.or(found.filter(|meta| meta.page_size == size));
         }
@@ -56,68 +61,81 @@ impl<F: Read + Seek> Database<F> {
             let found = length;
             return Err(BoltError::CutShort { found, expected });
         }
-        Ok(Database { file, meta })
+        Ok(BoltDatabase { file, meta })
     }
 
-    /// Bytes of all pages. The file may be longer: it grows ahead of what is written.
+    /// Returns the total size of all pages in bytes. The file may be longer, because bbolt preallocates space.
     pub fn bytes(&self) -> u64 {
         self.meta.pages * self.meta.page_size
     }
 
-    /// Pages of all kinds.
+    /// Returns the total number of pages in the file, regardless of their type.
     pub(super) fn pages(&self) -> u64 {
         self.meta.pages
     }
 
-    /// The tree of buckets.
+    /// Returns the page number of the root of the B+tree that lists the top-level buckets.
     pub(super) fn root(&self) -> u64 {
         self.meta.root
     }
 
-    /// Reads a branch or leaf page, with those that it goes on in.
-    pub(super) fn page(&mut self, number: u64) -> Result<Page, BoltError> {
+    /// Reads the page with the given page number, together with its overflow pages. The page must be a branch page or a
+    /// leaf page.
+    pub(super) fn page(&mut self, number: u64) -> Result<BoltPage, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
-            return Err(damaged("is named, and lies outside the tree"));
+            return Err(damaged(
+                "is referenced, but is outside the range of valid page numbers",
+            ));
         }
         self.file
             .seek(SeekFrom::Start(number * self.meta.page_size))?;
-        let size = usize::try_from(self.meta.page_size).expect("one of a few sizes");
+        let size = usize::try_from(self.meta.page_size)
+            .expect("the page size fits in usize, because it is one of PAGE_SIZES");
         let mut bytes = vec![0; size];
         self.file.read_exact(&mut bytes)?;
-        let head = bytes.first_chunk::<HEAD_BYTES>().and_then(Head::parse);
-        let parsed = head.filter(|head| head.kind != Kind::Meta);
-        let parsed = parsed.ok_or(damaged("is neither a branch nor a leaf"))?;
+        let head = bytes
+            .first_chunk::<HEADER_BYTES>()
+            .and_then(BoltPageHeader::parse);
+        let parsed = head.filter(|head| head.kind != BoltPageType::Meta);
+        let parsed = parsed.ok_or(damaged("is neither a branch page nor a leaf page"))?;
         if parsed.number != number {
-            return Err(damaged("has the number of another one"));
+            return Err(damaged(
+                "has a header that contains the number of a different page",
+            ));
         }
         let pages = u64::from(parsed.overflow) + 1;
         let length = pages * self.meta.page_size;
         if pages > self.meta.pages - number || length > PAGE_BYTES_MAX {
-            return Err(damaged("is longer than what is there"));
+            return Err(damaged("has a header that claims too many overflow pages"));
         }
         if parsed.overflow > 0 {
-            bytes.resize(usize::try_from(length).expect("it was compared"), 0);
+            bytes.resize(
+                usize::try_from(length)
+                    .expect("the page length fits in usize, because it is at most PAGE_BYTES_MAX"),
+                0,
+            );
             self.file.read_exact(&mut bytes[size..])?;
         }
-        Ok(Page {
-            head: parsed,
+        Ok(BoltPage {
+            header: parsed,
             bytes: bytes.into(),
         })
     }
 }
 
-/// The meta page that begins at `place`, if there is a whole one.
+/// Reads the bbolt meta page that starts at byte `offset` of `file`. `length` is the size of the database in bytes.
+/// Returns `None` if there is no valid meta page at that offset.
 fn meta_at(
     file: &mut (impl Read + Seek),
     length: u64,
-    place: u64,
-) -> Result<Option<Meta>, BoltError> {
-    if place + META_BYTES as u64 > length {
+    offset: u64,
+) -> Result<Option<BoltMetaPage>, BoltError> {
+    if offset + META_BYTES as u64 > length {
         return Ok(None);
     }
-    file.seek(SeekFrom::Start(place))?;
+    file.seek(SeekFrom::Start(offset))?;
     let mut bytes = [0; META_BYTES];
     file.read_exact(&mut bytes)?;
-    Ok(Meta::parse(&bytes))
+    Ok(BoltMetaPage::parse(&bytes))
 }

@@ -1,30 +1,31 @@
-//! Why a file cannot be read.
+//! Error type of the bbolt reader.
 
 use std::io;
 
-/// Why a file cannot be read.
+/// An error from reading a bbolt file.
 #[derive(Debug, thiserror::Error)]
 pub enum BoltError {
-    /// The source failed.
-    #[error("cannot read it: {0}")]
+    /// An I/O error occurred while the file was being read.
+    #[error("cannot read the file: {0}")]
     Failed(#[from] io::Error),
-    /// It is something else.
-    #[error("it is no database of bbolt")]
+    /// The file is not a bbolt database.
+    #[error("the file is not a bbolt database")]
     Foreign,
-    /// Its end is missing.
-    #[error("it is cut short: it has {found} bytes of {expected}")]
+    /// The file is truncated.
+    #[error("the file is truncated: it has {found} bytes of the expected {expected}")]
     CutShort {
-        /// Bytes that are there.
+        /// Actual length of the file, in bytes.
         found: u64,
-        /// Bytes that its pages take.
+        /// Length in bytes that the file should have according to its meta page.
         expected: u64,
     },
-    /// It contradicts itself.
-    #[error("it is damaged: page {page} {what}")]
+    /// A page is invalid or inconsistent with the rest of the file.
+    #[error("the file is damaged: page {page} {what}")]
     Damaged {
-        /// Where.
+        /// Number of the damaged page.
         page: u64,
-        /// What is wrong with that page.
+        /// Description of the damage, phrased to follow the words "page N" in the error message. An example is "has
+        /// unsorted keys".
         what: &'static str,
     },
 }

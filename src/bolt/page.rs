@@ -1,46 +1,47 @@
-//! What a page begins with, and the elements of branch and leaf pages.
+//! Page headers, and the elements of branch and leaf pages.
 
-/// Bytes that a page begins with, whatever it is.
-pub(super) const HEAD_BYTES: usize = 16;
+/// Size in bytes of the header that every page starts with.
+pub(super) const HEADER_BYTES: usize = 16;
 
-/// Bytes of an element, without its key and value.
+/// Size in bytes of the fixed-size header of one element in a bbolt branch or leaf page. The element's key and value
+/// are stored separately and are not included.
 pub(super) const ELEMENT_BYTES: usize = 16;
 
-/// What a page is for.
+/// The type of a bbolt page, as stored in the flags of its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum BoltPageType {
     Branch = 0x01,
     Leaf = 0x02,
     Meta = 0x04,
 }
 
-/// What a page begins with.
+/// The header of a bbolt page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
-    /// Its own place.
+pub(super) struct BoltPageHeader {
+    /// Page number of the page that this header belongs to.
     pub(super) number: u64,
-    pub(super) kind: Kind,
-    /// Elements.
+    pub(super) kind: BoltPageType,
+    /// Number of elements in the page.
     pub(super) count: u16,
-    /// Pages behind it that belong to it.
+    /// Number of overflow pages that follow this page.
     pub(super) overflow: u32,
 }
 
-impl Head {
-    /// `None` for a page of another kind.
-    pub(super) fn parse(bytes: &[u8; HEAD_BYTES]) -> Option<Head> {
+impl BoltPageHeader {
+    /// Parses the header of a bbolt page. Returns `None` if the page is not a branch page, a leaf page or a meta page.
+    pub(super) fn parse(bytes: &[u8; HEADER_BYTES]) -> Option<BoltPageHeader> {
         let flags = u16::from_le_bytes([bytes[8], bytes[9]]);
-        let mut kinds = [Kind::Branch, Kind::Leaf, Kind::Meta].into_iter();
-        Some(Head {
-            number: number_u64(bytes, 0),
+        let mut kinds = [BoltPageType::Branch, BoltPageType::Leaf, BoltPageType::Meta].into_iter();
+        Some(BoltPageHeader {
+            number: read_u64(bytes, 0),
             kind: kinds.find(|kind| *kind as u16 == flags)?,
             count: u16::from_le_bytes([bytes[10], bytes[11]]),
-            overflow: number_u32(bytes, 12),
+            overflow: read_u32(bytes, 12),
         })
     }
 
-    pub(super) fn bytes(&self) -> [u8; HEAD_BYTES] {
-        let mut bytes = [0; HEAD_BYTES];
+    pub(super) fn bytes(&self) -> [u8; HEADER_BYTES] {
+        let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(&self.number.to_le_bytes());
         bytes[8..10].copy_from_slice(&(self.kind as u16).to_le_bytes());
         bytes[10..12].copy_from_slice(&self.count.to_le_bytes());
@@ -49,24 +50,25 @@ impl Head {
     }
 }
 
-/// An element of a leaf page.
+/// One element of a bbolt leaf page: a key and its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LeafElement<'a> {
-    /// Whether the value is a bucket.
+pub(super) struct BoltLeafElement<'a> {
+    /// Whether the value of this element is a nested bucket rather than plain bytes.
     pub(super) bucket: bool,
     pub(super) key: &'a [u8],
     pub(super) value: &'a [u8],
 }
 
-impl LeafElement<'_> {
-    /// Element `at` of a page; `None` if it does not lie in the page.
-    pub(super) fn parse(page: &[u8], at: usize) -> Option<LeafElement<'_>> {
-        let from = page.get(HEAD_BYTES + at * ELEMENT_BYTES..)?;
+impl BoltLeafElement<'_> {
+    /// Parses the element with index `at` in the leaf page `page`. Returns `None` if the element lies outside the page
+    /// or has unknown flags.
+    pub(super) fn parse(page: &[u8], at: usize) -> Option<BoltLeafElement<'_>> {
+        let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
         let element = from.first_chunk::<ELEMENT_BYTES>()?;
-        let [flags, place, key, value] = [0, 4, 8, 12].map(|at| number_u32(element, at) as usize);
-        // Places count from the element itself.
-        let (key, rest) = from.get(place..)?.split_at_checked(key)?;
-        Some(LeafElement {
+        let [flags, offset, key, value] = [0, 4, 8, 12].map(|at| read_u32(element, at) as usize);
+        // The offset is relative to the element itself.
+        let (key, rest) = from.get(offset..)?.split_at_checked(key)?;
+        Some(BoltLeafElement {
             bucket: match flags {
                 0 => false,
                 1 => true,
@@ -78,20 +80,25 @@ impl LeafElement<'_> {
     }
 }
 
-/// The page that element `at` of a branch page names; `None` if the element does not lie in the page.
+/// Returns the page number of a child of the branch page `page`. `at` is the index of the element that points to the
+/// child. Returns `None` if that element lies outside the page.
 pub(super) fn child(page: &[u8], at: usize) -> Option<u64> {
-    let from = page.get(HEAD_BYTES + at * ELEMENT_BYTES..)?;
-    Some(number_u64(from.first_chunk::<ELEMENT_BYTES>()?, 8))
+    let from = page.get(HEADER_BYTES + at * ELEMENT_BYTES..)?;
+    Some(read_u64(from.first_chunk::<ELEMENT_BYTES>()?, 8))
 }
 
-/// The number at `at`, which must lie in `bytes`.
-pub(super) fn number_u32(bytes: &[u8], at: usize) -> u32 {
+/// Reads the little-endian `u32` at offset `at`, which must be within `bytes`.
+pub(super) fn read_u32(bytes: &[u8], at: usize) -> u32 {
     let bytes = bytes[at..].first_chunk();
-    u32::from_le_bytes(*bytes.expect("the caller knows that it is there"))
+    u32::from_le_bytes(
+        *bytes.expect("the caller has checked that 4 bytes are available at this offset"),
+    )
 }
 
-/// The number at `at`, which must lie in `bytes`.
-pub(super) fn number_u64(bytes: &[u8], at: usize) -> u64 {
+/// Reads the little-endian `u64` at offset `at`, which must be within `bytes`.
+pub(super) fn read_u64(bytes: &[u8], at: usize) -> u64 {
     let bytes = bytes[at..].first_chunk();
-    u64::from_le_bytes(*bytes.expect("the caller knows that it is there"))
+    u64::from_le_bytes(
+        *bytes.expect("the caller has checked that 8 bytes are available at this offset"),
+    )
 }

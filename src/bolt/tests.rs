@@ -1,4 +1,4 @@
-//! What is written is what is read, and nothing that is read does harm. Two files are etcd's own.
+//! Tests of the bbolt reader and writer: round trips, corrupt input, and two files written by etcd.
 
 use super::*;
 use bytes::Bytes;
@@ -8,11 +8,11 @@ use std::io::Cursor as Source;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn written(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
-    let mut pages = Pages::new(page_size);
-    let mut names = Tree::default();
+fn write_file(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
+    let mut pages = PageWriter::new(page_size);
+    let mut names = TreeBuilder::default();
     for (name, rows) in buckets {
-        let mut tree = Tree::default();
+        let mut tree = TreeBuilder::default();
         for (key, value) in rows {
             tree.row(key, value, &mut pages);
         }
@@ -20,21 +20,21 @@ fn written(buckets: &BTreeMap<Vec<u8>, Rows>, page_size: u64) -> Vec<u8> {
         names.bucket(name, root, &mut pages);
     }
     let root = names.finish(&mut pages);
-    let mut file = Pages::first_two(page_size, root, pages.count());
+    let mut file = PageWriter::first_two(page_size, root, pages.count());
     file.extend(pages.take());
     file
 }
 
 fn read(file: &[u8]) -> Result<BTreeMap<Vec<u8>, Rows>, BoltError> {
-    let mut database = Database::open(Source::new(file), file.len() as u64)?;
+    let mut database = BoltDatabase::open(Source::new(file), file.len() as u64)?;
     let mut buckets = BTreeMap::new();
     for (name, bucket) in database.buckets()? {
         let mut rows = Rows::new();
-        let mut cursor = Cursor::new(bucket);
-        while let Some(Row { key, value }) = cursor.next(&mut database)? {
+        let mut cursor = BucketCursor::new(bucket);
+        while let Some(BoltRow { key, value }) = cursor.next(&mut database)? {
             let value = match value {
-                Value::Bytes(value) => value,
-                Value::Bucket(_) => Bytes::from_static(b"a bucket"),
+                BoltValue::Bytes(value) => value,
+                BoltValue::Bucket(_) => Bytes::from_static(b"a bucket"),
             };
             rows.insert(key.to_vec(), value.to_vec());
         }
@@ -43,7 +43,8 @@ fn read(file: &[u8]) -> Result<BTreeMap<Vec<u8>, Rows>, BoltError> {
     Ok(buckets)
 }
 
-/// Enough for branches above branches, with a value that takes several pages.
+/// Returns sample buckets for the tests. One bucket has so many keys that its B+tree needs two levels of branch pages.
+/// It also has one value that is so large that it needs overflow pages.
 fn sample() -> BTreeMap<Vec<u8>, Rows> {
     let row = |at: u32| (at.to_be_bytes().repeat(20), vec![7; at as usize % 50]);
     let mut rows: Rows = (0..400).map(row).collect();
@@ -58,10 +59,10 @@ fn sample() -> BTreeMap<Vec<u8>, Rows> {
     ])
 }
 
-/// As bbolt stores a small one.
-fn inline(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
-    let mut pages = Pages::new(1024);
-    let mut tree = Tree::default();
+/// Encodes `rows` as an inline page, the way bbolt stores a small bucket.
+fn inline_page(rows: &[(&[u8], &[u8])]) -> Vec<u8> {
+    let mut pages = PageWriter::new(1024);
+    let mut tree = TreeBuilder::default();
     for (key, value) in rows {
         tree.row(key, value, &mut pages);
     }
@@ -80,20 +81,20 @@ fn buckets() -> impl Strategy<Value = BTreeMap<Vec<u8>, Rows>> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_what_is_read(buckets in buckets(), size in 0..4) {
-        let file = written(&buckets, 1024_u64 << size);
+    fn written_bbolt_file_reads_back_unchanged(buckets in buckets(), size in 0..4) {
+        let file = write_file(&buckets, 1024_u64 << size);
         prop_assert_eq!(read(&file).unwrap(), buckets);
     }
 
-    /// Whatever comes of it: an answer, soon.
+    /// Reading a randomly corrupted file may return `Ok` or `Err`, but must neither panic nor hang.
     #[test]
-    fn damage_does_no_harm(
+    fn reading_a_corrupt_bbolt_file_never_panics_or_hangs(
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in proptest::option::weighted(0.2, any::<prop::sample::Index>()),
     ) {
-        let mut file = written(&sample(), 1024);
+        let mut file = write_file(&sample(), 1024);
         for (place, byte) in changes {
-            // Heads and elements are what others are found by.
+            // Corrupt the page headers and elements, because they hold the offsets and page numbers.
             let page = place.index(file.len() / 1024) * 1024;
             file[page + usize::from(byte) % 64] ^= byte | 1;
         }
@@ -105,9 +106,9 @@ proptest! {
 }
 
 #[test]
-fn the_newer_of_two_whole_meta_pages_counts() {
+fn bbolt_reader_uses_the_newer_meta_page_if_both_are_valid() {
     let sample = sample();
-    let whole = written(&sample, 1024);
+    let whole = write_file(&sample, 1024);
     for torn in [0, 1024] {
         let mut file = whole.clone();
         file[torn + 40] ^= 1;
@@ -117,14 +118,14 @@ fn the_newer_of_two_whole_meta_pages_counts() {
     neither[40] ^= 1;
     neither[1024 + 40] ^= 1;
     assert!(matches!(read(&neither), Err(BoltError::Foreign)));
-    // The second page is the newer one, and names another tree.
+    // Make the second meta page the newer one, with a different root.
     let pages = whole.len() as u64 / 1024;
-    let empty = written(&BTreeMap::new(), 1024);
+    let empty = write_file(&BTreeMap::new(), 1024);
     let mut both = whole;
     both.extend(&empty[2048..]);
     let number = both.len() - 1024;
     both[number..number + 8].copy_from_slice(&pages.to_le_bytes());
-    let newer = Pages::first_two(1024, pages, pages + 1);
+    let newer = PageWriter::first_two(1024, pages, pages + 1);
     assert_eq!(read(&both).unwrap(), sample);
     both[1024..2048].copy_from_slice(&newer[..1024]);
     both[..1024].copy_from_slice(&newer[1024..]);
@@ -132,22 +133,23 @@ fn the_newer_of_two_whole_meta_pages_counts() {
 }
 
 #[test]
-fn what_is_no_database_is_refused_with_the_reason() {
-    let file = written(&sample(), 1024);
-    let refusal = |file: &[u8]| read(file).unwrap_err().to_string();
+fn error_says_whether_file_is_truncated_or_not_a_bbolt_database() {
+    let file = write_file(&sample(), 1024);
+    let error_text = |file: &[u8]| read(file).unwrap_err().to_string();
     for other in [&b""[..], b"SQLite format 3\0", &[0; 40000], &file[..70]] {
-        assert_eq!(refusal(other), "it is no database of bbolt");
+        assert_eq!(error_text(other), "the file is not a bbolt database");
     }
     let (found, expected) = (file.len() - 1, file.len());
     assert_eq!(
-        refusal(&file[..found]),
-        format!("it is cut short: it has {found} bytes of {expected}")
+        error_text(&file[..found]),
+        format!("the file is truncated: it has {found} bytes of the expected {expected}")
     );
 }
 
-/// As `etcdctl snapshot save` made them of two small clusters, checksum included.
+/// Reads two snapshot files that `etcdctl snapshot save` wrote for small clusters. Both files still end in the checksum
+/// that etcd appends to a snapshot.
 #[test]
-fn what_etcd_has_written_is_read() {
+fn snapshots_written_by_etcd_are_readable() {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd");
     for (version, buckets, rows) in [("3.4", 10, 20), ("3.6", 10, 23)] {
         let file = std::fs::read(format!("{directory}/{version}.db")).unwrap();
@@ -156,42 +158,47 @@ fn what_etcd_has_written_is_read() {
         assert_eq!(found.values().map(Rows::len).sum::<usize>(), rows);
         let users: Vec<_> = found[&b"authUsers"[..]].keys().collect();
         assert_eq!(users, [&b"alice"[..], b"cert", b"root"]);
-        assert_eq!(read(&written(&found, 4096)).unwrap(), found);
+        assert_eq!(read(&write_file(&found, 4096)).unwrap(), found);
     }
 }
 
 #[test]
-fn a_tree_that_leads_back_to_itself_is_refused() {
-    let mut file = written(&sample(), 1024);
+fn bbolt_page_tree_with_a_cycle_is_rejected() {
+    let mut file = write_file(&sample(), 1024);
     let pages = file.len() / 1024;
     let is_branch = |page: &usize| file[page * 1024 + 8] == 1;
-    let branch = (2..pages).rfind(is_branch).expect("there are many rows");
+    let branch = (2..pages)
+        .rfind(is_branch)
+        .expect("the sample is large enough to have a branch page");
     let count = usize::from(file[branch * 1024 + 10]);
     for element in 0..count {
         let child = branch * 1024 + 16 + element * 16 + 8;
         file[child..child + 8].copy_from_slice(&(branch as u64).to_le_bytes());
     }
-    let refusal = read(&file).unwrap_err().to_string();
+    let error_text = read(&file).unwrap_err().to_string();
     assert_eq!(
-        refusal,
-        format!("it is damaged: page {branch} is reached twice")
+        error_text,
+        format!("the file is damaged: page {branch} is reached twice")
     );
 }
 
 #[test]
-fn a_small_bucket_lies_in_its_own_value() {
-    let page = inline(&[(b"a", b"1"), (b"b", b"2")]);
-    let bucket = Bucket::Inline(page.clone().into());
-    let file = written(&BTreeMap::new(), 1024);
-    let mut database = Database::open(Source::new(&file), file.len() as u64).unwrap();
-    let mut cursor = Cursor::new(bucket);
+fn inline_bbolt_bucket_can_be_read_unless_its_page_is_truncated() {
+    let page = inline_page(&[(b"a", b"1"), (b"b", b"2")]);
+    let bucket = BucketLocation::Inline(page.clone().into());
+    let file = write_file(&BTreeMap::new(), 1024);
+    let mut database = BoltDatabase::open(Source::new(&file), file.len() as u64).unwrap();
+    let mut cursor = BucketCursor::new(bucket);
     let mut keys = Vec::new();
     while let Some(row) = cursor.next(&mut database).unwrap() {
         keys.push(row.key);
     }
     assert_eq!(keys, ["a", "b"]);
     for length in 0..40 {
-        let cut = Bucket::Inline(Bytes::copy_from_slice(&page[..length]));
-        assert!(Cursor::new(cut).next(&mut database).is_err(), "{length}");
+        let cut = BucketLocation::Inline(Bytes::copy_from_slice(&page[..length]));
+        assert!(
+            BucketCursor::new(cut).next(&mut database).is_err(),
+            "{length}"
+        );
     }
 }

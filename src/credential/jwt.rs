@@ -1,9 +1,9 @@
-//! Signed tokens (JWT) as etcd's `server/auth/jwt.go` has them: who, under which auth revision, until when. Nothing is kept
-//! of them; whether one still speaks for its user is decided in `state`.
+//! JSON Web Tokens (JWTs) in the format of etcd's `server/auth/jwt.go`: user name, auth revision and expiry time. The
+//! server stores nothing about issued JWTs. The `state` module decides whether a JWT is still valid for its user.
 
 pub use super::jwt_keys::JwtError;
 
-use super::es512::Es512;
+use super::es512::Es512Keys;
 use crate::planted::{Bug, planted};
 use crate::state::UserName;
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
@@ -11,16 +11,17 @@ use serde_json::{Map, Value, json};
 use std::fmt;
 use std::time::Duration;
 
-/// Keys and rules of one member's signed tokens. Its `Debug` form tells no key.
+/// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
+/// output does not contain the keys.
 pub struct Jwt {
-    method: Method,
+    method: JwtSigningMethod,
     ttl: Duration,
 }
 
-/// A method with its keys; without the one that signs at a member that only verifies.
-enum Method {
-    Es512(Es512),
-    /// What the library knows.
+/// A JWT signing algorithm together with the keys for it. A member that only verifies tokens has no signing key.
+enum JwtSigningMethod {
+    Es512(Es512Keys),
+    /// Any signing method other than ES512. These methods are implemented by the `jsonwebtoken` crate.
     Other {
         algorithm: Algorithm,
         signing: Option<EncodingKey>,
@@ -29,20 +30,25 @@ enum Method {
     },
 }
 
-/// What a good token says.
+/// Claims of a verified JWT.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Claims {
+pub(crate) struct JwtClaims {
     pub(crate) user: UserName,
-    /// Auth revision when it was issued.
+    /// Auth revision at which the JWT was issued.
     pub(crate) revision: u64,
 }
 
 impl Jwt {
-    /// Reads PEM keys; for the `HS` methods, `private` is the secret itself. At least one key must be there, and a member
-    /// with only the public one verifies and does not sign. `ttl` is how long new tokens live.
+    /// Creates a signer and verifier of JWTs that uses the signing `method`. `ttl` is the lifetime of new tokens.
+    ///
+    /// `private` and `public` are keys in PEM format. For the HMAC methods, such as `HS256`, `private` is instead the
+    /// raw shared secret.
+    ///
+    /// At least one of the two keys is required. A member that has only the public key can verify tokens but cannot
+    /// sign them.
     ///
     /// # Errors
-    /// [`JwtError`].
+    /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or the two keys do not match.
     pub fn new(
         method: &str,
         private: Option<&[u8]>,
@@ -50,12 +56,12 @@ impl Jwt {
         ttl: Duration,
     ) -> Result<Jwt, JwtError> {
         let method = if method == "ES512" {
-            Method::Es512(Es512::read(private, public)?)
+            JwtSigningMethod::Es512(Es512Keys::read(private, public)?)
         } else {
-            Method::read(method, private, public)?
+            JwtSigningMethod::read(method, private, public)?
         };
         let jwt = Jwt { method, ttl };
-        if jwt.signs() && !jwt.keys_match() {
+        if jwt.can_sign() && !jwt.keys_match() {
             return Err(JwtError::Mismatch);
         }
         Ok(jwt)
@@ -66,43 +72,52 @@ impl Jwt {
         trial.is_some_and(|token| self.verify(&token, 0).is_some())
     }
 
-    /// Whether this member can sign.
-    pub(crate) fn signs(&self) -> bool {
+    /// Whether this member has a key to sign JWTs.
+    pub(crate) fn can_sign(&self) -> bool {
         match &self.method {
-            Method::Es512(keys) => keys.signs(),
-            Method::Other { signing, .. } => signing.is_some(),
+            JwtSigningMethod::Es512(keys) => keys.can_sign(),
+            JwtSigningMethod::Other { signing, .. } => signing.is_some(),
         }
     }
 
-    /// A token for `user`, whose password was found right at auth revision `revision`; `None` at a member that only verifies.
+    /// Creates a signed JWT for `user`. `revision` is the auth revision at which the user's password was verified, and
+    /// `now` is the current Unix time in seconds. Returns `None` if this member has no signing key.
     pub(crate) fn sign(&self, user: &UserName, revision: u64, now: u64) -> Option<String> {
         let exp = now.saturating_add(self.ttl.as_secs());
         let claims = json!({ "username": user.as_str(), "revision": revision, "exp": exp });
         self.method.sign(&claims)
     }
 
-    /// What `token` says, if it was signed as it must be, with claims of the right kinds, and is valid `now`. No leeway.
-    pub(crate) fn verify(&self, token: &str, now: u64) -> Option<Claims> {
+    /// Verifies the JWT `token` and returns its claims. Returns `None` if the signature is invalid, if a claim has the
+    /// wrong type, or if the token is expired or not yet valid at the Unix time `now`. The time checks allow no
+    /// tolerance for clock skew.
+    pub(crate) fn verify(&self, token: &str, now: u64) -> Option<JwtClaims> {
         let claims = self.method.verify(token)?;
-        // A moment before 1970 has passed, one after all that fit has not come. No moment is the same as zero.
-        let moment = |name: &str| match claims.get(name) {
+        // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
+        // zero.
+        let time_claim = |name: &str| match claims.get(name) {
             None => Some(0.0),
             Some(at) => at.as_f64(),
         };
-        let (expiry, beginning) = (moment("exp")?, whole(moment("nbf")?));
-        let is_over = expiry != 0.0 && now >= whole(expiry) && !planted(Bug::ClaimExpiryIgnored);
-        if is_over || now < beginning {
+        let (expiry, not_before) = (time_claim("exp")?, truncate_to_u64(time_claim("nbf")?));
+        let is_expired =
+            expiry != 0.0 && now >= truncate_to_u64(expiry) && !planted(Bug::ClaimExpiryIgnored);
+        if is_expired || now < not_before {
             return None;
         }
-        Some(Claims {
+        Some(JwtClaims {
             user: UserName(claims.get("username")?.as_str()?.to_owned()),
-            revision: whole(claims.get("revision")?.as_f64()?),
+            revision: truncate_to_u64(claims.get("revision")?.as_f64()?),
         })
     }
 }
 
-impl Method {
-    fn read(name: &str, private: Option<&[u8]>, public: Option<&[u8]>) -> Result<Method, JwtError> {
+impl JwtSigningMethod {
+    fn read(
+        name: &str,
+        private: Option<&[u8]>,
+        public: Option<&[u8]>,
+    ) -> Result<JwtSigningMethod, JwtError> {
         let algorithm = name.parse();
         let algorithm = algorithm.map_err(|_| JwtError::Method(name.to_owned()))?;
         let (signing, verifying) = match algorithm {
@@ -114,12 +129,13 @@ impl Method {
             }
             _ => super::jwt_keys::read(algorithm, private, public)?,
         };
-        // Time is looked at here: the library would ask the process, not the member's clock.
+        // `Jwt::verify` checks expiry itself, because the library would read the process clock instead of the member's
+        // clock.
         let mut validation = Validation::new(algorithm);
         validation.validate_exp = false;
         validation.validate_aud = false;
         validation.required_spec_claims.clear();
-        Ok(Method::Other {
+        Ok(JwtSigningMethod::Other {
             algorithm,
             signing,
             verifying,
@@ -129,18 +145,18 @@ impl Method {
 
     fn sign(&self, claims: &Value) -> Option<String> {
         match self {
-            Method::Es512(keys) => keys.sign(claims),
-            Method::Other {
+            JwtSigningMethod::Es512(keys) => keys.sign(claims),
+            JwtSigningMethod::Other {
                 algorithm, signing, ..
             } => jsonwebtoken::encode(&Header::new(*algorithm), claims, signing.as_ref()?).ok(),
         }
     }
 
-    /// The claims of a token that was signed as it must be.
+    /// Returns the claims of `token` if its signature is valid.
     fn verify(&self, token: &str) -> Option<Map<String, Value>> {
         match self {
-            Method::Es512(keys) => keys.verify(token),
-            Method::Other {
+            JwtSigningMethod::Es512(keys) => keys.verify(token),
+            JwtSigningMethod::Other {
                 verifying,
                 validation,
                 ..
@@ -152,22 +168,22 @@ impl Method {
     }
 }
 
-/// JSON's numbers are fractions; etcd cuts them off.
+/// Converts a number from a JWT claim to an integer by dropping its fractional part, as etcd does.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "`as` saturates, which is what is wanted"
+    reason = "`as` saturates, which is the intended behaviour"
 )]
-fn whole(number: f64) -> u64 {
+fn truncate_to_u64(number: f64) -> u64 {
     number as u64
 }
 
 impl fmt::Debug for Jwt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let signs = if self.signs() { "signs" } else { "verifies" };
+        let signs = if self.can_sign() { "signs" } else { "verifies" };
         match &self.method {
-            Method::Es512(_) => write!(f, "Jwt({signs} ES512)"),
-            Method::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
+            JwtSigningMethod::Es512(_) => write!(f, "Jwt({signs} ES512)"),
+            JwtSigningMethod::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
         }
     }
 }
@@ -184,19 +200,19 @@ mod tests {
         Jwt::new(method, Some(b"secret"), None, TTL).unwrap()
     }
 
-    fn claims(user: &str, revision: u64) -> Option<Claims> {
+    fn claims(user: &str, revision: u64) -> Option<JwtClaims> {
         let user = user.into();
-        Some(Claims { user, revision })
+        Some(JwtClaims { user, revision })
     }
 
-    /// A token with these claims, signed well.
+    /// Returns a correctly signed JWT with the given claims.
     fn signed(claims: &Value) -> String {
         let key = EncodingKey::from_secret(b"secret");
         jsonwebtoken::encode(&Header::new(Algorithm::HS256), claims, &key).unwrap()
     }
 
     #[test]
-    fn a_token_says_who_and_when_until_its_time_is_over() {
+    fn jwt_verifies_with_its_original_claims_until_it_expires() {
         let jwt = secret("HS256");
         let token = jwt.sign(&"alice".into(), 7, 100).unwrap();
         assert_eq!(jwt.verify(&token, 159), claims("alice", 7));
@@ -204,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn another_method_another_secret_and_no_signature_are_refused() {
+    fn jwt_without_a_valid_signature_is_rejected() {
         let token = secret("HS384").sign(&"alice".into(), 7, 0).unwrap();
         assert_eq!(secret("HS256").verify(&token, 0), None);
         let other = Jwt::new("HS384", Some(b"other"), None, TTL).unwrap();
@@ -223,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_may_be_odd_but_not_missing() {
+    fn jwt_is_accepted_only_if_its_claims_are_valid_and_complete() {
         let jwt = secret("HS256");
         for (body, expected) in [
             (json!({"username": "a", "revision": 3}), claims("a", 3)),
@@ -252,13 +268,13 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_work_is_said_at_the_start() {
+    fn jwt_setup_fails_if_the_algorithm_or_a_key_is_invalid() {
         let new = |method, private: Option<&'static [u8]>, public: Option<&'static [u8]>| {
             Jwt::new(method, private, public, TTL)
                 .unwrap_err()
                 .to_string()
         };
-        assert!(new("ES521", None, None).starts_with("sign-method: 'ES521' is none of"));
+        assert!(new("ES521", None, None).starts_with("sign-method: 'ES521' is not one of"));
         assert_eq!(new("ES512", None, None), "pub-key: a key is needed");
         assert!(new("none", None, None).starts_with("sign-method: 'none'"));
         assert_eq!(new("HS256", None, Some(b"x")), "priv-key: a key is needed");

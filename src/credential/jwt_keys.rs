@@ -1,5 +1,5 @@
-//! Keys for signed tokens, from PEM: PKCS#8, PKCS#1 or SEC1 for what signs; a public key, or the certificate that holds one, for
-//! what verifies.
+//! Parses JWT keys from PEM. A signing key may be PKCS#8, PKCS#1 or SEC1. A verification key may be a public key or a
+//! certificate that contains one.
 
 use super::public_keys::{self, ELLIPTIC, P256, P384};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
@@ -12,41 +12,49 @@ use ring::signature::{
 };
 use x509_cert::der::{Decode as _, Encode as _};
 
-/// Why keys cannot be used.
+/// Error for a JWT configuration whose signing method or keys are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JwtError {
-    /// An unknown signing method.
+    /// The signing method is unknown.
     #[error(
-        "sign-method: '{0}' is none of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
+        "sign-method: '{0}' is not one of HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, ES512, EdDSA"
     )]
     Method(String),
-    /// Neither key, or no secret for a method that has nothing else.
+    /// A required key is missing. Either no key was given at all, or an HMAC signing method such as `HS256` was given
+    /// no secret. The field is the name of the option that must supply the key, such as `priv-key`.
     #[error("{0}: a key is needed")]
     MissingKey(&'static str),
-    /// A key that cannot be read. Says nothing of its content.
+    /// A JWT key is invalid. The first field is the option that supplied the key, such as `priv-key`. The second field
+    /// is the reason why the key is invalid. The error message never contains key material.
     #[error("{0}: {1}")]
     Key(&'static str, String),
-    /// Two keys that do not belong together.
+    /// The public key does not match the private key.
     #[error("public and private keys don't match")]
     Mismatch,
 }
 
-type Keys = (Option<EncodingKey>, DecodingKey);
+type JwtKeyPair = (Option<EncodingKey>, DecodingKey);
 
-/// What signs, if `private` is given, and what verifies: `public`, or what belongs to `private`.
+/// Parses the JWT keys, and returns the signing key and the verification key. The signing key comes from `private`, and
+/// is absent if `private` is `None`. The verification key comes from `public`, or is derived from `private` if `public`
+/// is `None`.
 ///
 /// # Errors
-/// [`JwtError`].
+/// Returns a [`JwtError`] if both keys are missing or a key is invalid for `method`.
 pub(super) fn read(
     method: Algorithm,
     private: Option<&[u8]>,
     public: Option<&[u8]>,
-) -> Result<Keys, JwtError> {
-    let signing = private.map(|pem| signing(method, pem)).transpose()?;
-    // Also where it is given: what cannot sign shows here.
-    let belonging = private.map(|pem| belonging(method, pem)).transpose()?;
-    let given = public.map(|pem| verifying(method, pem)).transpose()?;
-    let verifying = given.or(belonging);
+) -> Result<JwtKeyPair, JwtError> {
+    let signing = private.map(|pem| signing_key(method, pem)).transpose()?;
+    // Derive the public key even if one is given, because this detects a private key that cannot sign.
+    let derived = private
+        .map(|pem| derive_public_key(method, pem))
+        .transpose()?;
+    let given = public
+        .map(|pem| verification_key(method, pem))
+        .transpose()?;
+    let verifying = given.or(derived);
     Ok((signing, verifying.ok_or(JwtError::MissingKey("pub-key"))?))
 }
 
@@ -57,22 +65,24 @@ fn is_rsa(method: Algorithm) -> bool {
     )
 }
 
-pub(super) fn unreadable(name: &'static str) -> impl Fn(&dyn std::fmt::Display) -> JwtError {
+pub(super) fn invalid_key(name: &'static str) -> impl Fn(&dyn std::fmt::Display) -> JwtError {
     move |cause| JwtError::Key(name, cause.to_string())
 }
 
-/// How PEM calls the form of SEC1.
+/// Label of the PEM block that holds an elliptic-curve private key in the SEC1 format.
 pub(super) const SEC1: &str = "EC PRIVATE KEY";
 
-/// The block of a file that holds a private key: `openssl ecparam -genkey` writes the curve before it.
+/// Returns the block of a PEM file that holds the private key. A block of curve parameters is skipped, because `openssl
+/// ecparam -genkey` writes such a block before the key.
 pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
-    let blocks = pem::parse_many(text).map_err(|cause| unreadable("priv-key")(&cause))?;
+    let blocks = pem::parse_many(text).map_err(|cause| invalid_key("priv-key")(&cause))?;
     let mut blocks = blocks.into_iter();
     let key = blocks.find(|block| block.tag() != "EC PARAMETERS");
-    key.ok_or_else(|| unreadable("priv-key")(&"no key in it"))
+    key.ok_or_else(|| invalid_key("priv-key")(&"the file contains no PEM key"))
 }
 
-/// The same as PKCS#8 or PKCS#1, which is what the library takes.
+/// Reads the private key from a PEM file. The key is returned in the PKCS#8 or PKCS#1 format, because the
+/// `jsonwebtoken` crate accepts only those two.
 fn private_key(method: Algorithm, text: &[u8]) -> Result<Pem, JwtError> {
     let block = private_block(text)?;
     let curve = match method {
@@ -86,11 +96,11 @@ fn private_key(method: Algorithm, text: &[u8]) -> Result<Pem, JwtError> {
         parameters: Some(curve),
     };
     let wrapped = PrivateKeyInfo::new(algorithm, block.contents()).to_der();
-    let wrapped = wrapped.map_err(|cause| unreadable("priv-key")(&cause))?;
+    let wrapped = wrapped.map_err(|cause| invalid_key("priv-key")(&cause))?;
     Ok(Pem::new("PRIVATE KEY", wrapped))
 }
 
-fn signing(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
+fn signing_key(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
     let text = pem::encode(&private_key(method, text)?);
     let text = text.as_bytes();
     let key = match method {
@@ -98,43 +108,46 @@ fn signing(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
         Algorithm::ES256 | Algorithm::ES384 => EncodingKey::from_ec_pem(text),
         _ => EncodingKey::from_rsa_pem(text),
     };
-    key.map_err(|cause| unreadable("priv-key")(&cause))
+    key.map_err(|cause| invalid_key("priv-key")(&cause))
 }
 
-/// A public key, be it alone or in a certificate.
+/// Extracts the public key from a PEM file. The file may contain either the public key alone or a certificate that
+/// includes the key.
 pub(super) fn public_key(text: &[u8]) -> Result<Pem, JwtError> {
-    let pem = pem::parse(text).map_err(|cause| unreadable("pub-key")(&cause))?;
+    let pem = pem::parse(text).map_err(|cause| invalid_key("pub-key")(&cause))?;
     match pem.tag() {
         "CERTIFICATE" => key_of_certificate(pem.contents()),
         "PUBLIC KEY" | "RSA PUBLIC KEY" => Ok(pem),
-        other => Err(unreadable("pub-key")(&format!("{other} is no public key"))),
+        other => Err(invalid_key("pub-key")(&format!(
+            "{other} is not a public key"
+        ))),
     }
 }
 
-fn verifying(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
+fn verification_key(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
     let key = public_key(text)?;
-    public_keys::check(method, &key).map_err(|cause| unreadable("pub-key")(&cause))?;
+    public_keys::check(method, &key).map_err(|cause| invalid_key("pub-key")(&cause))?;
     let text = pem::encode(&key).into_bytes();
     let key = match method {
         Algorithm::EdDSA => DecodingKey::from_ed_pem(&text),
         Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_pem(&text),
         _ => DecodingKey::from_rsa_pem(&text),
     };
-    key.map_err(|cause| unreadable("pub-key")(&cause))
+    key.map_err(|cause| invalid_key("pub-key")(&cause))
 }
 
 fn key_of_certificate(der: &[u8]) -> Result<Pem, JwtError> {
     let certificate = x509_cert::Certificate::from_der(der)
         .and_then(|certificate| certificate.tbs_certificate.subject_public_key_info.to_der());
-    let key = certificate.map_err(|cause| unreadable("pub-key")(&cause))?;
+    let key = certificate.map_err(|cause| invalid_key("pub-key")(&cause))?;
     Ok(Pem::new("PUBLIC KEY", key))
 }
 
-/// The public half of a private key.
-fn belonging(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
+/// Derives the verification key from a private key in PEM format.
+fn derive_public_key(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
     let pem = private_key(method, text)?;
     let der = pem.contents();
-    let rejected = |cause: ring::error::KeyRejected| unreadable("priv-key")(&cause);
+    let rejected = |cause: ring::error::KeyRejected| invalid_key("priv-key")(&cause);
     if is_rsa(method) {
         let pair = if pem.tag() == "RSA PRIVATE KEY" {
             RsaKeyPair::from_der(der)
@@ -163,7 +176,8 @@ mod tests {
     use super::super::jwt::{Jwt, JwtError};
     use std::time::Duration;
 
-    /// Made with `openssl genpkey`, `openssl pkey -pubout` and `openssl req -x509`; they protect nothing.
+    /// Loads a key file from the test data. The files were created with `openssl genpkey`, `openssl pkey -pubout` and
+    /// `openssl req -x509`. They are used only in tests, so they are not secret.
     macro_rules! key {
         ($name:literal) => {
             Some(&include_bytes!(concat!("testdata/", $name))[..])
@@ -188,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn every_method_signs_and_verifies() {
+    fn tokens_can_be_signed_and_verified_with_every_jwt_algorithm() {
         let rsa = [key!("rsa.pub"), key!("rsa.crt")];
         for method in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"] {
             check(method, key!("rsa.key"), &rsa);
@@ -201,7 +215,7 @@ mod tests {
         check("ES384", key!("p384.key"), &[key!("p384.pub")]);
         let p521 = [key!("p521.pub"), key!("p521.crt")];
         check("ES512", key!("p521.key"), &p521);
-        // SEC1, with the curve before it as `openssl ecparam -genkey` writes it, and alone.
+        // SEC1 keys, with and without the curve parameters that `openssl ecparam -genkey` writes first.
         check("ES256", key!("p256.sec1"), &[key!("p256.pub")]);
         check("ES384", key!("p384.sec1"), &[key!("p384.pub")]);
         check("ES512", key!("p521.sec1"), &p521);
@@ -209,25 +223,25 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_could_never_verify_is_refused_with_the_reason() {
-        let refused = |method, public| {
-            let refused = Jwt::new(method, None, public, Duration::from_secs(60));
-            refused.unwrap_err().to_string()
+    fn error_for_unusable_jwt_key_states_the_reason() {
+        let error_for = |method, public| {
+            let error_for = Jwt::new(method, None, public, Duration::from_secs(60));
+            error_for.unwrap_err().to_string()
         };
         for (method, public, reason) in [
             (
                 "RS256",
                 key!("rsa1024.pub"),
-                "RS256 needs a key of 2048 to 8192 bits, and this has 1024",
+                "RS256 needs a key of 2048 to 8192 bits, but this key has 1024",
             ),
-            ("PS512", key!("rsa.key"), "PRIVATE KEY is no public key"),
-            ("ES512", key!("p521.key"), "PRIVATE KEY is no public key"),
-            ("ES384", key!("p256.pub"), "no key for ES384"),
-            ("ES256", key!("p384.pub"), "no key for ES256"),
-            ("RS256", key!("p256.crt"), "no key for RS256"),
-            ("EdDSA", key!("rsa.pub"), "no key for EdDSA"),
+            ("PS512", key!("rsa.key"), "PRIVATE KEY is not a public key"),
+            ("ES512", key!("p521.key"), "PRIVATE KEY is not a public key"),
+            ("ES384", key!("p256.pub"), "wrong key type for ES384"),
+            ("ES256", key!("p384.pub"), "wrong key type for ES256"),
+            ("RS256", key!("p256.crt"), "wrong key type for RS256"),
+            ("EdDSA", key!("rsa.pub"), "wrong key type for EdDSA"),
         ] {
-            assert_eq!(refused(method, public), format!("pub-key: {reason}"));
+            assert_eq!(error_for(method, public), format!("pub-key: {reason}"));
         }
         let small = Jwt::new(
             "RS256",
@@ -240,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_two_pairs_are_noticed() {
+    fn jwt_private_key_must_match_the_public_key_and_the_algorithm() {
         let ttl = Duration::from_secs(60);
         let mixed = Jwt::new("RS256", key!("rsa.key"), key!("other.pub"), ttl);
         assert_eq!(mixed.unwrap_err(), JwtError::Mismatch);

@@ -1,99 +1,107 @@
-//! The login: a password is compared outside the log, so the log decides whether the comparison still counts.
+//! The login procedure. The password is verified outside the raft log, so the state machine must confirm that the
+//! result is still valid. It does so with the user's credential epoch, an auth revision that changes whenever the
+//! user's credentials are invalidated, for example by a password change.
 //!
-//! 1. A barrier, so that what is compared with is not older than the call.
-//! 2. The user's epoch is remembered together with the hash; then the slow comparison runs.
-//! 3. `Authenticate` is proposed with that epoch. Apply issues a token only if the epoch is still the same; else it
-//!    answers "again" and leaves nothing behind, and the login starts over.
-//! 4. A wrong password is final only if, after another barrier, the epoch has not moved.
+//! 1. Wait for a ReadIndex, so that the stored hash is at least as new as the request.
+//! 2. Read the user's epoch together with the hash, then run the slow password check.
+//! 3. Propose `Authenticate` with that epoch. Applying the entry issues a token only if the epoch is unchanged.
+//!    Otherwise it changes nothing and returns `AuthenticateAgain`, and the login starts over.
+//! 4. Reject a wrong password only if the epoch is still unchanged after a second ReadIndex.
 //!
-//! An unknown user and a wrong password give the same answer at the same cost.
+//! An unknown user and a wrong password produce the same error and take the same time.
 
 use super::jwt::Jwt;
-use super::passwords::{PasswordError, Passwords, Secret};
-use super::simple_token::Prefix;
-use crate::node::{Node, NodeError, Outcome, View};
-use crate::observer::Observed;
+use super::passwords::{PasswordHasher, PasswordHashingError, PlainPassword};
+use super::simple_token::SecretTokenPrefix;
+use crate::node::{Node, NodeError, ProposalOutcome, ReadView};
+use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{
-    ApplyError, Authenticate, Caller, Command, LoginRecord, Op, Response, TokenKind, UserName,
+    ApplyError, ApplyResponse, Authenticate, Caller, Command, LoginRecord, Op, TokenKind, UserName,
 };
-use crate::window::{self, Window};
+use crate::window::{self, DelayWindow};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Comparisons before a login gives up. Each further one means that this very user's password changed during the one
-/// before, so nobody with a settled password ever comes near.
-const ROUNDS_MAX: usize = 8;
+/// Maximum number of attempts that one login makes. A login needs another attempt only if the user's password is
+/// changed while the login is verifying it. In normal use, logins therefore stay far below this limit.
+const LOGIN_ATTEMPTS_MAX: usize = 8;
 
-/// A login that succeeded.
-pub(crate) struct Login {
-    /// The whole token, for the client alone.
+/// Result of a successful login.
+pub(crate) struct SuccessfulLogin {
+    /// The auth token in the form that the client uses. The token is secret, so it must not be passed to anything
+    /// except that client.
     pub(crate) token: String,
-    /// What became of the entry that issued it.
-    pub(crate) outcome: Outcome,
+    /// Result of applying the `Authenticate` log entry that issued the token.
+    pub(crate) outcome: ProposalOutcome,
 }
 
-/// Why a login gave no token.
+/// Reason why a login failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LoginError {
-    /// The login was refused.
+    /// The login was rejected, for example because of a wrong password.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// The cluster did not answer.
+    /// The login could not be completed, because its ReadIndex request or its raft proposal failed.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// The password could not be compared.
+    /// The password could not be verified, for example because the verification timed out. The password may still be
+    /// correct.
     #[error(transparent)]
-    Password(#[from] PasswordError),
-    /// This member verifies signed tokens and cannot sign one.
+    Password(#[from] PasswordHashingError),
+    /// This member has only a public key, so it cannot sign a JWT.
     #[error("auth: token signing attempted with verify-only key")]
     VerifyOnly,
-    /// The user's password changed during every one of [`ROUNDS_MAX`] comparisons.
-    #[error("the password changed during every comparison")]
-    Contended,
+    /// The login was abandoned after [`LOGIN_ATTEMPTS_MAX`] attempts. During each attempt, a concurrent request changed
+    /// the user's password.
+    #[error("login gave up because the user's password changed during every attempt to verify it")]
+    PasswordKeptChanging,
 }
 
-/// One call of Authenticate.
-pub(crate) struct Attempt<'a> {
-    /// The member that took it.
+/// State of one login (an `Authenticate` request) while the member processes it.
+pub(crate) struct PendingLogin<'a> {
+    /// The member that received the login request.
     pub(crate) node: &'a Node,
-    /// Its workers.
-    pub(crate) passwords: &'a Passwords,
-    /// Its signed tokens, if it gives those.
+    /// The hasher that verifies the password on the member's worker threads.
+    pub(crate) passwords: &'a PasswordHasher,
+    /// The keys with which the member signs JWTs. It is `None` if the member issues simple tokens instead of JWTs.
     pub(crate) jwt: Option<&'a Jwt>,
-    /// The time of day.
+    /// Wall clock, used to set the expiry of a JWT.
     pub(crate) clock: &'a Clock,
-    /// Who logs in.
+    /// Name of the user who logs in.
     pub(crate) user: &'a UserName,
-    /// With what.
-    pub(crate) password: Secret,
-    /// The client's request id, for the observer.
-    pub(crate) call: &'a str,
-    /// When the client is told that it took too long.
+    /// Password that the client presented.
+    pub(crate) password: PlainPassword,
+    /// The request id that the client sent with the login call. The id is included in the events that the login reports
+    /// to the member's `Observer` hook.
+    pub(crate) client_request_id: &'a str,
+    /// Deadline after which the request fails with a timeout.
     pub(crate) deadline: Instant,
 }
 
-impl Attempt<'_> {
-    /// Compares and proposes until one of the two is final.
+impl PendingLogin<'_> {
+    /// Performs the login. If the user's credentials change while the password is being verified, for example through a
+    /// password change, the login starts again from the beginning.
     ///
     /// # Errors
-    /// [`LoginError`]: see its variants.
-    pub(crate) async fn run(self) -> Result<Login, LoginError> {
-        for _ in 0..ROUNDS_MAX {
-            if let Some(login) = self.round().await? {
+    /// Returns a [`LoginError`] if the login is rejected or cannot be completed.
+    pub(crate) async fn run(self) -> Result<SuccessfulLogin, LoginError> {
+        for _ in 0..LOGIN_ATTEMPTS_MAX {
+            if let Some(login) = self.try_once().await? {
                 return Ok(login);
             }
         }
-        Err(LoginError::Contended)
+        Err(LoginError::PasswordKeptChanging)
     }
 
-    /// One comparison; `None` when the user changed meanwhile and nothing was decided.
-    async fn round(&self) -> Result<Option<Login>, LoginError> {
+    /// Makes one attempt to log in. Returns `None` if the user's credentials were changed during the attempt. The login
+    /// must then be retried.
+    async fn try_once(&self) -> Result<Option<SuccessfulLogin>, LoginError> {
         let view = self.current_view().await?;
-        let record = self.record(&view)?;
+        let record = self.look_up_user(&view)?;
         if record.as_ref().is_some_and(|record| record.no_password) {
-            return Err(self.refuse(&view, ApplyError::NoPasswordUser));
+            return Err(self.reject(&view, ApplyError::NoPasswordUser));
         }
         let hash = record
             .as_ref()
@@ -116,19 +124,26 @@ impl Attempt<'_> {
             return self.issue(epoch).await;
         }
         let view = self.current_view().await?;
-        if self.record(&view)?.map(|record| record.epoch) == epoch {
-            return Err(self.refuse(&view, ApplyError::AuthFailed));
+        if self.look_up_user(&view)?.map(|record| record.epoch) == epoch {
+            return Err(self.reject(&view, ApplyError::AuthFailed));
         }
         Ok(None)
     }
 
-    /// Lets the log decide whether a matching password gives a token.
-    async fn issue(&self, epoch: u64) -> Result<Option<Login>, LoginError> {
-        if self.jwt.is_some_and(|jwt| !jwt.signs()) {
+    /// Issues an auth token by proposing an `Authenticate` log entry.
+    ///
+    /// `epoch` is the version number that the user's credentials had when the password was verified. Returns `None` if
+    /// the credentials have a different version number by the time the entry is applied.
+    async fn issue(&self, epoch: u64) -> Result<Option<SuccessfulLogin>, LoginError> {
+        if self.jwt.is_some_and(|jwt| !jwt.can_sign()) {
             return Err(LoginError::VerifyOnly);
         }
-        window::pass(Window::PasswordCheckedToProposed, self.node.member_id()).await;
-        let prefix = Prefix::draw();
+        window::pass(
+            DelayWindow::PasswordCheckedToProposed,
+            self.node.member_id(),
+        )
+        .await;
+        let prefix = SecretTokenPrefix::generate();
         let request_id = self.node.next_request_id();
         let op = Op::Authenticate(Authenticate {
             user: self.user.clone(),
@@ -145,55 +160,58 @@ impl Attempt<'_> {
             caller: Caller::ANONYMOUS,
             op,
         };
-        self.node.observer().observe(Observed::Proposed {
-            call: self.call,
+        self.node.observer().observe(ObservedEvent::Proposed {
+            call: self.client_request_id,
             request_id,
         });
         let outcome = self.node.propose(command, self.deadline).await?;
         match &outcome.result {
-            Ok(Response::AuthenticateAgain) => Ok(None),
-            Ok(Response::Authenticated(key)) => {
+            Ok(ApplyResponse::AuthenticateAgain) => Ok(None),
+            Ok(ApplyResponse::Authenticated(key)) => {
                 assert_eq!(
                     key.prefix_hash,
                     prefix.hash(),
-                    "an entry issues the token it asked for"
+                    "the token hash in the applied Authenticate entry must equal the hash of the token that this login generated"
                 );
                 let token = prefix.token(key.index);
-                Ok(Some(Login { token, outcome }))
+                Ok(Some(SuccessfulLogin { token, outcome }))
             }
-            Ok(Response::Admitted(revision)) => {
+            Ok(ApplyResponse::Admitted(revision)) => {
                 let sign = |jwt: &Jwt| jwt.sign(self.user, *revision, self.clock.unix_seconds());
                 let token = self.jwt.and_then(sign).ok_or(LoginError::VerifyOnly)?;
-                Ok(Some(Login { token, outcome }))
+                Ok(Some(SuccessfulLogin { token, outcome }))
             }
-            Ok(other) => unreachable!("a login was answered with {other:?}"),
-            Err(refused) => Err(refused.clone().into()),
+            Ok(other) => unreachable!("unexpected response to an Authenticate entry: {other:?}"),
+            Err(error) => Err(error.clone().into()),
         }
     }
 
-    /// A view that is not older than this call.
-    async fn current_view(&self) -> Result<Arc<View>, NodeError> {
+    /// Waits for a ReadIndex and returns a state snapshot that includes every write committed before this request.
+    async fn current_view(&self) -> Result<Arc<ReadView>, NodeError> {
         if planted(Bug::AuthnChangepwToctouB) {
             return Ok(self.node.view());
         }
         self.node.barrier(self.deadline).await
     }
 
-    /// What the view knows of the user; `None` for an unknown one.
-    fn record(&self, view: &View) -> Result<Option<LoginRecord>, LoginError> {
+    /// Looks up the user who is logging in, and returns that user's password hash and the version number of the user's
+    /// credentials. Both are read from `view`, a snapshot of the state. Returns `None` if the user does not exist, and
+    /// an error if auth is disabled.
+    fn look_up_user(&self, view: &ReadView) -> Result<Option<LoginRecord>, LoginError> {
         if !view.state.auth_enabled() && !planted(Bug::DisableKeepsTokensB) {
-            return Err(self.refuse(view, ApplyError::AuthNotEnabled));
+            return Err(self.reject(view, ApplyError::AuthNotEnabled));
         }
         Ok(view.state.login_record(self.user))
     }
 
-    /// A refusal that `view` decides.
-    fn refuse(&self, view: &View, refusal: ApplyError) -> LoginError {
+    /// Rejects the login with `error`, and returns `error` as a `LoginError`. The method also reports to the member's
+    /// `Observer` hook that the call was answered at the applied index of `view`.
+    fn reject(&self, view: &ReadView, error: ApplyError) -> LoginError {
         let index = view.state.meta().applied_index;
-        self.node.observer().observe(Observed::Served {
-            call: self.call,
+        self.node.observer().observe(ObservedEvent::Served {
+            call: self.client_request_id,
             index,
         });
-        LoginError::Refused(refusal)
+        LoginError::Refused(error)
     }
 }

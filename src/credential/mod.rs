@@ -1,8 +1,9 @@
-//! Secrets, time and randomness of credentials: what a login does, and what a token looks like. Whether a credential
-//! gives a right is decided in `state`; which call carries which credential, in `api`.
+//! Logins, password hashing and token formats: the parts of authentication that need secrets, time or randomness. The
+//! `state` module decides what a credential is allowed to do, and the `api` module extracts the credential from each
+//! request.
 
 #[cfg(simulated)]
-mod bcrypt_once;
+mod bcrypt_cache;
 mod es512;
 pub mod jwt;
 mod jwt_keys;

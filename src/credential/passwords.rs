@@ -1,11 +1,11 @@
-//! Passwords and their bcrypt hashes, which the platform's workers compute: they are slow on purpose. A simulation computes
-//! the real algorithm at its lowest cost.
+//! Password hashing and verification with bcrypt. bcrypt is deliberately slow, so it runs on the platform's worker
+//! threads. Simulations run the real algorithm at its lowest cost.
 //!
-//! A password that enters here never comes out again: not in an error, not in a log line.
+//! This module never puts a password into an error or a log line.
 
 #[cfg(simulated)]
-use super::bcrypt_once as algorithm;
-use crate::platform::{WorkError, Workers};
+use super::bcrypt_cache as algorithm;
+use crate::platform::{WorkerPool, WorkerPoolError};
 use crate::state::PasswordHash;
 #[cfg(not(simulated))]
 use bcrypt as algorithm;
@@ -14,24 +14,24 @@ use std::fmt;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// bcrypt uses the first 72 bytes of its input. A longer password is refused when it is set (etcd's bcrypt does the
-/// same) and matches nothing when it is presented.
+/// Maximum length of a password, in bytes. The limit exists because bcrypt ignores everything after the first 72 bytes.
+/// As in etcd, an attempt to set a longer password fails. A login with a longer password always fails too.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// bcrypt's lowest cost: still the real algorithm and a real salt, in about a millisecond.
+/// Lowest cost factor that bcrypt allows. At this cost, hashing one password takes about a millisecond.
 const LOWEST_COST: u32 = 4;
 
-/// A password as a client sent it. Its `Debug` form is a placeholder.
+/// A plaintext password from a client. The `Debug` output is redacted.
 #[derive(Clone)]
-pub(crate) struct Secret(String);
+pub(crate) struct PlainPassword(String);
 
-impl Secret {
-    /// Takes a password out of a request.
-    pub(crate) fn new(text: String) -> Secret {
-        Secret(text)
+impl PlainPassword {
+    /// Wraps a plaintext password that a client has sent in a request.
+    pub(crate) fn new(text: String) -> PlainPassword {
+        PlainPassword(text)
     }
 
-    /// Whether there is no text at all.
+    /// Whether the password is the empty string.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -40,85 +40,89 @@ impl Secret {
         self.0.as_bytes()
     }
 
-    /// Whether part of the password would be ignored by bcrypt.
+    /// Whether the password is longer than 72 bytes. bcrypt would ignore the bytes beyond that limit.
     fn is_too_long(&self) -> bool {
         self.0.len() > PASSWORD_BYTES_MAX
     }
 }
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for PlainPassword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret(redacted)")
     }
 }
 
-/// Why a password was neither hashed nor compared.
+/// Reason why hashing or verifying a password failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum PasswordError {
-    /// Longer than bcrypt takes.
+pub(crate) enum PasswordHashingError {
+    /// The password is longer than bcrypt's limit of 72 bytes.
     #[error("bcrypt: password length exceeds 72 bytes")]
     TooLong,
-    /// Too many callers wait already.
+    /// Too many requests are already waiting for a thread that hashes passwords.
     #[error("too many requests")]
     TooManyRequests,
-    /// No worker was done in time.
+    /// The password was not hashed or verified before the deadline.
     #[error("request timed out")]
     Timeout,
-    /// The operating system gave no randomness for a salt, or a worker died.
+    /// Hashing failed for an internal reason. Either the operating system could not provide random bytes for the salt,
+    /// or a worker thread died.
     #[error("password worker failed: {0}")]
     Worker(String),
 }
 
-impl PasswordError {
-    /// Whether the client can do nothing about it.
-    pub(crate) fn is_ours(&self) -> bool {
-        !matches!(self, PasswordError::TooLong)
+impl PasswordHashingError {
+    /// Whether the error is caused by the server rather than by the client's input.
+    pub(crate) fn is_server_error(&self) -> bool {
+        !matches!(self, PasswordHashingError::TooLong)
     }
 }
 
-/// A member's password workers; clones share them.
+/// Hashes and verifies passwords on dedicated worker threads. All clones of a `PasswordHasher` share the same threads.
 #[derive(Clone)]
-pub(crate) struct Passwords {
-    shared: Arc<Shared>,
+pub(crate) struct PasswordHasher {
+    shared: Arc<PasswordHasherInner>,
 }
 
-struct Shared {
-    /// bcrypt cost of new hashes, and of comparisons that only keep up appearances.
+struct PasswordHasherInner {
+    /// The bcrypt cost factor for new password hashes. The same cost is used for the dummy hash, against which a
+    /// password is checked if the user has no valid hash.
     cost: u32,
-    workers: Workers,
-    /// What a password is compared with when there is nothing to compare it with: right form, configured cost, a digest
-    /// that no known password has.
-    decoy: String,
+    workers: WorkerPool,
+    /// Dummy bcrypt hash for users who have no valid password hash. Their password is checked against this hash, so
+    /// that the check takes as long as for any other user. The dummy hash is well-formed and has the configured cost,
+    /// but no known password matches it.
+    dummy_hash: String,
 }
 
-impl Passwords {
-    /// `workers` hashes at a time (at least one), new ones at bcrypt's `cost` (4 to 31; a simulation uses 4 whatever is
-    /// asked).
-    pub(crate) fn new(cost: u32, workers: usize) -> Passwords {
+impl PasswordHasher {
+    /// Creates a password hasher that computes up to `workers` hashes in parallel. It always has at least one worker.
+    /// New hashes get the bcrypt cost factor `cost`, which ranges from 4 to 31. Simulation builds ignore `cost` and
+    /// always use 4.
+    pub(crate) fn new(cost: u32, workers: usize) -> PasswordHasher {
         let cost = if cfg!(simulated) { LOWEST_COST } else { cost };
         // 22 characters of salt and 31 of digest, in bcrypt's own alphabet.
         let decoy = format!("$2b${cost:02}$gatehousegatehousegatenosuchpasswordnosuchpasswordnoO");
-        Passwords {
-            shared: Arc::new(Shared {
+        PasswordHasher {
+            shared: Arc::new(PasswordHasherInner {
                 cost,
-                workers: Workers::new(workers),
-                decoy,
+                workers: WorkerPool::new(workers),
+                dummy_hash: decoy,
             }),
         }
     }
 
-    /// What to store for `password`.
+    /// Computes the bcrypt hash of `password`, which is stored in place of the password.
     ///
     /// # Errors
-    /// [`PasswordError::TooLong`] above 72 bytes, [`PasswordError::TooManyRequests`] when too many callers wait,
-    /// [`PasswordError::Timeout`] when it is not done at `deadline`.
+    /// Returns [`PasswordHashingError::TooLong`] if the password is longer than 72 bytes, [`PasswordHashingError::TooManyRequests`]
+    /// if too many requests are waiting, and [`PasswordHashingError::Timeout`] if the hash is not ready by `deadline`.
     pub(crate) async fn hash(
         &self,
-        password: Secret,
+        password: PlainPassword,
         deadline: Instant,
-    ) -> Result<PasswordHash, PasswordError> {
+    ) -> Result<PasswordHash, PasswordHashingError> {
         if password.is_too_long() {
-            return Err(PasswordError::TooLong);
+            return Err(PasswordHashingError::TooLong);
         }
         let cost = self.shared.cost;
         let hash = self
@@ -126,25 +130,28 @@ impl Passwords {
             .workers
             .run(deadline, move || algorithm::hash(password.bytes(), cost))
             .await?;
-        let hash = hash.map_err(|error| PasswordError::Worker(error.to_string()))?;
+        let hash = hash.map_err(|error| PasswordHashingError::Worker(error.to_string()))?;
         Ok(PasswordHash(Bytes::from(hash.into_bytes())))
     }
 
-    /// Whether `password` is the one behind `hash`. Without a usable hash the answer is no, at the cost of a comparison:
-    /// how long it takes must not tell whether a user exists or has a password.
+    /// Returns whether `password` matches `hash`.
+    ///
+    /// If `hash` is missing or invalid, the result is `false`, but the password is still checked against a dummy hash.
+    /// The call therefore takes the usual time, and its duration does not reveal whether a user exists or has a
+    /// password.
     ///
     /// # Errors
-    /// [`PasswordError::TooManyRequests`] when too many callers wait, [`PasswordError::Timeout`] when it is not
-    /// done at `deadline`.
+    /// Returns [`PasswordHashingError::TooManyRequests`] if too many requests are waiting, and [`PasswordHashingError::Timeout`] if
+    /// the check is not done by `deadline`.
     pub(crate) async fn matches(
         &self,
-        password: Secret,
+        password: PlainPassword,
         hash: Option<&PasswordHash>,
         deadline: Instant,
-    ) -> Result<bool, PasswordError> {
-        let stored = hash.and_then(usable);
+    ) -> Result<bool, PasswordHashingError> {
+        let stored = hash.and_then(valid_bcrypt_hash);
         let possible = stored.is_some() && !password.is_too_long();
-        let against = stored.unwrap_or_else(|| self.shared.decoy.clone());
+        let against = stored.unwrap_or_else(|| self.shared.dummy_hash.clone());
         let equal = self
             .shared
             .workers
@@ -152,23 +159,24 @@ impl Passwords {
                 algorithm::verify(password.bytes(), &against)
             })
             .await?;
-        let equal = equal.map_err(|error| PasswordError::Worker(error.to_string()))?;
+        let equal = equal.map_err(|error| PasswordHashingError::Worker(error.to_string()))?;
         Ok(equal && possible)
     }
 }
 
-impl From<WorkError> for PasswordError {
-    fn from(error: WorkError) -> PasswordError {
+impl From<WorkerPoolError> for PasswordHashingError {
+    fn from(error: WorkerPoolError) -> PasswordHashingError {
         match error {
-            WorkError::TooMany => PasswordError::TooManyRequests,
-            WorkError::Timeout => PasswordError::Timeout,
-            WorkError::Died(cause) => PasswordError::Worker(cause),
+            WorkerPoolError::TooMany => PasswordHashingError::TooManyRequests,
+            WorkerPoolError::Timeout => PasswordHashingError::Timeout,
+            WorkerPoolError::Died(cause) => PasswordHashingError::Worker(cause),
         }
     }
 }
 
-/// The text of a stored hash if bcrypt can compare with it. An administrator may have sent anything as a hash.
-fn usable(hash: &PasswordHash) -> Option<String> {
+/// Returns the stored password hash as text, or `None` if it is not a valid bcrypt hash. The check is needed because an
+/// administrator can store arbitrary bytes as a user's password hash.
+fn valid_bcrypt_hash(hash: &PasswordHash) -> Option<String> {
     let text = std::str::from_utf8(&hash.0).ok()?;
     let parts: bcrypt::HashParts = text.parse().ok()?;
     (4..=31)
@@ -181,38 +189,38 @@ mod tests {
     use super::*;
     use std::pin::Pin;
 
-    fn secret(text: &str) -> Secret {
-        Secret::new(text.to_owned())
+    fn secret(text: &str) -> PlainPassword {
+        PlainPassword::new(text.to_owned())
     }
 
     fn stored(text: &str) -> PasswordHash {
         PasswordHash(Bytes::copy_from_slice(text.as_bytes()))
     }
 
-    /// Long enough for any hash here.
-    fn soon() -> Instant {
+    /// Returns a deadline that is far enough away for any password hashing in these tests to finish.
+    fn deadline() -> Instant {
         Instant::now() + std::time::Duration::from_secs(60)
     }
 
-    /// Runs `story` in the world of this build.
-    fn block_on(story: impl Future<Output = ()> + 'static) {
-        // Without its type, so that the runtime is compiled once.
-        let story: Pin<Box<dyn Future<Output = ()>>> = Box::pin(story);
+    /// Runs the future `test` to completion. It uses the madsim runtime in a simulation build, and the tokio runtime in
+    /// any other build.
+    fn block_on(test: impl Future<Output = ()> + 'static) {
+        // Erase the future's type, so that the runtime is compiled only once.
+        let test: Pin<Box<dyn Future<Output = ()>>> = Box::pin(test);
         #[cfg(simulated)]
-        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default())
-            .block_on(story);
+        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default()).block_on(test);
         #[cfg(not(simulated))]
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .unwrap()
-            .block_on(story);
+            .block_on(test);
     }
 
     #[test]
-    fn a_hash_matches_its_password_and_no_other() {
+    fn password_hash_matches_only_the_password_it_was_made_from() {
         block_on(async {
-            let passwords = Passwords::new(4, 2);
+            let passwords = PasswordHasher::new(4, 2);
             for (set, presented, expected) in [
                 ("right", "right", true),
                 ("right", "wrong", false),
@@ -220,9 +228,9 @@ mod tests {
                 ("", "", true),
                 ("with\0zero", "with", false),
             ] {
-                let hash = passwords.hash(secret(set), soon()).await.unwrap();
+                let hash = passwords.hash(secret(set), deadline()).await.unwrap();
                 let answer = passwords
-                    .matches(secret(presented), Some(&hash), soon())
+                    .matches(secret(presented), Some(&hash), deadline())
                     .await;
                 assert_eq!(answer, Ok(expected), "{set:?} presented as {presented:?}");
             }
@@ -230,10 +238,13 @@ mod tests {
     }
 
     #[test]
-    fn without_a_usable_hash_nothing_matches() {
+    fn password_check_fails_if_the_stored_hash_is_missing_or_invalid() {
         block_on(async {
-            let passwords = Passwords::new(4, 2);
-            assert_eq!(passwords.matches(secret(""), None, soon()).await, Ok(false));
+            let passwords = PasswordHasher::new(4, 2);
+            assert_eq!(
+                passwords.matches(secret(""), None, deadline()).await,
+                Ok(false)
+            );
             for text in [
                 "",
                 "plain",
@@ -241,7 +252,7 @@ mod tests {
             ] {
                 assert_eq!(
                     passwords
-                        .matches(secret(text), Some(&stored(text)), soon())
+                        .matches(secret(text), Some(&stored(text)), deadline())
                         .await,
                     Ok(false),
                     "{text:?}"
@@ -251,23 +262,23 @@ mod tests {
     }
 
     #[test]
-    fn the_decoy_is_a_comparison_at_the_configured_cost() {
-        let passwords = Passwords::new(4, 1);
-        let parts: bcrypt::HashParts = passwords.shared.decoy.parse().unwrap();
+    fn dummy_password_hash_uses_the_configured_bcrypt_cost() {
+        let passwords = PasswordHasher::new(4, 1);
+        let parts: bcrypt::HashParts = passwords.shared.dummy_hash.parse().unwrap();
         assert_eq!(parts.get_cost(), 4);
     }
 
     #[test]
-    fn hashes_of_other_programs_are_accepted() {
+    fn bcrypt_versions_2a_2b_and_2y_are_accepted() {
         block_on(async {
-            let passwords = Passwords::new(4, 1);
-            let own = passwords.hash(secret("pass"), soon()).await.unwrap();
+            let passwords = PasswordHasher::new(4, 1);
+            let own = passwords.hash(secret("pass"), deadline()).await.unwrap();
             let own = String::from_utf8(own.0.to_vec()).unwrap();
             for version in ["$2a$", "$2b$", "$2y$"] {
                 let theirs = own.replacen("$2b$", version, 1);
                 assert_eq!(
                     passwords
-                        .matches(secret("pass"), Some(&stored(&theirs)), soon())
+                        .matches(secret("pass"), Some(&stored(&theirs)), deadline())
                         .await,
                     Ok(true),
                     "{version}"
@@ -277,25 +288,25 @@ mod tests {
     }
 
     #[test]
-    fn what_bcrypt_would_ignore_is_refused() {
+    fn password_longer_than_72_bytes_is_rejected() {
         block_on(async {
-            let passwords = Passwords::new(4, 1);
+            let passwords = PasswordHasher::new(4, 1);
             let longest = "x".repeat(72);
-            let hash = passwords.hash(secret(&longest), soon()).await.unwrap();
+            let hash = passwords.hash(secret(&longest), deadline()).await.unwrap();
             assert_eq!(
                 passwords
-                    .matches(secret(&longest), Some(&hash), soon())
+                    .matches(secret(&longest), Some(&hash), deadline())
                     .await,
                 Ok(true)
             );
             let longer = "x".repeat(73);
             assert_eq!(
-                passwords.hash(secret(&longer), soon()).await,
-                Err(PasswordError::TooLong)
+                passwords.hash(secret(&longer), deadline()).await,
+                Err(PasswordHashingError::TooLong)
             );
             assert_eq!(
                 passwords
-                    .matches(secret(&longer), Some(&hash), soon())
+                    .matches(secret(&longer), Some(&hash), deadline())
                     .await,
                 Ok(false)
             );
@@ -303,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_does_not_show_in_debug_output() {
+    fn password_is_redacted_in_debug_output() {
         assert_eq!(format!("{:?}", secret("hunter2")), "Secret(redacted)");
     }
 }

@@ -1,60 +1,67 @@
-//! The text of a simple token: sixteen random letters, a dot, and the log index of the login that made it. Clients hold
-//! the text; the log and the store know [`TokenKey`], which holds a hash of the letters and so is no secret.
+//! The text format of a simple token: sixteen random letters, a dot, and the log index of the login. Only clients hold
+//! the text. The log and the store hold a [`TokenKey`], which contains a hash of the letters and is therefore not
+//! secret.
 
 use crate::platform::random_bytes;
 use crate::state::TokenKey;
 use sha2::{Digest, Sha256};
 use std::fmt;
 
-/// Letters before the dot, as in etcd. 52 letters give 91 bits.
+/// Number of random letters in a simple token, which has the form `<letters>.<log index>`. etcd uses the same number.
+/// Sixteen letters from an alphabet of 52 give 91 bits of entropy.
 const PREFIX_LETTERS: usize = 16;
 
-/// Upper and lower case, 52 in all.
+/// The 52 letters from which the random part of a simple token is generated.
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// The largest multiple of 52 that fits a byte: a draw at or above it is thrown away, or early letters would be likelier.
-const FAIR_DRAWS: u8 = 208;
+/// Exclusive upper limit for the random bytes from which token letters are chosen. It is the largest multiple of 52,
+/// the number of letters, that fits in a byte. Bytes that reach the limit are discarded, because they would make some
+/// letters more likely than others.
+const UNBIASED_LIMIT: u8 = 208;
 
-/// The secret part of a token. Its `Debug` form is a placeholder.
+/// The secret random part of a simple token. The `Debug` output is redacted.
 #[derive(Clone)]
-pub(crate) struct Prefix(String);
+pub(crate) struct SecretTokenPrefix(String);
 
-impl Prefix {
-    /// Draws a new one from the operating system's generator.
-    pub(crate) fn draw() -> Prefix {
+impl SecretTokenPrefix {
+    /// Generates the random letters of a new simple token, using the operating system's random number generator.
+    pub(crate) fn generate() -> SecretTokenPrefix {
         let mut letters = String::with_capacity(PREFIX_LETTERS);
         while letters.len() < PREFIX_LETTERS {
             for byte in random_bytes::<32>() {
-                if byte < FAIR_DRAWS && letters.len() < PREFIX_LETTERS {
+                if byte < UNBIASED_LIMIT && letters.len() < PREFIX_LETTERS {
                     letters.push(char::from(ALPHABET[usize::from(byte) % ALPHABET.len()]));
                 }
             }
         }
-        Prefix(letters)
+        SecretTokenPrefix(letters)
     }
 
-    /// What the log and the store know of it.
+    /// Returns the SHA-256 hash of the token prefix, which is the secret random part of a simple token. The raft log
+    /// and the store contain only the hash, never the prefix itself.
     pub(crate) fn hash(&self) -> [u8; 32] {
         hash(&self.0)
     }
 
-    /// The whole token, once the login stands in the log at `index`.
+    /// Returns the simple token that the client receives: this prefix, a dot, and `index`. `index` is the raft log
+    /// index at which the login was applied.
     pub(crate) fn token(&self, index: u64) -> String {
         format!("{}.{index}", self.0)
     }
 }
 
-impl fmt::Debug for Prefix {
+impl fmt::Debug for SecretTokenPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Prefix(redacted)")
     }
 }
 
-/// The key under which a presented token would be known. `None` if the text is no token: not exactly one dot, or no
-/// decimal index after it (as etcd's `server/auth/simple_token.go`).
+/// Parses the text of a simple token, and returns the key under which the server stores that token. The text must
+/// contain exactly one dot, and the dot must be followed by a decimal log index. Otherwise, the function returns
+/// `None`. The format is that of etcd's `server/auth/simple_token.go`.
 pub(crate) fn parse(text: &str) -> Option<TokenKey> {
     let (prefix, index) = text.split_once('.')?;
-    // `parse` alone would take a sign; a second dot fails here as well.
+    // `str::parse` alone would accept a sign. This check also rejects a second dot.
     let decimal = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
     let index = if decimal {
         index.parse().ok()?
@@ -76,8 +83,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_drawn_token_is_found_under_its_key() {
-        let prefix = Prefix::draw();
+    fn parsing_a_simple_token_returns_its_hash_and_log_index() {
+        let prefix = SecretTokenPrefix::generate();
         let text = prefix.token(7);
         assert_eq!(text.len(), PREFIX_LETTERS + 2);
         assert!(
@@ -92,11 +99,11 @@ mod tests {
                 prefix_hash: prefix.hash()
             })
         );
-        assert_ne!(prefix.hash(), Prefix::draw().hash());
+        assert_ne!(prefix.hash(), SecretTokenPrefix::generate().hash());
     }
 
     #[test]
-    fn what_has_no_single_dot_before_a_decimal_index_is_no_token() {
+    fn simple_token_must_be_a_prefix_a_dot_and_a_decimal_index() {
         for text in [
             "",
             "abc",
@@ -122,7 +129,10 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_does_not_show_in_debug_output() {
-        assert_eq!(format!("{:?}", Prefix::draw()), "Prefix(redacted)");
+    fn secret_part_of_token_is_redacted_in_debug_output() {
+        assert_eq!(
+            format!("{:?}", SecretTokenPrefix::generate()),
+            "Prefix(redacted)"
+        );
     }
 }

@@ -1,12 +1,12 @@
-//! Calls over gRPC, by method and by how they ended.
+//! Metrics of gRPC calls, by method and status code.
 
-use super::histogram::CALL;
+use super::histogram::GRPC_CALL_BUCKETS;
 use super::{Counter, Histogram};
 use crate::platform::Clock;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// gRPC's codes by their numbers, as Go writes them.
+/// Names of the gRPC status codes, spelled as in Go's gRPC library. The array is indexed by the numeric status code.
 pub(crate) const CODES: [&str; 17] = [
     "OK",
     "Canceled",
@@ -31,29 +31,30 @@ const CANCELLED: usize = 1;
 const UNKNOWN: usize = 2;
 const DEADLINE_EXCEEDED: usize = 4;
 
-/// Who sends more than one message.
+/// Streaming type of a gRPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// Nobody.
+pub(crate) enum GrpcStreamingType {
+    /// A method that takes one request and returns one response.
     Unary,
-    /// The server.
+    /// A method that takes one request and returns a stream of responses.
     ServerStream,
-    /// Both.
+    /// A method that takes a stream of requests and returns a stream of responses.
     BidiStream,
 }
 
-impl Kind {
-    /// The value of the label `grpc_type`.
+impl GrpcStreamingType {
+    /// Returns the name of this streaming type, such as `unary`. The name is the value of the `grpc_type` label in the
+    /// metrics.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::Unary => "unary",
-            Kind::ServerStream => "server_stream",
-            Kind::BidiStream => "bidi_stream",
+            GrpcStreamingType::Unary => "unary",
+            GrpcStreamingType::ServerStream => "server_stream",
+            GrpcStreamingType::BidiStream => "bidi_stream",
         }
     }
 }
 
-use Kind::{BidiStream, ServerStream, Unary};
+use GrpcStreamingType::{BidiStream, ServerStream, Unary};
 
 const KV: &str = "etcdserverpb.KV";
 const WATCH: &str = "etcdserverpb.Watch";
@@ -65,8 +66,8 @@ const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 const HEALTH: &str = "grpc.health.v1.Health";
 
-/// Every call that clients can make: service, method, kind.
-pub(crate) const METHODS: [(&str, &str, Kind); 51] = [
+/// All gRPC methods that clients can call, as (service, method, streaming type).
+pub(crate) const METHODS: [(&str, &str, GrpcStreamingType); 51] = [
     (KV, "Range", Unary),
     (KV, "RangeStream", ServerStream),
     (KV, "Put", Unary),
@@ -120,68 +121,79 @@ pub(crate) const METHODS: [(&str, &str, Kind); 51] = [
     (HEALTH, "Watch", ServerStream),
 ];
 
-/// A row of [`METHODS`].
+/// Identifies a gRPC method by its index in [`METHODS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Method(usize);
+pub(crate) struct GrpcMethodId(usize);
 
-impl Method {
-    /// That method. Used in constants, so that a call without a row does not compile.
+impl GrpcMethodId {
+    /// Looks up a gRPC method by its service name and method name. Call this function when defining a constant. A
+    /// method that is missing from [`METHODS`] then causes a compile error instead of a panic at run time.
     ///
     /// # Panics
-    /// When there is no such row.
-    pub(crate) const fn of(service: &str, method: &str) -> Method {
-        let mut at = 0;
-        while at < METHODS.len() {
-            if is_same(METHODS[at].0, service) && is_same(METHODS[at].1, method) {
-                return Method(at);
+    /// Panics if [`METHODS`] does not contain the method.
+    pub(crate) const fn of(service: &str, method: &str) -> GrpcMethodId {
+        let mut index = 0;
+        while index < METHODS.len() {
+            if const_str_eq(METHODS[index].0, service) && const_str_eq(METHODS[index].1, method) {
+                return GrpcMethodId(index);
             }
-            at += 1;
+            index += 1;
         }
-        panic!("no row of the table has this method")
+        panic!("method is missing from METHODS")
     }
 }
 
-/// `==` for text, which constants cannot use.
-const fn is_same(one: &str, other: &str) -> bool {
+/// Compares two strings in a const context, where `==` is not available.
+const fn const_str_eq(one: &str, other: &str) -> bool {
     let (one, other) = (one.as_bytes(), other.as_bytes());
-    let mut at = 0;
-    while at < one.len() && at < other.len() && one[at] == other[at] {
-        at += 1;
+    let mut index = 0;
+    while index < one.len() && index < other.len() && one[index] == other[index] {
+        index += 1;
     }
-    at == one.len() && at == other.len()
+    index == one.len() && index == other.len()
 }
 
-/// All calls of one member's clients.
+/// Metrics of all gRPC calls that clients make to this member.
 #[derive(Debug)]
-pub(crate) struct Calls {
+pub(crate) struct RpcMetrics {
     clock: Clock,
-    /// For each of [`METHODS`].
-    counts: Box<[Counts]>,
-    /// Likewise, where it is to be known how long calls take.
-    times: Option<Box<[Histogram]>>,
+    /// Call counters, with one item for each gRPC method in [`METHODS`].
+    counts: Box<[GrpcMethodCallCounts]>,
+    /// One histogram of call durations for each gRPC method in [`METHODS`]. It is `None` if the server is configured
+    /// not to measure call durations.
+    latencies: Option<Box<[Histogram]>>,
 }
 
 #[derive(Debug, Default)]
-struct Counts {
+struct GrpcMethodCallCounts {
     started: Counter,
-    /// By code.
+    /// Number of finished calls for each gRPC status code. The array is indexed by the numeric code.
     handled: [Counter; CODES.len()],
 }
 
-impl Calls {
-    pub(crate) fn new(clock: Clock, are_timed: bool) -> Calls {
+impl RpcMetrics {
+    pub(crate) fn new(clock: Clock, are_timed: bool) -> RpcMetrics {
         let rows = 0..METHODS.len();
-        Calls {
+        RpcMetrics {
             clock,
-            counts: rows.clone().map(|_| Counts::default()).collect(),
-            times: are_timed.then(|| rows.map(|_| Histogram::new(&CALL)).collect()),
+            counts: rows
+                .clone()
+                .map(|_| GrpcMethodCallCounts::default())
+                .collect(),
+            latencies: are_timed
+                .then(|| rows.map(|_| Histogram::new(&GRPC_CALL_BUCKETS)).collect()),
         }
     }
 
-    /// A call has come in whose client gives it so much time.
-    pub(crate) fn begin(self: &Arc<Self>, method: Method, limit: Option<Duration>) -> Handling {
+    /// Counts the start of a gRPC call, and returns a guard that records the end of the call. `limit` is the timeout
+    /// that the client set for the call, if any.
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        method: GrpcMethodId,
+        limit: Option<Duration>,
+    ) -> RpcMetricsGuard {
         self.counts[method.0].started.add(1);
-        Handling {
+        RpcMetricsGuard {
             calls: Arc::clone(self),
             method,
             began: self.clock.mono(),
@@ -190,34 +202,38 @@ impl Calls {
         }
     }
 
-    /// How many calls have begun, for each of [`METHODS`].
+    /// Returns the number of calls that have started, with one count for each gRPC method in [`METHODS`].
     pub(crate) fn started(&self) -> impl Iterator<Item = u64> {
         self.counts.iter().map(|counts| counts.started.get())
     }
 
-    /// How many have ended, by code, for each of [`METHODS`].
+    /// Returns the numbers of finished gRPC calls. The iterator yields one array for each method in [`METHODS`], and
+    /// each array is indexed by gRPC status code.
     pub(crate) fn handled(&self) -> impl Iterator<Item = [u64; CODES.len()]> {
         let counts = self.counts.iter();
         counts.map(|counts| std::array::from_fn(|code| counts.handled[code].get()))
     }
 
-    /// How long they took, for each of [`METHODS`]; nothing unless that is to be known.
-    pub(crate) fn times(&self) -> impl Iterator<Item = &Histogram> {
-        self.times.iter().flatten()
+    /// Returns one histogram of call durations for each gRPC method in [`METHODS`]. The iterator is empty if the server
+    /// is configured not to measure call durations.
+    pub(crate) fn latencies(&self) -> impl Iterator<Item = &Histogram> {
+        self.latencies.iter().flatten()
     }
 }
 
-/// A call that is being answered. Dropped before its end, it counts as given up by its client.
-pub(crate) struct Handling {
-    calls: Arc<Calls>,
-    method: Method,
+/// Guard that records the end of a gRPC call in the metrics. If the guard is dropped before a status code has been
+/// recorded, the call is counted as cancelled. If the client's timeout has passed by then, the call is counted as timed
+/// out instead.
+pub(crate) struct RpcMetricsGuard {
+    calls: Arc<RpcMetrics>,
+    method: GrpcMethodId,
     began: Duration,
     limit: Option<Duration>,
     is_ended: bool,
 }
 
-impl Handling {
-    /// It has ended with this code.
+impl RpcMetricsGuard {
+    /// Records that the call ended with this gRPC status code.
     pub(crate) fn end(&mut self, code: i32) {
         let code = usize::try_from(code).ok();
         self.end_with(code.filter(|code| *code < CODES.len()).unwrap_or(UNKNOWN));
@@ -229,7 +245,7 @@ impl Handling {
         }
         let row = self.method.0;
         self.calls.counts[row].handled[code].add(1);
-        if let Some(times) = &self.calls.times {
+        if let Some(times) = &self.calls.latencies {
             times[row].observe(self.elapsed());
         }
     }
@@ -239,7 +255,7 @@ impl Handling {
     }
 }
 
-impl Drop for Handling {
+impl Drop for RpcMetricsGuard {
     fn drop(&mut self) {
         if self.is_ended {
             return;
@@ -259,7 +275,7 @@ mod tests {
     use prost_reflect::DescriptorPool;
 
     #[test]
-    fn every_call_of_the_protocol_has_its_row() {
+    fn metrics_method_table_lists_every_grpc_method() {
         let services = include_bytes!("../pb/services.bin");
         let services = DescriptorPool::decode(services.as_slice()).unwrap();
         let mut expected = Vec::new();
@@ -287,16 +303,16 @@ mod tests {
         assert_eq!(rows.collect::<Vec<_>>(), expected);
     }
 
-    fn handled(calls: &Calls, method: Method) -> Vec<(&'static str, u64)> {
+    fn handled(calls: &RpcMetrics, method: GrpcMethodId) -> Vec<(&'static str, u64)> {
         let counts = calls.handled().nth(method.0).unwrap();
         let counts = CODES.into_iter().zip(counts);
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
     #[test]
-    fn a_call_ends_once_and_with_a_code() {
-        const PUT: Method = Method::of("etcdserverpb.KV", "Put");
-        let calls = Arc::new(Calls::new(Clock::system(), true));
+    fn each_grpc_call_is_counted_once_under_its_status_code() {
+        const PUT: GrpcMethodId = GrpcMethodId::of("etcdserverpb.KV", "Put");
+        let calls = Arc::new(RpcMetrics::new(Clock::system(), true));
         calls.begin(PUT, None).end(0);
         calls.begin(PUT, None).end(16);
         calls.begin(PUT, None).end(99);
@@ -312,7 +328,7 @@ mod tests {
         ];
         assert_eq!(handled(&calls, PUT), expected);
         assert_eq!(calls.started().nth(PUT.0), Some(6));
-        assert_eq!(calls.times().nth(PUT.0).map(Histogram::count), Some(6));
+        assert_eq!(calls.latencies().nth(PUT.0).map(Histogram::count), Some(6));
         assert_eq!(calls.started().sum::<u64>(), 6);
     }
 }

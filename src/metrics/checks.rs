@@ -1,39 +1,40 @@
-//! What came of the questions after the member's health.
+//! Metrics of health check results.
 
 use super::Counter;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What came of all questions so far.
+/// Results of all health checks since the member started.
 #[derive(Debug, Default)]
-pub(crate) struct HealthChecks {
-    /// `/health`.
-    pub(crate) all: CheckResults,
-    /// `/livez` and `/readyz`, each with its checks.
-    pub(crate) probes: [[CheckResults; 4]; 2],
+pub(crate) struct HealthCheckMetrics {
+    /// Results of the requests to the `/health` endpoint.
+    pub(crate) all: HealthCheckResults,
+    /// Results of the individual health checks. The outer index selects the endpoint, which is `/livez` or `/readyz`.
+    /// The inner index selects one of the checks.
+    pub(crate) probes: [[HealthCheckResults; 4]; 2],
 }
 
-/// What came of one check.
+/// Results of one health check: how often it has passed, how often it has failed, and whether it passed the last time.
 #[derive(Debug, Default)]
-pub(crate) struct CheckResults {
+pub(crate) struct HealthCheckResults {
     pub(crate) successes: Counter,
     pub(crate) failures: Counter,
-    was_well: AtomicBool,
+    was_healthy: AtomicBool,
 }
 
-impl CheckResults {
-    pub(crate) fn add(&self, is_well: bool) {
-        let counter = if is_well {
+impl HealthCheckResults {
+    pub(crate) fn add(&self, is_healthy: bool) {
+        let counter = if is_healthy {
             &self.successes
         } else {
             &self.failures
         };
         counter.add(1);
-        self.was_well.store(is_well, Ordering::Relaxed);
+        self.was_healthy.store(is_healthy, Ordering::Relaxed);
     }
 
-    /// The last result; `None` as long as nobody has asked.
+    /// Returns whether the health check passed the last time that it ran, or `None` if it has never run.
     pub(crate) fn last(&self) -> Option<bool> {
-        let is_asked = self.successes.get() + self.failures.get() > 0;
-        is_asked.then(|| self.was_well.load(Ordering::Relaxed))
+        let has_run = self.successes.get() + self.failures.get() > 0;
+        has_run.then(|| self.was_healthy.load(Ordering::Relaxed))
     }
 }

@@ -1,41 +1,43 @@
-//! What was asked of the keys and leases: by entries on every member that applies them, by reads where they were answered.
+//! Counters of key and lease operations. Writes are counted on every member that applies them, and reads on the member
+//! that serves them.
 
 use super::Counter;
-use super::v2::V2Counts;
-use crate::state::{Applied, Op, Response, TxnOpResponse, TxnResponse, Write};
+use super::v2::V2OperationCounters;
+use crate::state::{AppliedEntry, ApplyResponse, Op, StoreWrite, TxnOpResponse, TxnResponse};
 
 #[derive(Debug, Default)]
-pub(crate) struct Entries {
+pub(crate) struct KeyAndLeaseOperationMetrics {
     pub(crate) ranges: Counter,
     pub(crate) puts: Counter,
     pub(crate) deletions: Counter,
-    /// With more than one operation.
+    /// Number of transactions that executed more than one operation.
     pub(crate) transactions: Counter,
     pub(crate) leases_granted: Counter,
-    /// Expired ones included.
+    /// Number of leases that were revoked. Leases that expired are counted too.
     pub(crate) leases_revoked: Counter,
-    /// Asked for at this member.
+    /// Number of lease renewals that this member proposed.
     pub(crate) leases_renewed: Counter,
-    /// Ended by this member, as leader.
+    /// Number of leases that this member revoked because they had expired. Only the leader revokes expired leases.
     pub(crate) leases_expired: Counter,
-    pub(crate) v2: V2Counts,
+    pub(crate) v2: V2OperationCounters,
 }
 
-impl Entries {
-    /// An entry was applied; `is_own` says that this member proposed it.
-    pub(crate) fn applied(&self, op: &Op, applied: &Applied, is_own: impl FnOnce() -> bool) {
+impl KeyAndLeaseOperationMetrics {
+    /// Updates the counters of key and lease operations after a log entry has been applied. The closure `is_own`
+    /// returns true if this member proposed the entry.
+    pub(crate) fn applied(&self, op: &Op, applied: &AppliedEntry, is_own: impl FnOnce() -> bool) {
         if let Op::V2(command) = op {
             return self.v2.applied(&command.op, applied);
         }
         match &applied.result {
-            Ok(Response::Put(_)) => self.puts.add(1),
-            Ok(Response::DeleteRange(_)) => self.deletions.add(1),
-            Ok(Response::Txn(done)) => self.transaction(done),
-            Ok(Response::LeaseGranted(_)) => self.leases_granted.add(1),
-            Ok(Response::LeaseRenewed(Some(_))) => self.leases_renewed.add(is_own().into()),
-            Ok(Response::Done) if matches!(op, Op::LeaseRevoke(_) | Op::LeaseExpire(..)) => {
-                // One that was renewed in time lives on.
-                let is_gone = |write: &Write| matches!(write, Write::Lease(_, None));
+            Ok(ApplyResponse::Put(_)) => self.puts.add(1),
+            Ok(ApplyResponse::DeleteRange(_)) => self.deletions.add(1),
+            Ok(ApplyResponse::Txn(txn)) => self.transaction(txn),
+            Ok(ApplyResponse::LeaseGranted(_)) => self.leases_granted.add(1),
+            Ok(ApplyResponse::LeaseRenewed(Some(_))) => self.leases_renewed.add(is_own().into()),
+            Ok(ApplyResponse::Done) if matches!(op, Op::LeaseRevoke(_) | Op::LeaseExpire(..)) => {
+                // An expiry has no effect on a lease that was renewed in time.
+                let is_gone = |write: &StoreWrite| matches!(write, StoreWrite::Lease(_, None));
                 if applied.writes.iter().any(is_gone) {
                     self.leases_revoked.add(1);
                     if let Op::LeaseExpire(..) = op {
@@ -47,11 +49,12 @@ impl Entries {
         }
     }
 
-    /// A transaction ran, be it in an entry or in a view.
-    pub(crate) fn transaction(&self, done: &TxnResponse) {
-        let mut operations = Operations::default();
-        operations.count(done);
-        let Operations {
+    /// Adds the operations of one executed transaction to the counters. The method is called for two kinds of
+    /// transaction: those that were applied from the raft log, and read-only ones that this member served locally.
+    pub(crate) fn transaction(&self, txn: &TxnResponse) {
+        let mut operations = TxnOpCounts::default();
+        operations.count(txn);
+        let TxnOpCounts {
             ranges,
             puts,
             deletions,
@@ -66,15 +69,15 @@ impl Entries {
 }
 
 #[derive(Default)]
-struct Operations {
+struct TxnOpCounts {
     ranges: u64,
     puts: u64,
     deletions: u64,
 }
 
-impl Operations {
-    fn count(&mut self, done: &TxnResponse) {
-        for response in &done.responses {
+impl TxnOpCounts {
+    fn count(&mut self, txn: &TxnResponse) {
+        for response in &txn.responses {
             match response {
                 TxnOpResponse::Range(_) => self.ranges += 1,
                 TxnOpResponse::Put(_) => self.puts += 1,

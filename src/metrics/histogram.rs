@@ -1,19 +1,20 @@
-//! How long something takes, sorted into buckets whose bounds are etcd's, so that quantiles computed from either can be compared.
+//! Latency histograms. The bucket bounds are the same as etcd's, so that quantiles from both servers are comparable.
 
 use super::Counter;
 use std::time::Duration;
 
-/// Of the journal's sync, and of the store's commits: 1 ms to 8 s.
-pub(super) const DISK: [Duration; 14] = doubling(1_000_000);
+/// Bucket bounds of the histograms of disk latency, which measure syncs of the write-ahead log (WAL) and commits of the
+/// store. They range from 1 ms to 8 s.
+pub(super) const DISK_BUCKETS: [Duration; 14] = doubling(1_000_000);
 
-/// Of the way to another member and back: 0.1 ms to 3 s.
-pub(super) const ROUND_TRIP: [Duration; 16] = doubling(100_000);
+/// Bucket bounds of the histogram of round-trip times to a peer. They range from 0.1 ms to 3 s.
+pub(super) const ROUND_TRIP_BUCKETS: [Duration; 16] = doubling(100_000);
 
-/// Of a snapshot that comes in: 0.1 s to 51 s.
-pub(super) const SNAPSHOT: [Duration; 10] = doubling(100_000_000);
+/// Bucket bounds of the histogram of the time that it takes to receive a raft snapshot. They range from 0.1 s to 51 s.
+pub(super) const SNAPSHOT_BUCKETS: [Duration; 10] = doubling(100_000_000);
 
-/// Of a call.
-pub(super) const CALL: [Duration; 11] = [
+/// Bucket bounds of the histogram of gRPC call durations. They range from 5 ms to 10 s.
+pub(super) const GRPC_CALL_BUCKETS: [Duration; 11] = [
     Duration::from_millis(5),
     Duration::from_millis(10),
     Duration::from_millis(25),
@@ -39,9 +40,10 @@ const fn doubling<const N: usize>(first_nanos: u64) -> [Duration; N] {
 
 #[derive(Debug)]
 pub(crate) struct Histogram {
-    /// Upper bounds, rising.
+    /// Inclusive upper bounds of the buckets, in ascending order.
     bounds: &'static [Duration],
-    /// One for each bound, and one for what is beyond the last.
+    /// Number of samples in each bucket. There is one count for each bucket bound, and one extra count for the samples
+    /// that exceed the highest bound.
     counts: Box<[Counter]>,
     sum_nanos: Counter,
 }
@@ -56,15 +58,16 @@ impl Histogram {
         }
     }
 
-    /// Takes note of something that took `time`.
+    /// Records one sample.
     pub(crate) fn observe(&self, time: Duration) {
-        let fits = self.bounds.iter().position(|bound| time <= *bound);
-        self.counts[fits.unwrap_or(self.bounds.len())].add(1);
+        let bucket = self.bounds.iter().position(|bound| time <= *bound);
+        self.counts[bucket.unwrap_or(self.bounds.len())].add(1);
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.sum_nanos.add(nanos);
     }
 
-    /// How many took at most as long as each bound.
+    /// Returns the cumulative counts of the histogram. Each item holds the upper bound of one bucket, and the number of
+    /// samples that are less than or equal to that bound.
     pub(super) fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let counts = self.bounds.iter().zip(&self.counts);
         counts.scan(0, |sum, (bound, count)| {
@@ -73,12 +76,12 @@ impl Histogram {
         })
     }
 
-    /// How many there were.
+    /// Returns the number of samples.
     pub(crate) fn count(&self) -> u64 {
         self.counts.iter().map(Counter::get).sum()
     }
 
-    /// How long all of them took together.
+    /// Returns the sum of all samples.
     pub(super) fn sum(&self) -> Duration {
         Duration::from_nanos(self.sum_nanos.get())
     }
@@ -89,8 +92,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_belongs_to_its_bucket() {
-        let histogram = Histogram::new(&CALL);
+    fn histogram_bucket_upper_bound_is_inclusive() {
+        let histogram = Histogram::new(&GRPC_CALL_BUCKETS);
         for millis in [5, 6, 10_000, 10_001] {
             histogram.observe(Duration::from_millis(millis));
         }
@@ -101,9 +104,9 @@ mod tests {
     }
 
     #[test]
-    fn bounds_double() {
-        assert_eq!(DISK[13], Duration::from_millis(8_192));
-        assert_eq!(ROUND_TRIP[15], Duration::from_micros(3_276_800));
-        assert_eq!(SNAPSHOT[9], Duration::from_millis(51_200));
+    fn last_bucket_of_each_exponential_histogram_has_the_expected_bound() {
+        assert_eq!(DISK_BUCKETS[13], Duration::from_millis(8_192));
+        assert_eq!(ROUND_TRIP_BUCKETS[15], Duration::from_micros(3_276_800));
+        assert_eq!(SNAPSHOT_BUCKETS[9], Duration::from_millis(51_200));
     }
 }

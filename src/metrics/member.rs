@@ -1,102 +1,103 @@
-//! What the node counts: raft, the disk, and what entries and watches do.
+//! Metrics of the node: raft, disk, applied entries and watches.
 
-use super::entries::Entries;
-use super::histogram::{DISK, SNAPSHOT};
-use super::peers::Peers;
+use super::entries::KeyAndLeaseOperationMetrics;
+use super::histogram::{DISK_BUCKETS, SNAPSHOT_BUCKETS};
+use super::peers::PeerMetricsRegistry;
 use super::{Counter, Histogram};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 #[derive(Debug)]
 pub(crate) struct MemberMetrics {
-    /// How long new entries take to be durable in the journal.
+    /// Histogram of the time that it takes to write new log entries to the write-ahead log (WAL) and sync them.
     pub(crate) journal_syncs: Histogram,
-    /// How long the store's transactions take.
+    /// Histogram of the durations of store transactions.
     pub(crate) store_commits: Histogram,
-    /// How long snapshots take to come in.
+    /// Histogram of the time that it takes to receive a raft snapshot.
     pub(crate) snapshots: Histogram,
-    /// How often there was a new leader.
+    /// Number of leader changes that this member has seen.
     pub(crate) leader_changes: Counter,
-    /// Since when the leader is known that is, nanoseconds since 1970.
+    /// Time at which this member learned of the current leader, in nanoseconds since the Unix epoch.
     pub(crate) leader_since: AtomicI64,
     /// Raft's commit index.
     pub(crate) committed: Counter,
-    pub(crate) proposals: Proposals,
-    /// Batches of entries whose application took long.
+    pub(crate) proposals: ProposalMetrics,
+    /// Number of batches of log entries that took longer than 100 ms to apply.
     pub(crate) slow_applies: Counter,
-    /// Rounds of ReadIndex that had to be asked again.
+    /// Number of ReadIndex requests that were retried after a timeout.
     pub(crate) slow_reads: Counter,
-    /// Reads that were given up without the commit index.
+    /// Number of reads that timed out while waiting for a ReadIndex.
     pub(crate) failed_reads: Counter,
-    /// Heartbeats that found no room on the way to a follower.
+    /// Number of heartbeats dropped because the send queue to a follower was full.
     pub(crate) lost_heartbeats: Counter,
-    pub(crate) entries: Entries,
-    /// Changes of keys that watches were told.
+    pub(crate) entries: KeyAndLeaseOperationMetrics,
+    /// Number of watch events that were sent to clients.
     pub(crate) events: Counter,
-    pub(crate) peers: Peers,
+    pub(crate) peers: PeerMetricsRegistry,
 }
 
 impl Default for MemberMetrics {
     fn default() -> MemberMetrics {
         MemberMetrics {
-            journal_syncs: Histogram::new(&DISK),
-            store_commits: Histogram::new(&DISK),
-            snapshots: Histogram::new(&SNAPSHOT),
+            journal_syncs: Histogram::new(&DISK_BUCKETS),
+            store_commits: Histogram::new(&DISK_BUCKETS),
+            snapshots: Histogram::new(&SNAPSHOT_BUCKETS),
             leader_changes: Counter::default(),
             leader_since: AtomicI64::new(0),
             committed: Counter::default(),
-            proposals: Proposals::default(),
+            proposals: ProposalMetrics::default(),
             slow_applies: Counter::default(),
             slow_reads: Counter::default(),
             failed_reads: Counter::default(),
             lost_heartbeats: Counter::default(),
-            entries: Entries::default(),
+            entries: KeyAndLeaseOperationMetrics::default(),
             events: Counter::default(),
-            peers: Peers::default(),
+            peers: PeerMetricsRegistry::default(),
         }
     }
 }
 
-/// What calls of this member propose.
+/// Counts of the pending and the failed raft proposals that originate on this member.
 #[derive(Debug, Default)]
-pub(crate) struct Proposals {
+pub(crate) struct ProposalMetrics {
     pending: AtomicU64,
     failed: Counter,
 }
 
-impl Proposals {
-    /// One is on its way.
-    pub(crate) fn begin(&self) -> Pending<'_> {
+impl ProposalMetrics {
+    /// Counts a proposal as pending until the returned guard is dropped.
+    pub(crate) fn begin(&self) -> PendingProposalGuard<'_> {
         self.pending.fetch_add(1, Ordering::Relaxed);
-        Pending {
+        PendingProposalGuard {
             proposals: self,
             is_answered: false,
         }
     }
 
-    /// How many are on their way.
+    /// Returns the number of pending proposals.
     pub(crate) fn pending(&self) -> u64 {
         self.pending.load(Ordering::Relaxed)
     }
 
-    /// How many ended without anybody knowing what became of them.
+    /// Returns the number of proposals that ended with an unknown outcome.
     pub(crate) fn failed(&self) -> u64 {
         self.failed.get()
     }
 }
 
-/// A proposal on its way. Dropped without an answer, it has failed: its caller has given up.
-pub(crate) struct Pending<'m> {
-    proposals: &'m Proposals,
+/// Guard that counts one proposal as pending in the metrics until the guard is dropped. If the guard is dropped before
+/// the proposal has a result, the proposal is also counted as failed, because its caller has stopped waiting.
+pub(crate) struct PendingProposalGuard<'m> {
+    proposals: &'m ProposalMetrics,
     is_answered: bool,
 }
 
-impl Pending<'_> {
+impl PendingProposalGuard<'_> {
     pub(crate) fn answered(mut self) {
         self.is_answered = true;
     }
 }
 
-impl Drop for Pending<'_> {
+impl Drop for PendingProposalGuard<'_> {
     fn drop(&mut self) {
         self.proposals.pending.fetch_sub(1, Ordering::Relaxed);
         if !self.is_answered {
@@ -107,11 +108,11 @@ impl Drop for Pending<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::Proposals;
+    use super::ProposalMetrics;
 
     #[test]
-    fn a_proposal_without_an_answer_has_failed() {
-        let proposals = Proposals::default();
+    fn abandoned_proposal_is_counted_as_failed_in_metrics() {
+        let proposals = ProposalMetrics::default();
         let (one, other) = (proposals.begin(), proposals.begin());
         assert_eq!((proposals.pending(), proposals.failed()), (2, 0));
         one.answered();

@@ -1,6 +1,6 @@
-//! What a member counts of itself, for whoever watches over it: numbers that everybody may raise at once, without a lock, an
-//! allocation or a wait. Each member has its own, since several live in one process in a simulation. [`Page`] puts them into the
-//! form that Prometheus reads. `docs/metrics.md` lists the names.
+//! Metrics of one member. Any task can update them concurrently without locking, allocating or waiting. They are not
+//! global, because a simulation runs several members in one process. [`MetricsResponse`] renders them in the Prometheus text
+//! format, and `docs/metrics.md` lists their names.
 
 mod calls;
 mod checks;
@@ -13,10 +13,10 @@ mod page;
 mod peers;
 mod v2;
 
-pub(crate) use calls::{CODES, Calls, Handling, METHODS, Method};
-pub(crate) use checks::{CheckResults, HealthChecks};
+pub(crate) use calls::{CODES, GrpcMethodId, METHODS, RpcMetrics, RpcMetricsGuard};
+pub(crate) use checks::{HealthCheckMetrics, HealthCheckResults};
 pub(crate) use counter::Counter;
 pub(crate) use histogram::Histogram;
 pub(crate) use member::MemberMetrics;
-pub(crate) use page::{Page, labels};
+pub(crate) use page::{MetricsResponse, labels};
 pub(crate) use peers::PeerMetrics;

@@ -1,16 +1,17 @@
-//! Metrics in Prometheus' text format. A name stands there as it is given, be it good style or not: etcd's are what dashboards and
-//! alerts ask for.
+//! Renders metrics in the Prometheus text format. Names are written unchanged, even where they break Prometheus
+//! conventions, because dashboards and alerts rely on etcd's names.
 
 use super::Histogram;
 use prometheus::TextEncoder;
 use prometheus::proto::{self, LabelPair, Metric, MetricFamily, MetricType};
 use std::time::Duration;
 
-/// What tells the values of one name apart.
-pub(crate) type Labels = Vec<LabelPair>;
+/// The Prometheus labels of one time series, as pairs of name and value. They distinguish the series from the other
+/// series of the same metric.
+pub(crate) type MetricLabels = Vec<LabelPair>;
 
-/// Labels, in the order of their names.
-pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
+/// Builds the labels of a Prometheus series from pairs of name and value. The pairs must be sorted by name.
+pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> MetricLabels {
     let pairs = pairs.into_iter().map(|(name, value)| {
         let mut pair = LabelPair::default();
         pair.set_name(name.to_owned());
@@ -20,46 +21,49 @@ pub(crate) fn labels<const N: usize>(pairs: [(&str, &str); N]) -> Labels {
     pairs.collect()
 }
 
-/// What is answered to one question.
+/// The set of Prometheus metrics that makes up one response to `/metrics`.
 #[derive(Default)]
-pub(crate) struct Page(Vec<MetricFamily>);
+pub(crate) struct MetricsResponse(Vec<MetricFamily>);
 
-impl Page {
-    /// A number that only grows, until the member starts again.
+impl MetricsResponse {
+    /// Adds a counter metric that has a single value and no labels. The value of a counter never decreases, except when
+    /// the member restarts.
     pub(crate) fn counter(&mut self, name: &str, help: &str, value: u64) {
-        self.counters(name, help, [(Labels::new(), value)]);
+        self.counters(name, help, [(MetricLabels::new(), value)]);
     }
 
-    /// A time that only grows, in seconds.
+    /// Adds a counter metric whose value is a duration. The duration is exported in seconds.
     #[cfg(not(simulated))]
     pub(crate) fn time(&mut self, name: &str, help: &str, value: Duration) {
-        let metric = counted(Labels::new(), seconds(value));
+        let metric = counter_metric(MetricLabels::new(), seconds(value));
         self.add(name, help, MetricType::COUNTER, vec![metric]);
     }
 
-    /// The same for each of several things.
+    /// Adds a counter metric called `name`. Each item of `values` becomes one series of the metric, with the item's
+    /// labels.
     pub(crate) fn counters(
         &mut self,
         name: &str,
         help: &str,
-        values: impl IntoIterator<Item = (Labels, u64)>,
+        values: impl IntoIterator<Item = (MetricLabels, u64)>,
     ) {
         let values = values.into_iter();
-        let metrics = values.map(|(labels, value)| counted(labels, value as f64));
+        let metrics = values.map(|(labels, value)| counter_metric(labels, value as f64));
         self.add(name, help, MetricType::COUNTER, metrics.collect());
     }
 
-    /// A number that rises and falls.
+    /// Adds a gauge metric that has a single value and no labels.
     pub(crate) fn gauge(&mut self, name: &str, help: &str, value: f64) {
-        self.gauges(name, help, [(Labels::new(), value)]);
+        self.gauges(name, help, [(MetricLabels::new(), value)]);
     }
 
-    /// The same for each of several things.
+    /// Adds a gauge metric called `name`. Each item of `values` becomes one series of the metric, with the item's
+    /// labels.
     pub(crate) fn gauges(
         &mut self,
         name: &str,
         help: &str,
-        values: impl IntoIterator<Item = (Labels, f64)>,
+        values: impl IntoIterator<Item = (MetricLabels, f64)>,
     ) {
         let metrics = values.into_iter().map(|(labels, value)| {
             let mut gauge = proto::Gauge::default();
@@ -71,23 +75,24 @@ impl Page {
         self.add(name, help, MetricType::GAUGE, metrics.collect());
     }
 
-    /// How long something takes, for each of several things.
+    /// Adds a histogram metric called `name`. Each item of `histograms` becomes one series of the metric, with the
+    /// item's labels.
     pub(crate) fn histograms<'h>(
         &mut self,
         name: &str,
         help: &str,
-        histograms: impl IntoIterator<Item = (Labels, &'h Histogram)>,
+        histograms: impl IntoIterator<Item = (MetricLabels, &'h Histogram)>,
     ) {
         let metrics = histograms.into_iter().map(|(labels, histogram)| {
             let mut metric = Metric::from_label(labels);
-            metric.set_histogram(encoded(histogram));
+            metric.set_histogram(encode_histogram(histogram));
             metric
         });
         self.add(name, help, MetricType::HISTOGRAM, metrics.collect());
     }
 
     fn add(&mut self, name: &str, help: &str, kind: MetricType, metrics: Vec<Metric>) {
-        // Where there is nothing to tell, the name is left out as well.
+        // A metric without any series is omitted entirely.
         if metrics.is_empty() {
             return;
         }
@@ -99,16 +104,16 @@ impl Page {
         self.0.push(family);
     }
 
-    /// All of it, in the order of the names.
+    /// Renders all metrics in the Prometheus text format, sorted by metric name.
     pub(crate) fn text(mut self) -> String {
         self.0
             .sort_unstable_by(|one, other| one.name().cmp(other.name()));
         let text = TextEncoder::new().encode_to_string(&self.0);
-        text.expect("each has a name and a value, and a text takes everything")
+        text.expect("encoding the metrics cannot fail: each metric has a name and a value, and the output is a String")
     }
 }
 
-fn counted(labels: Labels, value: f64) -> Metric {
+fn counter_metric(labels: MetricLabels, value: f64) -> Metric {
     let mut counter = proto::Counter::default();
     counter.set_value(value);
     let mut metric = Metric::from_label(labels);
@@ -116,7 +121,7 @@ fn counted(labels: Labels, value: f64) -> Metric {
     metric
 }
 
-fn encoded(histogram: &Histogram) -> proto::Histogram {
+fn encode_histogram(histogram: &Histogram) -> proto::Histogram {
     let buckets: Vec<_> = histogram
         .cumulative()
         .map(|(bound, count)| {
@@ -127,14 +132,15 @@ fn encoded(histogram: &Histogram) -> proto::Histogram {
         })
         .collect();
     let mut encoded = proto::Histogram::default();
-    // Counted after the buckets, so that none of them has more than all.
+    // The total is read after the buckets, so that no bucket exceeds it.
     encoded.set_sample_count(histogram.count());
     encoded.set_sample_sum(seconds(histogram.sum()));
     encoded.set_bucket(buckets);
     encoded
 }
 
-/// In one division, whose result is the number that is nearest: 3.2768 and not 3.2767999999999997.
+/// Converts `time` to seconds. The function divides the nanoseconds by 10^9 in a single step, because that gives the
+/// float nearest to the exact value. For example, it returns 3.2768 rather than 3.2767999999999997.
 fn seconds(time: Duration) -> f64 {
     time.as_nanos() as f64 / 1e9
 }
@@ -142,11 +148,11 @@ fn seconds(time: Duration) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::histogram::CALL;
+    use crate::metrics::histogram::GRPC_CALL_BUCKETS;
 
     #[test]
-    fn names_are_left_as_they_are() {
-        let mut page = Page::default();
+    fn metric_names_are_not_rewritten_to_follow_prometheus_conventions() {
+        let mut page = MetricsResponse::default();
         page.gauge("x_applied_total", "Applied.", 7.0);
         page.counter("x_health_success", "Good checks.", 2);
         page.gauges("x_nothing", "Nothing.", []);
@@ -158,11 +164,11 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_written_as_etcd_writes_them() {
-        let histogram = Histogram::new(&CALL);
+    fn histogram_bucket_bounds_are_formatted_as_in_etcd() {
+        let histogram = Histogram::new(&GRPC_CALL_BUCKETS);
         histogram.observe(Duration::from_millis(2_000));
-        let mut page = Page::default();
-        page.histograms("x_seconds", "X.", [(Labels::new(), &histogram)]);
+        let mut page = MetricsResponse::default();
+        page.histograms("x_seconds", "X.", [(MetricLabels::new(), &histogram)]);
         let text = page.text();
         for line in [
             "x_seconds_bucket{le=\"0.005\"} 0",

@@ -1,28 +1,30 @@
-//! What goes to each other member, and comes from there.
+//! Metrics of the traffic to and from each peer.
 
-use super::histogram::ROUND_TRIP;
-use super::latency::Latency;
+use super::histogram::ROUND_TRIP_BUCKETS;
+use super::latency::LatencyStats;
 use super::{Counter, Histogram};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// One other member.
+/// Metrics of the traffic with one peer.
 #[derive(Debug)]
 pub(crate) struct PeerMetrics {
-    /// Bytes of raft's messages and of snapshots.
+    /// Total size in bytes of the raft messages and snapshots that were sent to the peer.
     pub(crate) sent: Counter,
-    /// Likewise.
+    /// Total size in bytes of the raft messages and snapshots that were received from the peer.
     pub(crate) received: Counter,
-    /// Messages that got lost before the network had them.
+    /// Number of raft messages for the peer that were dropped before they reached the network.
     pub(crate) lost: Counter,
-    /// From a heartbeat to its answer.
+    /// Histogram of the time between sending a heartbeat to the peer and receiving the peer's response.
     pub(crate) round_trips: Histogram,
-    /// The same times.
-    pub(crate) latency: Latency,
-    /// Raft's messages with entries, or to ask how far the other one is.
+    /// Statistics of the round-trip time of heartbeats to the peer. The v2 API reports them.
+    pub(crate) latency: LatencyStats,
+    /// Number of raft append messages that were sent to the peer. Append messages that contain no entries are counted
+    /// too.
     pub(crate) appends_sent: Counter,
-    /// Likewise.
+    /// Number of raft append messages that were received from the peer. Append messages that contain no entries are
+    /// counted too.
     pub(crate) appends_received: Counter,
     is_connected: AtomicBool,
 }
@@ -33,44 +35,46 @@ impl PeerMetrics {
             sent: Counter::default(),
             received: Counter::default(),
             lost: Counter::default(),
-            round_trips: Histogram::new(&ROUND_TRIP),
-            latency: Latency::default(),
+            round_trips: Histogram::new(&ROUND_TRIP_BUCKETS),
+            latency: LatencyStats::default(),
             appends_sent: Counter::default(),
             appends_received: Counter::default(),
             is_connected: AtomicBool::new(false),
         }
     }
 
-    /// Whether there is a stream to it.
+    /// Records whether this member currently has an open stream for sending raft messages to the peer.
     pub(crate) fn set_connected(&self, is_connected: bool) {
         self.is_connected.store(is_connected, Ordering::Relaxed);
     }
 
-    /// Whether there is a stream to it.
+    /// Whether this member currently has an open stream for sending raft messages to the peer.
     pub(crate) fn is_connected(&self) -> bool {
         self.is_connected.load(Ordering::Relaxed)
     }
 }
 
-/// Every other member that this one has a way to, by id. Whoever counts looks it up once, and keeps it.
+/// Registry of the metrics of each peer that this member sends raft messages to, keyed by member id. Code that updates
+/// a peer's metrics looks them up once and then keeps the returned `Arc`.
 #[derive(Debug, Default)]
-pub(crate) struct Peers(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
+pub(crate) struct PeerMetricsRegistry(Mutex<BTreeMap<u64, Arc<PeerMetrics>>>);
 
-impl Peers {
-    /// That member, from now on.
-    pub(crate) fn meet(&self, id: u64) -> Arc<PeerMetrics> {
+impl PeerMetricsRegistry {
+    /// Returns the metrics of peer `id`, creating them if necessary.
+    pub(crate) fn register(&self, id: u64) -> Arc<PeerMetrics> {
         let mut peers = self.peers();
         let peer = peers.entry(id);
         Arc::clone(peer.or_insert_with(|| Arc::new(PeerMetrics::new())))
     }
 
-    /// That member, if there is a way to it: not everybody who sends something gets a name in the metrics.
-    pub(crate) fn known(&self, id: u64) -> Option<Arc<PeerMetrics>> {
+    /// Returns the metrics of peer `id`, or `None` if that peer is not registered. This method never registers a peer.
+    /// Otherwise, any unknown sender could create new metric series.
+    pub(crate) fn get(&self, id: u64) -> Option<Arc<PeerMetrics>> {
         self.peers().get(&id).cloned()
     }
 
-    /// Forgets all others.
-    pub(crate) fn keep(&self, is_known: impl Fn(u64) -> bool) {
+    /// Removes the metrics of every peer for which `is_known` returns false.
+    pub(crate) fn retain(&self, is_known: impl Fn(u64) -> bool) {
         self.peers().retain(|id, _| is_known(*id));
     }
 
@@ -81,7 +85,7 @@ impl Peers {
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<PeerMetrics>>> {
-        // Nothing in there panics half-way but a lack of memory.
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,85 +1,90 @@
-//! What has been done over the v2 API since the member started: changes on every member that applies them, reads and watches where
-//! they were asked for.
+//! Counters of v2 API operations since the member started. Writes are counted on every member that applies them, and
+//! reads and watches on the member that serves them.
 
 use super::Counter;
-use crate::state::v2::{Action, Done, Op, Refusal, Row};
-use crate::state::{Applied, Response, Write};
+use crate::state::v2::{Op, V2EventAction, V2Rejection, V2Response, V2Row};
+use crate::state::{AppliedEntry, ApplyResponse, StoreWrite};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
-pub(crate) struct V2Counts {
-    pub(crate) reads: Outcomes,
-    /// By what they were.
-    changes: [Outcomes; 6],
+pub(crate) struct V2OperationCounters {
+    pub(crate) reads: SuccessAndFailureCounts,
+    /// Success and failure counts for each kind of v2 write. The array has the same order as `WRITE_KINDS`.
+    changes: [SuccessAndFailureCounts; 6],
     expired: Counter,
     watches: AtomicU64,
 }
 
-/// How often something went well, and how often not.
+/// Success and failure counts of one kind of v2 operation.
 #[derive(Debug, Default)]
-pub(crate) struct Outcomes {
-    done: Counter,
+pub(crate) struct SuccessAndFailureCounts {
+    succeeded: Counter,
     failed: Counter,
 }
 
-impl Outcomes {
-    pub(crate) fn count(&self, is_done: bool) {
-        match is_done {
-            true => self.done.add(1),
+impl SuccessAndFailureCounts {
+    pub(crate) fn count(&self, succeeded: bool) {
+        match succeeded {
+            true => self.succeeded.add(1),
             false => self.failed.add(1),
         }
     }
 }
 
-/// Kinds of changes, with the names that etcd gives to their numbers.
-const CHANGES: [(Action, &str); 6] = [
-    (Action::Set, "sets"),
-    (Action::Delete, "delete"),
-    (Action::Update, "update"),
-    (Action::Create, "create"),
-    (Action::CompareAndSwap, "compareAndSwap"),
-    (Action::CompareAndDelete, "compareAndDelete"),
+/// The kinds of write in the v2 API. Each kind is paired with the name prefix of its counters in etcd's statistics. For
+/// example, the prefix `sets` gives the counters `setsSuccess` and `setsFail`.
+const WRITE_KINDS: [(V2EventAction, &str); 6] = [
+    (V2EventAction::Set, "sets"),
+    (V2EventAction::Delete, "delete"),
+    (V2EventAction::Update, "update"),
+    (V2EventAction::Create, "create"),
+    (V2EventAction::CompareAndSwap, "compareAndSwap"),
+    (V2EventAction::CompareAndDelete, "compareAndDelete"),
 ];
 
-impl V2Counts {
-    /// An entry was applied.
-    pub(super) fn applied(&self, op: &Op, applied: &Applied) {
+impl V2OperationCounters {
+    /// Updates the counters of v2 API operations after a log entry has been applied.
+    pub(super) fn applied(&self, op: &Op, applied: &AppliedEntry) {
         match (op, &applied.result) {
-            (Op::Write(write), Ok(Response::V2(result))) => self.changed(write.action(), result),
+            (Op::Write(write), Ok(ApplyResponse::V2(result))) => {
+                self.changed(write.action(), result)
+            }
             (Op::Expire(_), _) => {
-                let has_told = |write: &&Write| matches!(write, Write::V2(Row::Event(_, Some(_))));
-                let expired = applied.writes.iter().filter(has_told).count();
+                let is_event =
+                    |write: &&StoreWrite| matches!(write, StoreWrite::V2(V2Row::Event(_, Some(_))));
+                let expired = applied.writes.iter().filter(is_event).count();
                 self.expired.add(expired as u64);
             }
             _ => {}
         }
     }
 
-    fn changed(&self, action: Action, result: &Result<Done, Refusal>) {
-        let kinds = CHANGES.iter().zip(&self.changes);
+    fn changed(&self, action: V2EventAction, result: &Result<V2Response, V2Rejection>) {
+        let kinds = WRITE_KINDS.iter().zip(&self.changes);
         let mut found = kinds.filter(|((kind, _), _)| *kind == action);
         if let Some((_, outcomes)) = found.next() {
             outcomes.count(result.is_ok());
         }
     }
 
-    /// A watch was opened.
-    pub(crate) fn watch(&self) {
+    /// Increments the number of open v2 watches.
+    pub(crate) fn watch_opened(&self) {
         self.watches.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A watch has ended.
+    /// Decrements the number of open v2 watches.
     pub(crate) fn watch_ended(&self) {
         self.watches.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// All numbers under etcd's names.
-    pub(crate) fn numbers(&self) -> Vec<(String, u64)> {
-        let names = CHANGES.iter().map(|(_, name)| *name);
+    /// Returns all counters of v2 operations as pairs of name and value. The names are the ones that etcd uses, such as
+    /// `setsSuccess`.
+    pub(crate) fn named_values(&self) -> Vec<(String, u64)> {
+        let names = WRITE_KINDS.iter().map(|(_, name)| *name);
         let all = names.zip(&self.changes).chain([("gets", &self.reads)]);
         let outcomes = all.flat_map(|(name, outcomes)| {
             [
-                (format!("{name}Success"), outcomes.done.get()),
+                (format!("{name}Success"), outcomes.succeeded.get()),
                 (format!("{name}Fail"), outcomes.failed.get()),
             ]
         });

@@ -1,236 +1,268 @@
-//! What a `Ready` does to state and store: a snapshot in place of everything, committed entries applied, new ones appended.
+//! Carries out a raft `Ready` on the state and the store: installs a snapshot, applies committed entries and appends
+//! new ones.
 
-use super::Outcome;
+use super::ProposalOutcome;
 use super::conf_change::{command_in, conf_change};
-use super::digests::Digests;
+use super::digests::StateHashHistory;
 use super::failure::MemberError;
-use super::log::Log;
-use super::proposal::{Answer, Proposals};
+use super::log::RaftLogStore;
+use super::proposal::{ProposalReply, ProposalTracker};
 use super::versions::check_readable;
-use super::watch::Happened;
+use super::watch::AppliedEntryEffects;
 use crate::metrics::MemberMetrics;
-use crate::observer::{Observed, Observer};
+use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking};
-use crate::state::{Caller, Command, Event, Image, LeaseRecord, Op, State, Version, Write};
-use crate::storage::{Commits, Durability, Rebuilt, Storage, StorageError};
+use crate::state::{
+    Caller, Command, LeaseRecord, Op, State, StateEvent, StateImage, StoreWrite, Version,
+};
+use crate::storage::{CommitCounter, CommitDurability, DefragmentedStore, Storage, StorageError};
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// A batch of entries that takes longer to apply counts as slow: the default of etcd's `--warning-apply-duration`, for one entry.
+/// Threshold for the slow-apply metric. A batch of log entries counts as slow if applying it takes longer than this.
+/// The value is the default of etcd's `--warning-apply-duration`, although etcd times each entry rather than each
+/// batch.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Log entries removed after a batch, besides two for each entry of the batch. Thousands at once would delay the next request.
+/// Limits how many old entries are removed from the raft log after one batch of entries has been applied. The limit is
+/// this number plus twice the number of entries in the batch. The limit exists because removing thousands of entries at
+/// once would delay the next request.
 const TRUNCATION_STEP: u64 = 250;
 
-/// Answers that become true once the view has been published.
+/// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
+/// when it makes the new state visible to readers.
 #[derive(Default)]
-pub(super) struct Done {
-    /// Whether anything was applied, or installed.
+pub(super) struct AppliedBatchResults {
+    /// Whether the member has applied at least one log entry or has installed a raft snapshot.
     pub(super) applied: bool,
-    /// Whether everything that was applied was refused.
-    all_refused: bool,
-    /// Whether an entry of a later term than before was applied.
+    /// Whether the state machine rejected every entry in the applied batch. The field exists only for a deliberately
+    /// planted bug that the simulator can switch on.
+    planted_all_rejected: bool,
+    /// Whether the applied log entries include the first entry of a new raft term.
     pub(super) term_began: bool,
-    /// Whether a snapshot was installed.
+    /// Whether a raft snapshot was installed.
     pub(super) installed: bool,
-    /// What the entries did, for watches.
-    pub(super) happened: Vec<Happened>,
-    /// What became of leases.
+    /// The changes that each applied log entry made. They are used to notify watches.
+    pub(super) effects: Vec<AppliedEntryEffects>,
+    /// The leases that the applied entries changed. Each item holds a lease id and the lease's new record. The record
+    /// is `None` if the lease was deleted.
     pub(super) leases: Vec<(i64, Option<LeaseRecord>)>,
-    /// What raft must know of the members.
+    /// Membership changes that the state machine has accepted. The event loop must pass them on to raft.
     pub(super) conf_changes: Vec<ConfChangeV2>,
-    /// Whether a change of who votes or learns was decided, accepted or not.
-    pub(super) members_decided: bool,
-    /// Whether the members, or what is known of them, have changed.
+    /// Whether the applied entries include a membership change, that is, a change to the set of voters or learners. The
+    /// field is true even if the state machine rejected that change.
+    pub(super) includes_membership_change: bool,
+    /// Whether the stored record of any cluster member has changed.
     pub(super) members_changed: bool,
-    /// Who gets which outcome.
-    pub(super) answers: Vec<(oneshot::Sender<Answer>, Outcome)>,
+    /// Outcomes of the applied proposals that callers on this member are waiting for. Each outcome is paired with the
+    /// channel on which it must be sent to its caller.
+    pub(super) answers: Vec<(oneshot::Sender<ProposalReply>, ProposalOutcome)>,
 }
 
-impl Done {
-    /// What publishes the same state once more, in a view that does not keep what the last one does.
-    pub(super) fn nothing_new() -> Done {
-        Done {
+impl AppliedBatchResults {
+    /// Returns an `AppliedBatchResults` that makes the event loop give readers a new snapshot of the state, even though no
+    /// entry was applied. Replacing the previous snapshot frees the old data that only that snapshot still referred to.
+    pub(super) fn republish() -> AppliedBatchResults {
+        AppliedBatchResults {
             applied: true,
-            ..Done::default()
+            ..AppliedBatchResults::default()
         }
     }
 }
 
-/// The replicated state with everything that applying needs.
-pub(super) struct Applier {
+/// Applies committed raft log entries. It owns the in-memory replicated state and the on-disk store, which the entries
+/// modify.
+pub(super) struct LogEntryApplier {
     pub(super) storage: Storage,
     pub(super) disk: Disk,
-    pub(super) commits: Commits,
+    pub(super) commits: CommitCounter,
     pub(super) state: State,
-    /// What this member understands.
+    /// Gatehouse version of this member.
     pub(super) version: Version,
-    pub(super) digests: Arc<Digests>,
+    pub(super) digests: Arc<StateHashHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
 }
 
-impl Applier {
-    /// Puts a snapshot that has been staged in the place of everything, durably.
+impl LogEntryApplier {
+    /// Installs a raft snapshot that has been received completely. The snapshot replaces both the member's state and
+    /// its raft log, and the change is durable when the method returns.
     ///
     /// # Errors
-    /// Any. The state may then be ahead of the store: the member must stop.
+    /// Every error is fatal. The in-memory state may then differ from the store, so the member must stop.
     pub(super) async fn install(
         &mut self,
         snapshot: &SnapshotMetadata,
         hard_state: Option<HardState>,
-        log: &mut Log,
-        proposals: &mut Proposals,
+        log: &mut RaftLogStore,
+        proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<Done, MemberError> {
+    ) -> Result<AppliedBatchResults, MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(snapshot.index);
         let (image, number) = self.commit(|| {
-            let transaction = self.storage.begin(Durability::Synced)?;
+            let transaction = self.storage.begin(CommitDurability::Synced)?;
             let image = transaction.tables().install(snapshot)?;
             transaction.tables().put_hard_state(&hard_state)?;
             Ok::<_, StorageError>((image, transaction.commit()?))
         })?;
-        self.await_disk(number).await?;
+        self.wait_until_durable(number).await?;
         log.set_hard_state(hard_state);
         log.installed(snapshot);
-        proposals.overtaken();
+        proposals.fail_sent_after_snapshot();
         self.restore(image, observer)?;
-        Ok(Done {
+        Ok(AppliedBatchResults {
             applied: true,
             installed: true,
             members_changed: true,
             term_began: true,
-            ..Done::default()
+            ..AppliedBatchResults::default()
         })
     }
 
-    /// Applies entries that are durable on a quorum. What they do is stored with the next transaction: after a crash they are
-    /// applied again.
+    /// Applies the `committed` log entries to the state. The resulting changes are buffered in memory, and the next
+    /// store transaction writes them to disk. If the member crashes before that transaction, it applies the entries
+    /// again after the restart.
     ///
     /// # Errors
-    /// Any. The state may then be ahead of the store: the member must stop.
+    /// Every error is fatal. The in-memory state may then contain changes that the store lacks, so the member must
+    /// stop.
     pub(super) fn apply(
         &mut self,
         committed: &[Entry],
-        log: &mut Log,
-        proposals: &mut Proposals,
+        log: &mut RaftLogStore,
+        proposals: &mut ProposalTracker,
         observer: &dyn Observer,
-    ) -> Result<Done, MemberError> {
+    ) -> Result<AppliedBatchResults, MemberError> {
         let Some(last) = committed.last() else {
-            return Ok(Done::default());
+            return Ok(AppliedBatchResults::default());
         };
-        let began = self.clock.mono();
+        let started = self.clock.mono();
         let stored_index = self.state.meta().applied_index;
-        let mut done = Done {
+        let mut results = AppliedBatchResults {
             applied: true,
-            all_refused: true,
-            ..Done::default()
+            planted_all_rejected: true,
+            ..AppliedBatchResults::default()
         };
         for entry in committed {
-            self.apply_one(entry, &mut done, proposals, observer)?;
+            self.apply_one(entry, &mut results, proposals, observer)?;
         }
         let mut hard_state = log.hard_state().clone();
-        // After a restart raft refuses to have applied more than was committed.
+        // On restart, raft rejects an applied index above the commit index.
         hard_state.commit = hard_state.commit.max(last.index);
         let mut meta = self.state.meta();
-        if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(changes_auth) {
+        if planted(Bug::AuthIndexNotAtomic) && committed.iter().all(planted_is_auth_change) {
             meta.applied_index = stored_index;
         }
-        let is_stored = !(planted(Bug::DeniedEntrySkipsIndex) && done.all_refused);
+        let is_stored = !(planted(Bug::DeniedEntrySkipsIndex) && results.planted_all_rejected);
         let applied = self.clock.mono();
-        if blocking(|| self.storage.applied(is_stored.then_some(meta), &hard_state))? {
+        if blocking(|| {
+            self.storage
+                .buffer_applied_state(is_stored.then_some(meta), &hard_state)
+        })? {
             self.metrics.store_commits.observe(self.since(applied));
         }
-        if self.since(began) > SLOW_APPLY {
+        if self.since(started) > SLOW_APPLY {
             self.metrics.slow_applies.add(1);
         }
         log.set_hard_state(hard_state);
         let limit = TRUNCATION_STEP + 2 * committed.len() as u64;
-        self.truncate(!done.conf_changes.is_empty(), limit, log, observer)?;
-        Ok(done)
+        self.truncate(!results.conf_changes.is_empty(), limit, log, observer)?;
+        Ok(results)
     }
 
-    /// Removes up to `limit` entries from the log's beginning, if enough has been applied, or the cluster has `grown`.
+    /// Removes up to `limit` old entries from the start of the raft log, if a truncation is due. A truncation is due
+    /// once enough entries have been applied. It is also due after a membership change, which the caller indicates with
+    /// `members_changed`.
     fn truncate(
         &self,
-        grown: bool,
+        members_changed: bool,
         limit: u64,
-        log: &mut Log,
+        log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
-        let Some((gone, term)) = log.truncation_step(self.state.meta().applied_index, grown, limit)
+        let Some((removed, term)) =
+            log.truncation_step(self.state.meta().applied_index, members_changed, limit)
         else {
             return Ok(());
         };
-        let first_index = gone.end;
+        let first_index = removed.end;
         self.commit(|| {
-            let transaction = self.storage.begin(Durability::Deferred)?;
-            transaction.tables().truncate(gone, term)?;
+            let transaction = self.storage.begin(CommitDurability::Deferred)?;
+            transaction.tables().truncate(removed, term)?;
             transaction.commit()
         })?;
         log.truncated(first_index);
-        observer.observe(Observed::Truncated { first_index });
+        observer.observe(ObservedEvent::Truncated { first_index });
         Ok(())
     }
 
-    /// Lets go of the log up to `index`, which has been applied, and syncs the store: before that it uses no room again.
+    /// Truncates the raft log up to `index`, which must have been applied already, and then syncs the store to disk.
+    /// The sync is needed because the store can reuse the freed space only after a sync.
     ///
     /// # Errors
-    /// Any: the member must stop.
-    pub(super) async fn let_go(
+    /// Every error is fatal: the member must stop.
+    pub(super) async fn truncate_and_sync(
         &self,
         index: u64,
-        log: &mut Log,
+        log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
-        log.outlive(index);
+        log.request_truncation(index);
         self.truncate(false, u64::MAX, log, observer)?;
-        let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
-        self.await_disk(number).await
+        let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
+        self.wait_until_durable(number).await
     }
 
-    /// Appends `entries` to the log and takes a new hard state, and waits until both survive a power cut, if they must.
+    /// Appends `entries` to the raft log and updates raft's hard state. If `entries` is not empty, or if `must_sync` is
+    /// set, the method waits until both changes are durable.
     ///
     /// # Errors
-    /// Any: whether they are stored is then unknown, so the member must stop.
+    /// Every error is fatal. It is unknown whether the data was stored, so the member must stop.
     pub(super) async fn append(
         &self,
         entries: Vec<Entry>,
         hard_state: Option<HardState>,
         must_sync: bool,
-        log: &mut Log,
+        log: &mut RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(log.hard_state().commit);
         if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
-            let began = self.clock.mono();
-            let (number, is_journaled) = self.store(&entries, &hard_state, log, observer)?;
-            self.await_disk(number).await?;
-            let times = match is_journaled {
+            let started = self.clock.mono();
+            let (number, is_journaled) =
+                self.write_entries(&entries, &hard_state, log, observer)?;
+            self.wait_until_durable(number).await?;
+            let histogram = match is_journaled {
                 true => &self.metrics.journal_syncs,
                 false => &self.metrics.store_commits,
             };
-            times.observe(self.since(began));
+            histogram.observe(self.since(started));
         }
-        // Where only the commit index moved, it is worth nothing without the entries that it lets apply.
+        // A change of the commit index alone is not stored here. It is only useful together with the effects of the
+        // entries that it commits.
         log.set_hard_state(hard_state);
         log.appended(entries);
         Ok(())
     }
 
-    /// Journals entries and hard state, and stores them if they cannot wait or take the place of others. Gives the number that
-    /// the disk is to be awaited for, and whether the journal was enough.
-    fn store(
+    /// Writes log entries and raft's hard state to the write-ahead log (WAL).
+    ///
+    /// In two cases they are written in a store transaction instead: if there is no room to buffer the entries, or if
+    /// the entries overwrite existing ones.
+    ///
+    /// Returns the sequence number of the write, which the caller uses to wait until the write is durable. The second
+    /// result is false if a store transaction was used.
+    fn write_entries(
         &self,
         entries: &[Entry],
         hard_state: &HardState,
-        log: &Log,
+        log: &RaftLogStore,
         observer: &dyn Observer,
     ) -> Result<(u64, bool), MemberError> {
         if log.is_continued_by(entries)
@@ -238,7 +270,7 @@ impl Applier {
         {
             return Ok((number, true));
         }
-        let transaction = self.storage.begin(Durability::Journaled)?;
+        let transaction = self.storage.begin(CommitDurability::Journaled)?;
         let last = log.stored_last_index();
         let mut tables = transaction.tables();
         tables.put_hard_state(hard_state)?;
@@ -246,24 +278,26 @@ impl Applier {
         drop(tables);
         let number = blocking(|| transaction.commit())?;
         if let Some(first) = left_over {
-            observer.observe(Observed::TailRemoved { first, last });
+            observer.observe(ObservedEvent::TailRemoved { first, last });
         }
         Ok((number, false))
     }
 
-    /// Removes obsolete versions from the store, which is then synced if `sync` says so. A crash before the next sync brings them back.
+    /// Deletes from the store the old key versions that a compaction has made obsolete. `writes` holds the deletions.
+    /// If `sync` is set, the store is also synced to disk. Otherwise, a crash before the next sync undoes the
+    /// deletions.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn remove_versions(
         &self,
-        writes: &[Write],
+        writes: &[StoreWrite],
         sync: bool,
     ) -> Result<(), MemberError> {
         let durability = match sync {
-            true => Durability::Synced,
+            true => CommitDurability::Synced,
             false if writes.is_empty() => return Ok(()),
-            false => Durability::Deferred,
+            false => CommitDurability::Deferred,
         };
         let number = self.commit(|| {
             let transaction = self.storage.begin(durability)?;
@@ -271,108 +305,123 @@ impl Applier {
             transaction.commit()
         })?;
         if sync {
-            self.await_disk(number).await?;
+            self.wait_until_durable(number).await?;
         }
         Ok(())
     }
 
-    /// Stores and syncs all that waits for a transaction.
+    /// Writes all buffered changes to the store, and syncs the store to disk.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
         if planted(Bug::DefragmentStoresIndexOnly) {
-            return self.await_disk(self.storage.sync_without_writes()?).await;
+            return self
+                .wait_until_durable(self.storage.planted_sync_without_writes()?)
+                .await;
         }
-        let number = self.commit(|| self.storage.begin(Durability::Synced)?.commit())?;
-        self.await_disk(number).await
+        let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
+        self.wait_until_durable(number).await
     }
 
-    /// Builds the store anew, without the room that what is gone has left in it. Gives whether that succeeded; if not, the old one
-    /// goes on. Nothing may have been written since [`Applier::sync_store`], so that both stores hold everything.
+    /// Defragments the store by copying its data to a new file. Returns true if the copy succeeded. If the copy fails,
+    /// the old file stays in use.
+    ///
+    /// The caller must call [`LogEntryApplier::sync_store`] directly before this method, with no write in between. That ensures
+    /// that the old file and the new file both contain all data.
     ///
     /// # Errors
-    /// Any: the member must stop.
+    /// Every error is fatal: the member must stop.
     pub(super) async fn defragment(&self) -> Result<bool, MemberError> {
         let before = self.storage.size_bytes();
-        let rebuilt = match blocking(|| self.build_anew()) {
+        let rebuilt = match blocking(|| self.copy_to_new_file()) {
             Ok(rebuilt) => rebuilt,
             Err(cause) => {
-                tracing::error!(%cause, "the store cannot be built anew, and stays as it is");
+                tracing::error!(%cause, "defragmentation failed; the store is unchanged");
                 self.disk.discard().map_err(MemberError::Disk)?;
                 return Ok(false);
             }
         };
         self.disk.replace().map_err(MemberError::Disk)?;
         self.disk.barrier().await.map_err(MemberError::Disk)?;
-        self.storage.go_on_in(rebuilt);
+        self.storage.switch_to(rebuilt);
         let after = self.storage.size_bytes();
-        tracing::info!(before, after, "built the store anew; sizes in bytes");
+        tracing::info!(
+            before,
+            after,
+            "defragmented the store (sizes before and after are in bytes)"
+        );
         Ok(true)
     }
 
-    fn build_anew(&self) -> Result<Rebuilt, String> {
-        let second = self.disk.second().map_err(|cause| cause.to_string())?;
-        let rebuilt = self.storage.rebuild(second);
+    fn copy_to_new_file(&self) -> Result<DefragmentedStore, String> {
+        let second = self
+            .disk
+            .open_replacement()
+            .map_err(|cause| cause.to_string())?;
+        let rebuilt = self.storage.defragment_into(second);
         rebuilt.map_err(|cause| cause.to_string())
     }
 
-    /// Runs a transaction of the store, which blocks on the disk.
+    /// Runs `transaction`, a closure that performs a store transaction and may block. The duration of the transaction
+    /// is recorded in the metrics.
     fn commit<T>(
         &self,
         transaction: impl FnOnce() -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        let began = self.clock.mono();
-        let done = blocking(transaction)?;
-        self.metrics.store_commits.observe(self.since(began));
-        Ok(done)
+        let started = self.clock.mono();
+        let result = blocking(transaction)?;
+        self.metrics.store_commits.observe(self.since(started));
+        Ok(result)
     }
 
-    fn since(&self, began: Duration) -> Duration {
-        self.clock.mono().saturating_sub(began)
+    fn since(&self, started: Duration) -> Duration {
+        self.clock.mono().saturating_sub(started)
     }
 
-    /// Waits until transaction `number`, which has been synced, survives a power cut.
-    async fn await_disk(&self, number: u64) -> Result<(), MemberError> {
+    /// Waits until the store's write with the sequence number `number` is durable on disk.
+    async fn wait_until_durable(&self, number: u64) -> Result<(), MemberError> {
         if planted(Bug::CommitSkipsSync) {
             return Ok(());
         }
         self.disk.barrier().await.map_err(MemberError::Disk)?;
-        self.commits.note(number).map_err(MemberError::Disk)
+        self.commits.record(number).map_err(MemberError::Disk)
     }
 
-    /// Puts the state that has been installed in the store in the place of the one in memory.
-    fn restore(&mut self, image: Image, observer: &dyn Observer) -> Result<(), MemberError> {
+    /// Replaces the in-memory state with `image`, the contents of the raft snapshot that has just been installed.
+    fn restore(&mut self, image: StateImage, observer: &dyn Observer) -> Result<(), MemberError> {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
         if planted(Bug::PermCacheStaleAfterSnapshotA) {
-            self.state.keep_rights_of(&before);
+            self.state.planted_keep_stale_permissions(&before);
         }
         if planted(Bug::PermCacheStaleAfterSnapshotB) {
-            self.state.forget_rights();
+            self.state.planted_clear_permissions();
         }
         let meta = self.state.meta();
         self.digests.installed(&meta);
         tracing::info!(index = meta.applied_index, "installed a snapshot");
-        observer.observe(Observed::Installed { meta });
+        observer.observe(ObservedEvent::Installed { meta });
         self.compare_derived(observer)
     }
 
-    /// In simulations, compares the state with what a start would make of the store.
+    /// Checks that the in-memory state equals the state that a restart would derive from the store, and reports the
+    /// result to `observer`. The check runs only in simulation builds.
     ///
     /// # Errors
-    /// The store's.
+    /// Returns an error if the store cannot be written or read.
     pub(super) fn compare_derived(&self, observer: &dyn Observer) -> Result<(), MemberError> {
         if cfg!(simulated) {
-            self.storage.store_ahead()?;
+            self.storage.flush_write_buffer()?;
             let equal = State::restore(self.storage.image()?) == self.state;
             let index = self.state.meta().applied_index;
-            observer.observe(Observed::Compared { index, equal });
+            observer.observe(ObservedEvent::Compared { index, equal });
         }
         Ok(())
     }
 
-    /// Stops before an entry that is not for members of this version.
+    /// Returns an error if this member's Gatehouse version is too old to apply `command`, the command in the log entry
+    /// at `index`.
     fn check_version(&self, index: u64, command: &Command) -> Result<(), MemberError> {
         let readable = check_readable(self.version, command);
         readable.map_err(|cause| MemberError::Entry { index, cause })?;
@@ -388,14 +437,14 @@ impl Applier {
     fn apply_one(
         &mut self,
         entry: &Entry,
-        done: &mut Done,
-        proposals: &mut Proposals,
+        results: &mut AppliedBatchResults,
+        proposals: &mut ProposalTracker,
         observer: &dyn Observer,
     ) -> Result<(), MemberError> {
         let (index, term) = (entry.index, entry.term);
         if term > self.state.meta().applied_term {
             proposals.term_began(term);
-            done.term_began = true;
+            results.term_began = true;
         }
         let command = command_in(entry);
         let mut command = command.map_err(|cause| MemberError::Entry { index, cause })?;
@@ -403,64 +452,68 @@ impl Applier {
             self.check_version(index, command)?;
         }
         if planted(Bug::InternalOpIdentityMixed) {
-            mix_identity(command.as_mut(), proposals);
+            planted_anonymise_foreign_lease_expiry(command.as_mut(), proposals);
         }
         let observed = command.clone();
         let values = self.storage.reader()?;
         let mut applied = self.state.apply(index, term, command, &values)?;
         let meta = self.state.meta();
         self.digests.applied(&meta);
-        done.all_refused &= applied.result.is_err();
-        self.storage.wrote(&applied.writes);
+        results.planted_all_rejected &= applied.result.is_err();
+        self.storage.buffer_writes(&applied.writes);
         if let Some(command) = &observed {
             let is_own = || proposals.is_waiting(command.request_id);
             self.metrics.entries.applied(&command.op, &applied, is_own);
         }
-        done.leases.extend(leases_in(&applied.writes));
+        results.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();
-        done.members_changed |= writes.any(|write| matches!(write, Write::Member(..)));
-        // raft never hears of what was refused.
+        results.members_changed |= writes.any(|write| matches!(write, StoreWrite::Member(..)));
+        // A rejected membership change is never passed to raft.
         let change = observed
             .as_ref()
             .and_then(|command| conf_change(&command.op));
-        done.members_decided |= change.is_some();
+        results.includes_membership_change |= change.is_some();
         if applied.result.is_ok() || planted(Bug::RefusedChangeReachesRaft) {
-            done.conf_changes.extend(change);
+            results.conf_changes.extend(change);
         }
-        observer.observe(Observed::Applied {
+        observer.observe(ObservedEvent::Applied {
             term,
             command: observed.as_ref(),
             applied: &applied,
             meta,
         });
-        let auth_changed = applied.events.contains(&Event::AuthChanged);
-        done.happened.push(Happened {
+        let auth_changed = applied.events.contains(&StateEvent::AuthChanged);
+        results.effects.push(AppliedEntryEffects {
             writes: std::mem::take(&mut applied.writes),
             auth: auth_changed.then(|| self.state.clone()),
         });
         if let Some(answer) = observed.and_then(|command| proposals.applied(command.request_id)) {
             let (revision, result) = (applied.revision, applied.result);
-            let outcome = Outcome {
+            let outcome = ProposalOutcome {
                 index,
                 term,
                 revision,
                 result,
             };
-            done.answers.push((answer, outcome));
+            results.answers.push((answer, outcome));
         }
         Ok(())
     }
 }
 
-fn leases_in(writes: &[Write]) -> impl Iterator<Item = (i64, Option<LeaseRecord>)> {
+fn leases_in(writes: &[StoreWrite]) -> impl Iterator<Item = (i64, Option<LeaseRecord>)> {
     writes.iter().filter_map(|write| match write {
-        Write::Lease(id, lease) => Some((*id, *lease)),
+        StoreWrite::Lease(id, lease) => Some((*id, *lease)),
         _ => None,
     })
 }
 
-/// For the planted bug that takes the cluster's own identity from memory.
-fn mix_identity(command: Option<&mut Command>, proposals: &Proposals) {
+/// Implements a deliberately planted bug. If `command` is a lease expiry that another member proposed, the function
+/// changes the command so that it runs as the anonymous user.
+fn planted_anonymise_foreign_lease_expiry(
+    command: Option<&mut Command>,
+    proposals: &ProposalTracker,
+) {
     if let Some(command) = command
         && matches!(command.op, Op::LeaseExpire(..))
         && !proposals.is_waiting(command.request_id)
@@ -469,8 +522,9 @@ fn mix_identity(command: Option<&mut Command>, proposals: &Proposals) {
     }
 }
 
-/// For the planted bug that stores some indexes and others not.
-fn changes_auth(entry: &Entry) -> bool {
+/// Whether the log entry changes the auth state, such as users or roles. Only a deliberately planted bug calls this
+/// function. That bug does not store the applied index after applying such entries.
+fn planted_is_auth_change(entry: &Entry) -> bool {
     entry::decode(&entry.data).is_ok_and(|command| {
         !matches!(
             command.op,

@@ -1,56 +1,68 @@
-//! Linearizable reads share ReadIndex rounds: one is outstanding, and whoever comes meanwhile joins the next one, because
-//! only a round that begins after a call began says something about it.
+//! Batches linearizable reads into ReadIndex rounds. At most one round is outstanding. A read that arrives during a
+//! round joins the next one, because a round is valid only for reads that began before it.
 //!
-//! raft drops a round without a word while its leader has not committed in its own term, and messages get lost; so an
-//! outstanding round is asked again until it is answered, each time under a context of its own. The leader registers what
-//! comes from others under a context of its own, too. raft knows requests by their context alone: were one registered
-//! twice, because it was asked again or its message arrived twice, late acknowledgements of the first heartbeats would
-//! confirm a leader that has been deposed since.
+//! Raft silently drops a ReadIndex request until the leader has committed an entry in its own term, and messages can be
+//! lost. An outstanding round is therefore retried until it is answered.
+//!
+//! Raft identifies a ReadIndex request only by its context, an opaque byte string. If a retried or duplicated request
+//! were registered twice under one context, late responses to the first heartbeats could confirm a leader that has
+//! since been deposed. Each retry therefore has a new context, and the leader prefixes each request from a follower
+//! with a new context of its own.
 
 use tokio::sync::oneshot;
 
-/// Ticks until a round is asked again.
-const ASK_AGAIN_TICKS: u32 = 3;
+/// Number of raft ticks after which an unanswered ReadIndex request is retried.
+const RETRY_TICKS: u32 = 3;
 
-/// Length of a context: the asker and the number of the question.
+/// Length in bytes of the context that identifies a ReadIndex request. The context consists of an id of the requesting
+/// member, followed by a request number.
 const CONTEXT_BYTES: usize = 24;
 
-/// The rounds of one member.
-pub(super) struct Barriers {
-    /// Says which member asks, and in which of its lives: an answer to a question from before a restart answers nothing.
-    asker: [u8; 16],
-    /// Contexts made so far.
+/// Combines concurrent linearizable reads on one member into batches, so that each batch needs only one ReadIndex
+/// request.
+pub(super) struct ReadIndexBatcher {
+    /// Identifies this run of this member in ReadIndex requests. It consists of the member id followed by a random
+    /// number that is chosen at startup. Because of the random number, a late response to a request from before a
+    /// restart is recognised and ignored.
+    requester_id: [u8; 16],
+    /// Number of ReadIndex contexts that this member has created so far. A context is the byte string that identifies a
+    /// ReadIndex request.
     contexts: u64,
     joining: Vec<oneshot::Sender<u64>>,
-    outstanding: Option<Round>,
+    outstanding: Option<InFlightReadIndexRequest>,
 }
 
-struct Round {
-    /// Number of its first question. An answer to any of its questions will do, since all were asked after its callers came.
+struct InFlightReadIndexRequest {
+    /// Sequence number of the first ReadIndex request that was sent for this batch of reads. Retries of the request get
+    /// higher numbers. A response to the first request or to any retry completes the batch, because each of these
+    /// requests was sent after the reads had arrived.
     first: u64,
     callers: Vec<oneshot::Sender<u64>>,
     ticks: u32,
 }
 
-impl Barriers {
-    pub(super) fn new(member_id: u64, boot_nonce: u64) -> Barriers {
-        let mut asker = [0; 16];
-        asker[..8].copy_from_slice(&member_id.to_be_bytes());
-        asker[8..].copy_from_slice(&boot_nonce.to_be_bytes());
-        Barriers {
-            asker,
+impl ReadIndexBatcher {
+    pub(super) fn new(member_id: u64, boot_nonce: u64) -> ReadIndexBatcher {
+        let mut requester = [0; 16];
+        requester[..8].copy_from_slice(&member_id.to_be_bytes());
+        requester[8..].copy_from_slice(&boot_nonce.to_be_bytes());
+        ReadIndexBatcher {
+            requester_id: requester,
             contexts: 0,
             joining: Vec::new(),
             outstanding: None,
         }
     }
 
-    /// `caller` wants the commit index as of some moment from now on.
+    /// Registers a read that waits for the next ReadIndex request. When that request completes, the channel `caller`
+    /// receives a commit index that was current at some moment after this call.
     pub(super) fn join(&mut self, caller: oneshot::Sender<u64>) {
         self.joining.push(caller);
     }
 
-    /// The context of a new round, if one is due: to be asked at once.
+    /// Starts one ReadIndex request for all reads that are waiting. Returns the context of that request, which the
+    /// caller must pass to raft immediately. Returns `None` if no read is waiting, or if an earlier request is still in
+    /// flight.
     pub(super) fn begin(&mut self) -> Option<Vec<u8>> {
         if self.outstanding.is_some() {
             return None;
@@ -61,7 +73,7 @@ impl Barriers {
         }
         let context = self.context();
         let callers = std::mem::take(&mut self.joining);
-        self.outstanding = Some(Round {
+        self.outstanding = Some(InFlightReadIndexRequest {
             first: self.contexts,
             callers,
             ticks: 0,
@@ -69,27 +81,33 @@ impl Barriers {
         Some(context)
     }
 
-    /// The context under which a leader registers another member's question: the asker finds its own at the end.
-    pub(super) fn stamp(&mut self, question: &[u8]) -> Vec<u8> {
+    /// Returns a unique ReadIndex context, which the leader uses when it passes a follower's ReadIndex request to raft.
+    /// `request` is the context that the follower sent. The result is a newly generated prefix followed by `request`.
+    pub(super) fn context_for_follower_request(&mut self, request: &[u8]) -> Vec<u8> {
         let mut context = self.context();
-        context.extend_from_slice(question);
+        context.extend_from_slice(request);
         context
     }
 
-    /// The answer to the question with this context, stamped or not; one to an earlier round is late and means nothing.
-    pub(super) fn answered(&mut self, context: &[u8], index: u64) {
-        let Some(question) = self.own_question(context) else {
+    /// Handles raft's response to a ReadIndex request. If the response answers the request that is currently in flight,
+    /// the commit index `index` is sent to all callers that wait for that request. A late response to an earlier
+    /// request is ignored.
+    ///
+    /// `context` identifies the request. The leader may have added a prefix to it, which is ignored.
+    pub(super) fn handle_response(&mut self, context: &[u8], index: u64) {
+        let Some(request) = self.own_request_number(context) else {
             return;
         };
-        if let Some(round) = self.outstanding.take_if(|round| question >= round.first) {
+        if let Some(round) = self.outstanding.take_if(|round| request >= round.first) {
             for caller in round.callers {
-                // A caller whose time is over has gone.
+                // The caller may have timed out.
                 let _ = caller.send(index);
             }
         }
     }
 
-    /// A tick: the context under which to ask again, if the round has taken long.
+    /// Counts one raft tick towards the timeout of the ReadIndex request that is in flight. If that request has now
+    /// timed out, returns a new context with which the request must be sent again.
     pub(super) fn tick(&mut self) -> Option<Vec<u8>> {
         let round = self.outstanding.as_mut()?;
         round.callers.retain(|caller| !caller.is_closed());
@@ -98,31 +116,36 @@ impl Barriers {
             return None;
         }
         round.ticks += 1;
-        if round.ticks < ASK_AGAIN_TICKS {
+        if round.ticks < RETRY_TICKS {
             return None;
         }
-        self.ask_again()
+        self.retry()
     }
 
-    /// The context under which to ask again at once, since there is a new leader or it has become able to answer.
-    pub(super) fn ask_again(&mut self) -> Option<Vec<u8>> {
+    /// Restarts the ReadIndex request that is in flight, and returns the new context with which the request must be
+    /// sent again. Returns `None` if no request is in flight.
+    ///
+    /// This method is used when the leader has changed, or when the leader has just become able to answer ReadIndex
+    /// requests.
+    pub(super) fn retry(&mut self) -> Option<Vec<u8>> {
         self.outstanding.as_mut()?.ticks = 0;
         Some(self.context())
     }
 
-    /// A context that nobody has used.
+    /// Returns a new, unique context for a ReadIndex request.
     fn context(&mut self) -> Vec<u8> {
         self.contexts += 1;
         let mut context = Vec::with_capacity(2 * CONTEXT_BYTES);
-        context.extend(self.asker);
+        context.extend(self.requester_id);
         context.extend(self.contexts.to_be_bytes());
         context
     }
 
-    /// The number of this member's question at the end of a context.
-    fn own_question(&self, context: &[u8]) -> Option<u64> {
+    /// Extracts the request number from the end of a ReadIndex `context`. Returns `None` if the request was created by
+    /// another member, or by this member before its last restart.
+    fn own_request_number(&self, context: &[u8]) -> Option<u64> {
         let start = context.len().checked_sub(CONTEXT_BYTES)?;
-        let number = context[start..].strip_prefix(&self.asker)?;
+        let number = context[start..].strip_prefix(&self.requester_id)?;
         Some(u64::from_be_bytes(number.try_into().ok()?))
     }
 }
@@ -132,91 +155,94 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_during_a_round_joins_the_next_one() {
-        let mut barriers = Barriers::new(1, 2);
+    fn new_read_does_not_share_a_read_index_request_already_in_flight() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         let (second, mut second_answer) = oneshot::channel();
         barriers.join(first);
         let round = barriers.begin().unwrap();
         barriers.join(second);
         assert_eq!(barriers.begin(), None);
-        barriers.answered(&round, 5);
+        barriers.handle_response(&round, 5);
         assert_eq!(first_answer.try_recv(), Ok(5));
         assert!(second_answer.try_recv().is_err());
         let next = barriers.begin().unwrap();
         assert_ne!(next, round);
-        barriers.answered(&round, 6);
+        barriers.handle_response(&round, 6);
         assert!(second_answer.try_recv().is_err());
-        barriers.answered(&next, 7);
+        barriers.handle_response(&next, 7);
         assert_eq!(second_answer.try_recv(), Ok(7));
     }
 
     #[test]
-    fn a_round_without_an_answer_is_asked_again() {
-        let mut barriers = Barriers::new(1, 2);
+    fn read_index_request_is_retried_with_a_new_context_after_timeout() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, _answer) = oneshot::channel();
         barriers.join(caller);
         let round = barriers.begin().unwrap();
-        for _ in 1..ASK_AGAIN_TICKS {
+        for _ in 1..RETRY_TICKS {
             assert_eq!(barriers.tick(), None);
         }
         let again = barriers.tick().unwrap();
-        assert_ne!(again, round, "raft must tell the two apart");
+        assert_ne!(again, round, "a retry needs a new context");
     }
 
     #[test]
-    fn any_question_of_a_round_answers_it_and_none_of_an_earlier_one() {
-        let mut barriers = Barriers::new(1, 2);
+    fn read_index_accepts_response_to_retry_but_ignores_stale_responses() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         barriers.join(first);
         let round = barriers.begin().unwrap();
-        let again = barriers.ask_again().unwrap();
-        barriers.answered(&again, 5);
+        let again = barriers.retry().unwrap();
+        barriers.handle_response(&again, 5);
         assert_eq!(first_answer.try_recv(), Ok(5));
         let (second, mut second_answer) = oneshot::channel();
         barriers.join(second);
         let next = barriers.begin().unwrap();
-        barriers.answered(&round, 6);
-        barriers.answered(&again, 6);
+        barriers.handle_response(&round, 6);
+        barriers.handle_response(&again, 6);
         assert!(second_answer.try_recv().is_err());
-        barriers.answered(&next, 7);
+        barriers.handle_response(&next, 7);
         assert_eq!(second_answer.try_recv(), Ok(7));
     }
 
     #[test]
-    fn a_leader_registers_a_question_that_arrives_twice_under_two_contexts() {
-        let mut asker = Barriers::new(1, 2);
-        let mut leader = Barriers::new(3, 4);
+    fn leader_assigns_distinct_contexts_to_duplicate_read_index_requests() {
+        let mut requester = ReadIndexBatcher::new(1, 2);
+        let mut leader = ReadIndexBatcher::new(3, 4);
         let (caller, mut answer) = oneshot::channel();
-        asker.join(caller);
-        let question = asker.begin().unwrap();
-        let (one, other) = (leader.stamp(&question), leader.stamp(&question));
+        requester.join(caller);
+        let request = requester.begin().unwrap();
+        let (one, other) = (
+            leader.context_for_follower_request(&request),
+            leader.context_for_follower_request(&request),
+        );
         assert_ne!(one, other);
-        leader.answered(&one, 5);
-        asker.answered(&one, 5);
+        leader.handle_response(&one, 5);
+        requester.handle_response(&one, 5);
         assert_eq!(answer.try_recv(), Ok(5));
     }
 
     #[test]
-    fn rubbish_answers_nothing() {
-        let mut barriers = Barriers::new(1, 2);
+    fn read_index_response_with_malformed_context_is_ignored() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, mut answer) = oneshot::channel();
         barriers.join(caller);
-        let question = barriers.begin().unwrap();
-        for context in [&[][..], &question[1..], &question[..23], &[7; 24]] {
-            barriers.answered(context, 5);
+        let request = barriers.begin().unwrap();
+        for context in [&[][..], &request[1..], &request[..23], &[7; 24]] {
+            barriers.handle_response(context, 5);
         }
         assert!(answer.try_recv().is_err());
     }
 
     #[test]
-    fn a_round_that_nobody_waits_for_ends() {
-        let mut barriers = Barriers::new(1, 2);
+    fn read_index_request_is_dropped_once_all_its_callers_have_left() {
+        let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, answer) = oneshot::channel();
         barriers.join(caller);
         barriers.begin().unwrap();
         drop(answer);
         assert_eq!(barriers.tick(), None);
-        assert_eq!(barriers.ask_again(), None);
+        assert_eq!(barriers.retry(), None);
     }
 }

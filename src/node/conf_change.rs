@@ -1,66 +1,82 @@
-//! Changes of who belongs to the cluster, as raft has them: one at a time, each an entry of its own kind with ours in its
-//! context. Whether a change is allowed, and makes sense, is decided where it stands in the log; raft hears only of those that
-//! were accepted.
+//! Converts between membership commands and raft configuration changes. Changes are made one at a time, each as a conf
+//! change entry that carries the command in its context field. The state machine authorises and validates the change
+//! when it applies the entry, and only accepted changes are passed to raft.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{Command, MemberOp, Op};
-use crate::wire::entry::{self, EntryError};
+use crate::wire::entry::{self, EntryDecodeError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType};
 
-/// What speaks against an entry right now.
+/// Reason why a proposal was rejected before it was appended to the raft log. Every reason is temporary, so the same
+/// proposal may succeed later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Hindrance {
-    /// Members are away, and after the change too few might be left.
+pub enum ProposalRejection {
+    /// Some members are unreachable, and the membership change could leave the cluster without a quorum.
     #[error("unhealthy cluster")]
     Unhealthy,
-    /// The learner has not caught up.
+    /// The learner to be promoted has not caught up with the leader.
     #[error("can only promote a learner member which is in sync with leader")]
     LearnerLags,
-    /// Not every member would understand it.
-    #[error("not capable until every member has the newest version")]
+    /// The proposal needs a recent Gatehouse version, but some members still run an older one.
+    #[error("not capable until every member runs the newest version")]
     OlderMembers,
 }
 
-/// What became of a proposal at the leader.
+/// Outcome of the leader's attempt to append a proposal to its own log: accepted, dropped or rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Appended {
-    /// It stands in the log.
-    Yes,
-    /// It certainly does not, and may be tried again.
-    No,
-    /// It does not, for a reason that its caller should know.
-    Hindered(Hindrance),
+pub(super) enum ProposalAppendOutcome {
+    /// The leader has appended the proposed entry to its log.
+    Accepted,
+    /// The leader definitely did not append the entry, so it is safe to propose the entry again.
+    Dropped,
+    /// The leader did not append the entry. The field holds the reason, which must be reported to the caller that made
+    /// the proposal.
+    Rejected(ProposalRejection),
 }
 
-impl From<Appended> for pb::ForwardedEntry {
-    fn from(appended: Appended) -> pb::ForwardedEntry {
+impl From<ProposalAppendOutcome> for pb::ForwardedEntry {
+    fn from(appended: ProposalAppendOutcome) -> pb::ForwardedEntry {
         let hindrance = match appended {
-            Appended::Yes | Appended::No => pb::MemberHindrance::None,
-            Appended::Hindered(Hindrance::Unhealthy) => pb::MemberHindrance::Unhealthy,
-            Appended::Hindered(Hindrance::LearnerLags) => pb::MemberHindrance::LearnerLags,
-            Appended::Hindered(Hindrance::OlderMembers) => pb::MemberHindrance::OlderMembers,
+            ProposalAppendOutcome::Accepted | ProposalAppendOutcome::Dropped => {
+                pb::MemberHindrance::None
+            }
+            ProposalAppendOutcome::Rejected(ProposalRejection::Unhealthy) => {
+                pb::MemberHindrance::Unhealthy
+            }
+            ProposalAppendOutcome::Rejected(ProposalRejection::LearnerLags) => {
+                pb::MemberHindrance::LearnerLags
+            }
+            ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers) => {
+                pb::MemberHindrance::OlderMembers
+            }
         };
         pb::ForwardedEntry {
-            accepted: appended == Appended::Yes,
+            accepted: appended == ProposalAppendOutcome::Accepted,
             hindrance: hindrance as i32,
         }
     }
 }
 
-impl From<pb::ForwardedEntry> for Appended {
-    fn from(entry: pb::ForwardedEntry) -> Appended {
+impl From<pb::ForwardedEntry> for ProposalAppendOutcome {
+    fn from(entry: pb::ForwardedEntry) -> ProposalAppendOutcome {
         match entry.hindrance() {
-            pb::MemberHindrance::None if entry.accepted => Appended::Yes,
-            pb::MemberHindrance::None => Appended::No,
-            pb::MemberHindrance::Unhealthy => Appended::Hindered(Hindrance::Unhealthy),
-            pb::MemberHindrance::LearnerLags => Appended::Hindered(Hindrance::LearnerLags),
-            pb::MemberHindrance::OlderMembers => Appended::Hindered(Hindrance::OlderMembers),
+            pb::MemberHindrance::None if entry.accepted => ProposalAppendOutcome::Accepted,
+            pb::MemberHindrance::None => ProposalAppendOutcome::Dropped,
+            pb::MemberHindrance::Unhealthy => {
+                ProposalAppendOutcome::Rejected(ProposalRejection::Unhealthy)
+            }
+            pb::MemberHindrance::LearnerLags => {
+                ProposalAppendOutcome::Rejected(ProposalRejection::LearnerLags)
+            }
+            pb::MemberHindrance::OlderMembers => {
+                ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers)
+            }
         }
     }
 }
 
-/// What raft must do once `op` has been accepted, if it concerns raft.
+/// Returns the raft configuration change for `op`, or `None` if `op` does not change the voters or learners.
 pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
     let Op::Member(op) = op else { return None };
     let (kind, id) = match op {
@@ -78,20 +94,21 @@ pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
     Some(change)
 }
 
-/// What an entry of either kind asks for; `None` for raft's own.
-pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryError> {
-    let ours = match entry.get_entry_type() {
+/// Decodes the command that a raft log entry carries. The entry may be a normal entry or a configuration change.
+/// Returns `None` for an entry that raft created itself, because such an entry carries no command.
+pub(in crate::node) fn command_in(entry: &Entry) -> Result<Option<Command>, EntryDecodeError> {
+    let payload = match entry.get_entry_type() {
         EntryType::EntryNormal => entry.data.clone(),
         EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
             let change = ConfChangeV2::parse_from_carllerche_bytes(&entry.data);
-            let malformed = |cause: protobuf::ProtobufError| EntryError::Malformed {
+            let malformed = |cause: protobuf::ProtobufError| EntryDecodeError::Malformed {
                 what: cause.to_string(),
             };
             change.map_err(malformed)?.context
         }
     };
-    if ours.is_empty() {
+    if payload.is_empty() {
         return Ok(None);
     }
-    entry::decode(&ours).map(Some)
+    entry::decode(&payload).map(Some)
 }

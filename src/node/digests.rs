@@ -1,62 +1,69 @@
-//! The digests of the last entries that this member has applied. A digest covers every entry up to its index and what it did to
-//! keys, leases, users, roles, tokens and members, so that members who have the same one have the same state.
+//! Hashes (digests) of the replicated state after each of the most recently applied log entries, for corruption checks.
+//! A digest covers every entry up to its index and the entry's effects on keys, leases, users, roles, tokens and
+//! members. Members with equal digests therefore have equal states.
 
-use crate::state::Meta;
+use crate::state::StateMeta;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// How many are kept, 8 bytes each: other members are asked within a moment, in which no more entries are applied.
-const KEPT: usize = 1 << 16;
+/// Number of recent state hashes (digests) that a member keeps. There is one 8-byte hash for each applied log entry.
+/// The number is larger than the number of entries that a member applies while one corruption check runs.
+const DIGESTS_MAX: usize = 1 << 16;
 
-/// Written by the event loop, read by whoever compares.
+/// Recent hashes (digests) of the replicated state. There is one hash for each recently applied log entry. The event
+/// loop adds the hashes, and corruption checks read them.
 #[derive(Debug)]
-pub(super) struct Digests(Mutex<Kept>);
+pub(super) struct StateHashHistory(Mutex<RecentStateHashes>);
 
 #[derive(Debug)]
-struct Kept {
-    /// Index of the newest.
+struct RecentStateHashes {
+    /// Index of the log entry to which the newest state hash (digest) belongs.
     last: u64,
     digests: VecDeque<u64>,
 }
 
-impl Digests {
-    /// Those of a member that starts, or gets a snapshot, with this state.
-    pub(super) fn new(meta: &Meta) -> Digests {
-        Digests(Mutex::new(Kept::new(meta)))
+impl StateHashHistory {
+    /// Creates a history of state hashes that contains a single hash. That hash is `meta.digest`, and it belongs to the
+    /// log index `meta.applied_index`.
+    pub(super) fn new(meta: &StateMeta) -> StateHashHistory {
+        StateHashHistory(Mutex::new(RecentStateHashes::new(meta)))
     }
 
-    /// Takes note of the state after the next entry.
-    pub(super) fn applied(&self, meta: &Meta) {
-        let mut kept = self.kept();
-        kept.last = meta.applied_index;
-        if kept.digests.len() == KEPT {
-            kept.digests.pop_front();
+    /// Adds the state hash `meta.digest` to the history of recent hashes. This method is called each time a log entry
+    /// has been applied.
+    pub(super) fn applied(&self, meta: &StateMeta) {
+        let mut recent = self.lock();
+        recent.last = meta.applied_index;
+        if recent.digests.len() == DIGESTS_MAX {
+            recent.digests.pop_front();
         }
-        kept.digests.push_back(meta.digest);
+        recent.digests.push_back(meta.digest);
     }
 
-    /// A snapshot is in the place of the state.
-    pub(super) fn installed(&self, meta: &Meta) {
-        *self.kept() = Kept::new(meta);
+    /// Discards all recorded state hashes, and starts again with the hash in `meta`. Call it after a raft snapshot has
+    /// replaced the state.
+    pub(super) fn installed(&self, meta: &StateMeta) {
+        *self.lock() = RecentStateHashes::new(meta);
     }
 
-    /// The digest after the entry at `index`, if it is still known.
+    /// Returns the hash (digest) that the state had after the log entry at `index` was applied. Returns `None` if the
+    /// history does not contain that hash.
     pub(super) fn at(&self, index: u64) -> Option<u64> {
-        let kept = self.kept();
-        let back = usize::try_from(kept.last.checked_sub(index)?).ok()?;
-        let at = kept.digests.len().checked_sub(back + 1)?;
-        kept.digests.get(at).copied()
+        let recent = self.lock();
+        let back = usize::try_from(recent.last.checked_sub(index)?).ok()?;
+        let at = recent.digests.len().checked_sub(back + 1)?;
+        recent.digests.get(at).copied()
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
-        // Nothing in there panics half-way but a lack of memory.
+    fn lock(&self) -> MutexGuard<'_, RecentStateHashes> {
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Kept {
-    fn new(meta: &Meta) -> Kept {
-        Kept {
+impl RecentStateHashes {
+    fn new(meta: &StateMeta) -> RecentStateHashes {
+        RecentStateHashes {
             last: meta.applied_index,
             digests: VecDeque::from([meta.digest]),
         }
@@ -67,25 +74,25 @@ impl Kept {
 mod tests {
     use super::*;
 
-    fn after(applied_index: u64) -> Meta {
-        Meta {
+    fn meta_at(applied_index: u64) -> StateMeta {
+        StateMeta {
             applied_index,
             digest: applied_index * 10,
-            ..Meta::default()
+            ..StateMeta::default()
         }
     }
 
     #[test]
-    fn the_last_ones_are_known_and_no_others() {
-        let digests = Digests::new(&after(7));
-        digests.applied(&after(8));
+    fn only_the_most_recent_state_hashes_are_kept() {
+        let digests = StateHashHistory::new(&meta_at(7));
+        digests.applied(&meta_at(8));
         let known = [6, 7, 8, 9].map(|index| digests.at(index));
         assert_eq!(known, [None, Some(70), Some(80), None]);
-        digests.installed(&after(20));
+        digests.installed(&meta_at(20));
         assert_eq!([8, 20].map(|index| digests.at(index)), [None, Some(200)]);
-        let last = 20 + KEPT as u64;
+        let last = 20 + DIGESTS_MAX as u64;
         for index in 21..=last {
-            digests.applied(&after(index));
+            digests.applied(&meta_at(index));
         }
         let known = [20, 21, last].map(|index| digests.at(index));
         assert_eq!(known, [None, Some(210), Some(last * 10)]);

@@ -1,105 +1,114 @@
-//! Every cause of work for the event loop.
+//! Input events of the event loop.
 
-use super::conf_change::{Appended, Hindrance};
+use super::conf_change::{ProposalAppendOutcome, ProposalRejection};
 use super::proposal::Proposal;
 use crate::pb::gatehousepb as pb;
 use crate::state::{State, Version};
-use crate::storage::Snapshot;
+use crate::storage::StoreSnapshot;
 use bytes::Bytes;
 use raft::eraftpb::Message;
 use tokio::sync::oneshot;
 
-pub(super) enum Event {
-    /// One beat of raft's clock.
+pub(super) enum EventLoopInput {
+    /// One tick of raft's logical clock.
     Tick,
-    /// The member is to stop.
+    /// The member must shut down.
     Stop,
     /// Raft messages from another member.
     Messages(Vec<Message>),
-    /// Messages to this member get lost.
+    /// The peer with this id is unreachable, so raft messages to it are being lost.
     Unreachable(u64),
-    /// A call of this member proposes.
+    /// A request handler on this member submits a proposal.
     Propose(Proposal),
-    /// A member that may not be known here yet can be reached.
-    Met {
-        /// Which.
+    /// A peer has announced its URL to this member. The announcement can arrive before this member has learned that the
+    /// peer belongs to the cluster.
+    PeerDiscovered {
+        /// The peer's raft id.
         id: u64,
-        /// Where.
+        /// The peer's URL.
         url: String,
     },
-    /// Others say that this member has been removed.
+    /// A peer reports that this member has been removed from the cluster.
     Removed,
-    /// Others say that the cluster has this version, and that this member does not understand it.
+    /// A peer reports that this member's version is too old for the cluster. The field is the cluster's version.
     Outdated(Version),
-    /// The state of this member is not that of a majority.
-    Apart {
-        /// At which applied index.
+    /// A corruption check found that this member's state has diverged. So many voters have a different state that this
+    /// member's state cannot be the state of a quorum.
+    Diverged {
+        /// Applied index at which the corruption check compared the states of the members.
         index: u64,
-        /// Who has another one.
+        /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
-    /// What was handed to the leader of `term` was certainly not appended.
-    Refused {
-        /// Which proposal.
+    /// This member forwarded a proposal to the leader of `term`, and that leader definitely did not append the proposal
+    /// to its log.
+    NotAppended {
+        /// Request id of the proposal.
         request_id: u64,
-        /// In which term it had been sent.
+        /// Raft term in which the proposal was forwarded to the leader.
         term: u64,
-        /// Why its caller should be told instead of trying again.
-        hindrance: Option<Hindrance>,
+        /// Reason why the leader rejected the proposal, which is reported to the caller. It is `None` if the proposal
+        /// should be retried instead.
+        rejection: Option<ProposalRejection>,
     },
-    /// Another member hands over proposals.
-    Forwarded(Vec<Forwarded>),
-    /// A call of this member wants the commit index.
+    /// Proposals that another member has forwarded.
+    Forwarded(Vec<ForwardedProposal>),
+    /// A request handler on this member asks for a ReadIndex. The channel receives the resulting commit index.
     ReadIndex(oneshot::Sender<u64>),
-    /// Another member hands over a part of a snapshot.
+    /// One chunk of a raft snapshot that another member is sending.
     SnapshotPart {
-        /// The part; who sent it and for which cluster has been checked.
+        /// The received chunk of the snapshot. The sender id and the cluster id in the chunk have already been
+        /// validated.
         part: pb::SnapshotPart,
-        /// What the sender is told.
+        /// Channel for the response to the member that is sending the snapshot.
         answer: oneshot::Sender<pb::SnapshotProgress>,
     },
-    /// A transfer of a snapshot to another member has ended.
+    /// A snapshot transfer to another member has ended.
     SnapshotSent {
-        /// To which.
+        /// Raft id of the member to which the snapshot was sent.
         to: u64,
-        /// Which snapshot.
+        /// Id of the snapshot.
         id: u64,
-        /// Whether the receiver has all of it, or needs it no more.
+        /// Whether the transfer needs no retry. That is the case if the receiving member has the whole snapshot, or if
+        /// it no longer needs the snapshot.
         complete: bool,
     },
-    /// Another member is to lead in place of this one.
+    /// Asks the event loop to transfer the raft leadership to the member with this id.
     MoveLeader(u64),
-    /// This member is about to stop, and another voter is to lead in its place; the caller hears whether one will.
+    /// Asks the event loop to hand the leadership over to another voter, because this member is about to shut down. The
+    /// channel receives `true` if a voter was found that can take over.
     HandOver(oneshot::Sender<bool>),
-    /// A client wants the room back that the store does not need.
+    /// Asks the event loop to defragment the store. The channel receives `true` if the defragmentation succeeded.
     Defragment(oneshot::Sender<bool>),
-    /// The log's entries up to this index, which have been applied, are kept for nobody any more, and the store is to use the room
-    /// of what is gone.
-    Outlived(u64),
-    /// A client waits for a physical compaction.
+    /// Asks the event loop to truncate the raft log up to this index. The entries up to the index have been applied,
+    /// and they are older than the retention period. Truncating them lets the store reuse their space.
+    TruncateLog(u64),
+    /// A client asks to be notified when a compaction is physically complete. A compaction is complete once all key
+    /// versions that it made obsolete have been removed from the store.
     AwaitCompaction {
-        /// The compacted revision.
+        /// Revision of the compaction that the client is waiting for.
         revision: i64,
-        /// Is answered once the store has removed the obsolete versions.
+        /// Channel that is notified once the obsolete key versions have been removed from the store.
         caller: oneshot::Sender<()>,
     },
-    /// A client wants a backup.
-    Backup(oneshot::Sender<(State, Snapshot)>),
-    /// The derived state is to be compared with the stored one.
+    /// A client requests a backup. The channel receives the current state and a matching snapshot of the store.
+    Backup(oneshot::Sender<(State, StoreSnapshot)>),
+    /// Asks the event loop for a consistency check. The check compares the in-memory state with the state that a
+    /// restart would derive from the store.
     #[cfg(simulated)]
-    CompareDerived,
+    CompareStateWithStore,
 }
 
-/// A proposal of another member.
-pub(super) struct Forwarded {
-    /// To be accepted only by the leader of this very term.
+/// A proposal that another member has forwarded.
+pub(super) struct ForwardedProposal {
+    /// Raft term for which the proposal was made. The proposal may only be appended by the leader of exactly this term.
     pub(super) term: u64,
-    /// The log entry, known to be decodable.
+    /// The proposed command in encoded form. The receiver has already checked that the bytes can be decoded.
     pub(super) entry: Bytes,
-    /// Whether raft must know what it asks for.
+    /// Whether the entry is a raft configuration change.
     pub(super) is_conf_change: bool,
-    /// The version that the cluster must have for it.
-    pub(super) needs: Version,
-    /// What became of it.
-    pub(super) answer: oneshot::Sender<Appended>,
+    /// Minimum version that the cluster must have before the proposed entry may be appended.
+    pub(super) required_version: Version,
+    /// Channel on which the event loop reports whether it has appended the proposal to the leader's log.
+    pub(super) answer: oneshot::Sender<ProposalAppendOutcome>,
 }

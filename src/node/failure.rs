@@ -1,114 +1,130 @@
-//! Why a member stops.
+//! Errors that stop a member or prevent it from starting.
 
 use crate::state::{ValueError, Version};
 use crate::storage::{RestoreError, StorageError};
-use crate::wire::entry::EntryError;
+use crate::wire::entry::EntryDecodeError;
 use std::io;
 
-/// Why a member cannot start, or has stopped. It has then acknowledged nothing that is not durable, and can be started
-/// again once the cause is gone.
+/// A fatal error that stops a member or prevents it from starting. All writes that the member has acknowledged are
+/// still durable. The member can be restarted once the cause of the error is fixed.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
-    /// The disk cannot be opened, or did not make durable what it had accepted.
+    /// The member's files cannot be opened, or syncing them to disk failed.
     #[error("disk: {0}")]
     Disk(#[source] io::Error),
     /// The store cannot be opened.
     #[error("{disk}: {cause}")]
     Open {
-        /// Where it lies.
+        /// Location of the store.
         disk: String,
-        /// What is wrong.
+        /// The underlying storage error.
         #[source]
         cause: StorageError,
     },
-    /// The store cannot be used.
+    /// A store operation failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// A backup cannot be restored.
     #[error(transparent)]
     Restore(#[from] RestoreError),
-    /// Apply could not read what it needs.
+    /// The state machine could not read a value from the store while applying an entry.
     #[error(transparent)]
     Value(#[from] ValueError),
-    /// A committed entry cannot be understood. Skipping it would fork the replicas.
+    /// A committed log entry cannot be decoded. The member must stop, because skipping the entry would make its state
+    /// diverge from that of the other members.
     #[error("log entry {index} cannot be applied: {cause}")]
     Entry {
-        /// Where it stands.
+        /// Log index of the entry that cannot be decoded.
         index: u64,
-        /// What is wrong.
+        /// The decoding error.
         #[source]
-        cause: EntryError,
+        cause: EntryDecodeError,
     },
-    /// The member has been removed from the cluster. Nothing is wrong, and nothing can make it start again.
+    /// The member has been removed from the cluster. This does not indicate a malfunction, but the member can never be
+    /// started again.
     #[error(
-        "this member has been removed from the cluster: its data is of no use any more, and it takes a new one to come back"
+        "this member has been removed from the cluster and its data can no longer be used; add a new member to rejoin"
     )]
     Removed,
-    /// The state differs from that of other members, which no two members' ever should.
+    /// A corruption check found that this member's state differs from the state of other members at the same applied
+    /// index.
     #[error(
         "the data of this member is corrupt: at index {index} it differs from that of {}; remove this member and add a new one",
-        named(others)
+        format_members(others)
     )]
     Apart {
-        /// The applied index at which they were compared.
+        /// Applied index at which the corruption check compared the states of the members.
         index: u64,
-        /// Members with another state.
+        /// Ids of the members whose state differs from the state of this member.
         others: Vec<u64>,
     },
-    /// The member has no data, and founds a cluster with others: they must be asked first whether it has run before.
-    #[error("the member has no data, and others must be asked whether it has run before")]
-    Blank,
-    /// The cluster has come to a version that this member does not understand.
+    /// The member has no data, and it is configured to bootstrap a new cluster together with other members. Before it
+    /// may start, it must ask those members whether it has run before. If it has, then it is not new but has lost its
+    /// data.
     #[error(
-        "this member has version {own}, and its cluster has version {cluster}: install that one, or a later one"
+        "this member has no data; before it bootstraps a new cluster, its peers must confirm that this member has \
+         never run before"
+    )]
+    Blank,
+    /// The cluster version is newer than this member's version.
+    #[error(
+        "this member has version {own}, and its cluster has version {cluster}: upgrade the member to the cluster's \
+         version or a later one"
     )]
     Outdated {
-        /// The member's.
+        /// Gatehouse version of this member.
         own: Version,
-        /// The cluster's.
+        /// Version of the cluster, which is newer than the version of this member.
         cluster: Version,
     },
-    /// The cluster that is to be joined does not tell this member who it is.
+    /// The member has no data and cannot join the cluster. There are two possible causes. Either the peers did not
+    /// provide the cluster id and the member id, or the peers reported that this member has run before.
     #[error("cannot join the cluster: {reason}")]
     CannotJoin {
-        /// What was the last to go wrong.
+        /// Description of the error from the last attempt to join the cluster.
         reason: String,
     },
-    /// The leader knows that this member has stored more than it has.
+    /// This member has lost log entries. According to the leader, the member has acknowledged entries that are no
+    /// longer in the member's log.
     #[error(
-        "the leader knows of {acknowledged} entries stored here, but the log ends at {last_index}: the disk has lost \
-         what it had synced"
+        "this member acknowledged entries up to index {acknowledged}, but its log ends at {last_index}: the disk \
+         has lost synced data"
     )]
     LostEntries {
-        /// Last index that was acknowledged.
+        /// Highest log index that this member has acknowledged, according to the leader.
         acknowledged: u64,
-        /// Last index there is.
+        /// Last index in this member's log.
         last_index: u64,
     },
-    /// The leader has another entry where this member has a committed one.
+    /// The leader's log conflicts with this member's log. The leader has a different entry at an index that this member
+    /// has already committed.
     #[error(
-        "entry {index} is committed with term {committed} here and has term {leaders} at the leader"
+        "raft logs conflict: entry {index} is committed with term {committed} on this member, but has term \
+         {leaders} on the leader"
     )]
     Forked {
-        /// Where they differ.
+        /// Index of the entry at which this member's log conflicts with the leader's log.
         index: u64,
-        /// The term here.
+        /// Term that the conflicting entry has in this member's log, where the entry is committed.
         committed: u64,
-        /// The term at the leader.
+        /// Term that the conflicting entry has in the leader's log.
         leaders: u64,
     },
-    /// raft wants a snapshot installed of which nothing has been staged, which is a defect.
-    #[error("the snapshot of index {index} is to be installed, but is not there")]
+    /// Raft asked the member to install a snapshot, but the member has not received and stored the data of that
+    /// snapshot. This error indicates a bug in Gatehouse.
+    #[error(
+        "cannot install the snapshot at index {index}: its data has not been received and stored"
+    )]
     NotStaged {
-        /// The snapshot's index.
+        /// Log index of the snapshot that raft asked to install.
         index: u64,
     },
-    /// raft refused its configuration.
+    /// The raft library returned an error, for example because it rejected its configuration.
     #[error("raft: {0}")]
     Raft(#[from] raft::Error),
 }
 
-fn named(members: &[u64]) -> String {
+fn format_members(members: &[u64]) -> String {
     let members = members.iter().map(|id| format!("member {id:016x}"));
     members.collect::<Vec<_>>().join(" and ")
 }

@@ -1,129 +1,92 @@
-//! What the rest of the server holds of a member.
+//! The handle through which the rest of the server uses a running member.
 
-use super::conf_change::{Hindrance, conf_change};
-use super::digests::Digests;
-use super::event::Event;
-use super::lease::LeaseClock;
-use super::proposal::stage::Stage;
-use super::proposal::{Outcome, Proposal, RequestIds};
-use super::startup::Startup;
-use super::token::uses::TokenUses;
-use super::versions::{is_early, needed};
-use super::{NodeStatus, View, Watches};
+use super::conf_change::{ProposalRejection, conf_change};
+use super::event::EventLoopInput;
+use super::proposal::send_state::ProposalSendState;
+use super::proposal::{Proposal, ProposalOutcome};
+use super::shared::SharedNodeState;
+use super::startup::StartupCatchUpTracker;
+use super::versions::{needs_newer_cluster, required_cluster_version};
+use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
-use crate::platform::{Background, Clock, Watched};
+use crate::platform::{BackgroundPool, WatchedValue};
 use crate::state::{
     Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, TokenKey, Version,
 };
-use crate::storage::Backup;
+use crate::storage::BackupStream;
 use crate::wire::entry;
 use bytes::Bytes;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-/// Proposals that may wait at one member. Each holds its entry in memory.
+/// Maximum number of proposals that may wait for their result on one member. Each waiting proposal keeps its log entry
+/// in memory.
 const PROPOSALS_WAITING_MAX: usize = 10_000;
 
-/// Callers that may wait for a ReadIndex at one member.
+/// Maximum number of callers that wait for a ReadIndex on one member.
 const READS_WAITING_MAX: usize = 50_000;
 
-/// A handle on the running member; clones share it.
+/// A handle to the running member. Clones refer to the same member.
 #[derive(Clone)]
 pub struct Node {
-    shared: Arc<Shared>,
+    inner: Arc<NodeInner>,
 }
 
-struct Shared {
+struct NodeInner {
     config: Config,
     observer: Arc<dyn Observer>,
-    events: mpsc::Sender<Event>,
-    view: Watched<Arc<View>>,
+    events: mpsc::Sender<EventLoopInput>,
+    view: WatchedValue<Arc<ReadView>>,
     status: watch::Receiver<NodeStatus>,
-    common: Common,
-    startup: Startup,
+    common: SharedNodeState,
+    startup: StartupCatchUpTracker,
     proposals: Semaphore,
     reads: Semaphore,
 }
 
-/// What calls share with the event loop, without asking it.
-#[derive(Clone)]
-pub(super) struct Common {
-    pub(super) request_ids: Arc<RequestIds>,
-    pub(super) token_uses: Arc<TokenUses>,
-    pub(super) lease_clock: Arc<LeaseClock>,
-    pub(super) watches: Arc<Watches>,
-    pub(super) digests: Arc<Digests>,
-    pub(super) metrics: Arc<MemberMetrics>,
-    /// What this member understands.
-    pub(super) version: Version,
-    /// Whether the store is being built anew.
-    pub(super) defragments: Watched<bool>,
-    /// The applied index while this member leads a cluster that has no other, and has applied an entry of its term; else 0.
-    pub(super) sole_index: Arc<AtomicU64>,
-}
-
-impl Common {
-    /// What begins with the `first` view of a member. `boot_nonce` tells its lives apart.
-    pub(super) fn new(
-        config: &Config,
-        version: Version,
-        first: Arc<View>,
-        boot_nonce: u64,
-        clock: &Clock,
-        defragments: Watched<bool>,
-    ) -> Common {
-        let state = &first.state;
-        Common {
-            request_ids: Arc::new(RequestIds::from(boot_nonce)),
-            token_uses: Arc::default(),
-            lease_clock: Arc::new(LeaseClock::new(clock.clone(), state)),
-            digests: Arc::new(Digests::new(&state.meta())),
-            watches: Arc::new(Watches::new(first, config.watch.rechecks)),
-            metrics: Arc::default(),
-            version,
-            defragments,
-            sole_index: Arc::default(),
-        }
-    }
-}
-
-/// Why the member could not say what became of a request.
+/// Reason why a member could not return a result for a request, such as a timeout or the lack of a leader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
-    /// No leader was known; a proposal has definitely not been proposed.
+    /// No leader was known. If the request was a proposal, it was definitely not submitted to raft.
     #[error("no leader")]
     NoLeader,
-    /// The time is over, or this member got a snapshot in place of the entry; a proposal may have been applied, or may be
-    /// yet.
+    /// The request timed out. This error is also returned for a proposal if the member installs a raft snapshot that
+    /// may include the proposed entry.
+    ///
+    /// If the request was a proposal, its outcome is unknown. It may have been applied already, it may be applied
+    /// later, or it may never be applied.
     #[error("request timed out")]
     Timeout,
-    /// The member did not reach an index in time.
+    /// The request had to wait until this member applied a certain log index, and the deadline passed first.
     #[error("request timed out, waiting for the applied index took too long")]
     WaitTimeout,
-    /// The member is stopping; a proposal may still be applied.
+    /// The member is shutting down. If the request was a proposal, it may still be applied.
     #[error("server stopped")]
     Stopped,
-    /// More proposals wait than the member takes; definitely not proposed.
+    /// Too many requests are pending on this member. If the request was a proposal, it was definitely not submitted to
+    /// raft.
     #[error("too many requests")]
     TooManyRequests,
-    /// Something speaks against a change of the members, or against an entry that not all would understand; definitely not proposed.
+    /// The proposal was rejected for a temporary reason, before it was appended to the raft log. Either it is a
+    /// membership change that is unsafe at the moment, or it needs a newer cluster version. The proposal will
+    /// definitely not be applied.
     #[error(transparent)]
-    Hindered(#[from] Hindrance),
-    /// The entry is larger than `max_request_bytes`; definitely not proposed.
+    Hindered(#[from] ProposalRejection),
+    /// The log entry for the request would be larger than `max_request_bytes`. The request was definitely not proposed.
     #[error("request is too large")]
     TooLarge,
-    /// Another member leads, or none.
+    /// This member is not the leader.
     #[error("not leader")]
     NotLeader,
-    /// The store could not be built anew, and is as before.
-    #[error("the store could not be built anew")]
+    /// Defragmentation failed, and the store is unchanged.
+    #[error("defragmentation failed")]
     NotDefragmented,
-    /// The successor did not lead in time; it may do so yet.
+    /// The leadership transfer did not finish before the deadline. It may still succeed.
     #[error("request timed out, leader transfer took too long")]
     TransferTimeout,
 }
@@ -132,14 +95,14 @@ impl Node {
     pub(super) fn new(
         config: Config,
         observer: Arc<dyn Observer>,
-        events: mpsc::Sender<Event>,
-        view: Watched<Arc<View>>,
+        events: mpsc::Sender<EventLoopInput>,
+        view: WatchedValue<Arc<ReadView>>,
         status: watch::Receiver<NodeStatus>,
-        common: Common,
-        startup: Startup,
+        common: SharedNodeState,
+        startup: StartupCatchUpTracker,
     ) -> Node {
         Node {
-            shared: Arc::new(Shared {
+            inner: Arc::new(NodeInner {
                 config,
                 observer,
                 events,
@@ -153,114 +116,134 @@ impl Node {
         }
     }
 
-    /// How the member runs.
+    /// Returns the member's configuration.
     pub fn config(&self) -> &Config {
-        &self.shared.config
+        &self.inner.config
     }
 
-    /// Who watches the member.
+    /// Returns the member's `Observer`. The observer is a hook that is notified of events on this member, for example
+    /// each time a log entry is applied.
     pub fn observer(&self) -> &dyn Observer {
-        self.shared.observer.as_ref()
+        self.inner.observer.as_ref()
     }
 
-    /// The member's raft id.
+    /// Returns the member's raft id.
     pub fn member_id(&self) -> u64 {
-        self.shared.config.member_id
+        self.inner.config.member_id
     }
 
-    /// The version that it stands for. The cluster's, which may be lower, is part of the state.
+    /// Returns the Gatehouse version of this member. The version of the cluster as a whole may be lower; that version
+    /// is kept in the replicated state.
     pub fn version(&self) -> Version {
-        self.shared.common.version
+        self.inner.common.version
     }
 
-    /// The newest published view.
-    pub fn view(&self) -> Arc<View> {
-        self.shared.view.get()
+    /// Returns a read-only snapshot of the state that this member has applied so far. The snapshot may be stale,
+    /// because the member may lag behind the cluster.
+    pub fn view(&self) -> Arc<ReadView> {
+        self.inner.view.get()
     }
 
-    /// For Status; never waits.
+    /// Returns the member's current status, such as its raft term and the size of its store. The method never waits.
     pub fn status(&self) -> NodeStatus {
-        *self.shared.status.borrow()
+        *self.inner.status.borrow()
     }
 
-    /// What the member counts.
+    /// Returns the member's metrics.
     pub(crate) fn metrics(&self) -> &MemberMetrics {
-        &self.shared.common.metrics
+        &self.inner.common.metrics
     }
 
-    /// Whether the store is being built anew, during which the member does nothing else.
-    pub fn defragments(&self) -> &Watched<bool> {
-        &self.shared.common.defragments
+    /// Returns a boolean that is true while the store is being defragmented. Callers can wait for the boolean to
+    /// change. The member does no other work while it defragments.
+    pub fn defragments(&self) -> &WatchedValue<bool> {
+        &self.inner.common.is_defragmenting
     }
 
-    /// A request id that no member and no restart repeats.
+    /// Returns a new request id. The id is unique in the whole cluster, even across restarts of members.
     pub fn next_request_id(&self) -> u64 {
-        self.shared.common.request_ids.next()
+        self.inner.common.request_ids.next()
     }
 
-    /// Asks the member to compare what it derived from the stored state with what a start would derive, and to tell its
-    /// observer. For simulations.
+    /// Asks the member to check that its in-memory state equals the state that a restart would derive from the store.
+    /// The member reports the result to its `Observer` hook. This method exists only in simulation builds.
     #[cfg(simulated)]
     pub fn compare_derived(&self) {
-        // A member that is too busy, or stopping, is not worth waiting for.
-        let _ = self.submit(Event::CompareDerived);
+        // The comparison is skipped if the member is overloaded or stopping.
+        let _ = self.submit(EventLoopInput::CompareStateWithStore);
     }
 
-    /// A call has presented a token that is alive here: its use is reported through the log, so that it lives on.
+    /// Records that a client has used the valid auth token that `key` identifies. The member later proposes a raft log
+    /// entry that reports the use. That entry extends the token's lifetime.
     pub fn token_used(&self, key: TokenKey) {
-        self.shared.common.token_uses.note(key);
+        self.inner.common.token_uses.record(key);
     }
 
-    /// Where watches are opened.
-    pub fn watches(&self) -> &Arc<Watches> {
-        &self.shared.common.watches
+    /// Returns the registry of the member's open watches.
+    pub fn watches(&self) -> &Arc<OpenWatches> {
+        &self.inner.common.watches
     }
 
-    /// How long a lease lives on without a renewal, by this member's clock; `None` if it knows of no such lease.
+    /// Returns the time until lease `id` expires, according to this member's clock. Returns `None` if the member does
+    /// not know the lease.
     pub fn lease_time_left(&self, id: i64) -> Option<Duration> {
-        self.shared.common.lease_clock.left(id)
+        self.inner.common.lease_clock.remaining_time(id)
     }
 
-    /// A view that holds everything acknowledged before the call: one shared ReadIndex, then a wait until it is applied.
+    /// Acts as a read barrier: returns a snapshot of the state that contains every write that was acknowledged before
+    /// this call.
+    ///
+    /// The method gets the commit index through a ReadIndex request, which concurrent callers share. It then waits
+    /// until this member has applied the log up to that commit index.
     ///
     /// # Errors
-    /// Those of [`Node::read_index`], and [`NodeError::WaitTimeout`].
-    pub async fn barrier(&self, deadline: Instant) -> Result<Arc<View>, NodeError> {
+    /// Returns the errors of [`Node::read_index`], or [`NodeError::WaitTimeout`] if the commit index is not applied in
+    /// time.
+    pub async fn barrier(&self, deadline: Instant) -> Result<Arc<ReadView>, NodeError> {
         let index = self.read_index(deadline).await?;
         let view = self.wait_applied(index, deadline).await?;
-        self.shared.startup.finish();
+        self.inner.startup.finish();
         Ok(view)
     }
 
-    /// As [`Node::barrier`], but the only member of a cluster does not wake its event loop: nobody else can have acknowledged
-    /// anything. So this is no proof that the event loop works, which health checks need.
+    /// Returns a snapshot of the state that is recent enough for a linearizable read.
+    ///
+    /// Unlike [`Node::barrier`], this method makes no ReadIndex request in a single-member cluster. None is needed
+    /// there, because no other member can acknowledge writes. As a consequence, the method can succeed even if the
+    /// event loop is stuck, so health checks must not use it.
     pub(crate) async fn linearizable_view(
         &self,
         deadline: Instant,
-    ) -> Result<Arc<View>, NodeError> {
-        let index = self.shared.common.sole_index.load(Ordering::Acquire);
-        if index == 0 || self.shared.events.is_closed() {
+    ) -> Result<Arc<ReadView>, NodeError> {
+        let index = self
+            .inner
+            .common
+            .single_member_read_index
+            .load(Ordering::Acquire);
+        if index == 0 || self.inner.events.is_closed() {
             return self.barrier(deadline).await;
         }
         self.wait_applied(index, deadline).await
     }
 
-    /// Whether the member may answer from its own state (see [`Startup`]). Once true, it stays true.
+    /// Whether this member has caught up with the cluster far enough to serve requests from its local state.
+    /// [`StartupCatchUpTracker`] defines the condition. The result is false right after the member starts. Once it is true, it
+    /// stays true.
     pub(crate) fn has_caught_up(&self) -> bool {
-        let startup = &self.shared.startup;
+        let startup = &self.inner.startup;
         if !startup.is_finished() && startup.has_replayed(&self.view(), self.config()) {
             startup.finish();
         }
         startup.is_finished()
     }
 
-    /// Waits until [`Node::has_caught_up`].
+    /// Waits until [`Node::has_caught_up`] is true.
     ///
     /// # Errors
-    /// Those of [`Node::barrier`].
+    /// Returns the errors of [`Node::barrier`].
     pub(crate) async fn wait_until_caught_up(&self, deadline: Instant) -> Result<(), NodeError> {
-        let startup = &self.shared.startup;
-        let replayed = self.view_that(|view| startup.has_replayed(view, self.config()));
+        let startup = &self.inner.startup;
+        let replayed = self.wait_for_view(|view| startup.has_replayed(view, self.config()));
         tokio::select! {
             biased;
             view = replayed => view.ok_or(NodeError::Stopped)?,
@@ -270,15 +253,18 @@ impl Node {
         Ok(())
     }
 
-    /// One shared ReadIndex, without the wait: the cluster's commit index at some moment during the call.
+    /// Returns the cluster's commit index, as it was at some moment during this call. The index comes from a ReadIndex
+    /// request, which concurrent callers share. The method does not wait until this member has applied the log up to
+    /// that index.
     ///
     /// # Errors
-    /// [`NodeError::NoLeader`], [`NodeError::Timeout`], [`NodeError::TooManyRequests`], [`NodeError::Stopped`].
+    /// Returns [`NodeError::NoLeader`] or [`NodeError::Timeout`] at the deadline, [`NodeError::TooManyRequests`] on
+    /// overload, and [`NodeError::Stopped`] if the member stops.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, NodeError> {
-        let _permit = permit(&self.shared.reads)?;
+        let _permit = permit(&self.inner.reads)?;
         let (caller, index) = oneshot::channel();
-        self.submit(Event::ReadIndex(caller))?;
-        if let Some(index) = within(deadline, index).await {
+        self.submit(EventLoopInput::ReadIndex(caller))?;
+        if let Some(index) = timeout_at(deadline, index).await {
             return index.map_err(|_| NodeError::Stopped);
         }
         self.metrics().failed_reads.add(1);
@@ -288,54 +274,66 @@ impl Node {
         })
     }
 
-    /// A view at `index` or later.
+    /// Waits until this member has applied the log entry at `index`. Returns a snapshot of the state that includes that
+    /// entry, and possibly later ones.
     ///
     /// # Errors
-    /// [`NodeError::WaitTimeout`], [`NodeError::Stopped`].
+    /// Returns [`NodeError::WaitTimeout`] at the deadline, and [`NodeError::Stopped`] if the member stops.
     pub async fn wait_applied(
         &self,
         index: u64,
         deadline: Instant,
-    ) -> Result<Arc<View>, NodeError> {
+    ) -> Result<Arc<ReadView>, NodeError> {
         let reached = self
-            .shared
+            .inner
             .view
             .wait_for(|view| view.applied_index() >= index);
-        match within(deadline, reached).await {
+        match timeout_at(deadline, reached).await {
             Some(Some(view)) => Ok(view),
             Some(None) => Err(NodeError::Stopped),
             None => Err(NodeError::WaitTimeout),
         }
     }
 
-    /// The first view, from now on, that is `enough`; `None` if the member stops before.
-    pub async fn view_that(&self, mut enough: impl FnMut(&View) -> bool) -> Option<Arc<View>> {
-        self.shared.view.wait_for(|view| enough(view)).await
+    /// Waits until `predicate` returns true for a read-only snapshot of the member's state, and returns that snapshot.
+    /// The predicate is first called with the current state, and then again whenever the state changes. Returns `None`
+    /// if the member stops first.
+    pub async fn wait_for_view(
+        &self,
+        mut predicate: impl FnMut(&ReadView) -> bool,
+    ) -> Option<Arc<ReadView>> {
+        self.inner.view.wait_for(|view| predicate(view)).await
     }
 
-    /// The state as it is now, and a backup of it, read in the `background`. While that is held, the store cannot reuse the space of
-    /// what changes.
+    /// Returns the member's current state, together with a stream that produces a backup of that state. The stream is
+    /// prepared on the `background` thread pool.
+    ///
+    /// As long as the stream exists, the store cannot reuse the space of overwritten or deleted data.
     ///
     /// # Errors
-    /// [`NodeError::Timeout`], [`NodeError::Stopped`], also where the store cannot be read: the member then ends.
+    /// Returns [`NodeError::Timeout`] if the deadline passes. Returns [`NodeError::Stopped`] if the member stops. A
+    /// failure to read the store also stops the member.
     pub async fn backup(
         &self,
         deadline: Instant,
-        background: &Background,
-    ) -> Result<(State, Backup), NodeError> {
+        background: &BackgroundPool,
+    ) -> Result<(State, BackupStream), NodeError> {
         let (caller, snapshot) = oneshot::channel();
-        self.submit(Event::Backup(caller))?;
-        let snapshot = within(deadline, snapshot).await.ok_or(NodeError::Timeout)?;
+        self.submit(EventLoopInput::Backup(caller))?;
+        let snapshot = timeout_at(deadline, snapshot)
+            .await
+            .ok_or(NodeError::Timeout)?;
         let (state, snapshot) = snapshot.map_err(|_| NodeError::Stopped)?;
-        let backup = background.run(|| Backup::new(snapshot)).await;
+        let backup = background.run(|| BackupStream::new(snapshot)).await;
         let backup = backup.map_err(|_| NodeError::Stopped)?;
         Ok((state, backup.map_err(|_| NodeError::Stopped)?))
     }
 
-    /// Lets the cluster know that something is wrong with member `id`.
+    /// Raises `alarm` for the member with the id `id`. The alarm is proposed as a raft log entry, so that all members
+    /// learn of it.
     ///
     /// # Errors
-    /// As [`Node::propose`].
+    /// Returns the errors of [`Node::propose`].
     pub async fn raise_alarm(
         &self,
         id: u64,
@@ -351,31 +349,35 @@ impl Node {
         self.propose(command, deadline).await.map(drop)
     }
 
+    /// Checks that this member is the leader according to its own local status.
+    ///
     /// # Errors
-    /// [`NodeError::NotLeader`] unless this member leads, as far as it knows.
+    /// Returns [`NodeError::NotLeader`] if the local status names another leader or no leader.
     pub fn check_leads(&self) -> Result<(), NodeError> {
         let leads = self.status().leader == self.member_id();
         leads.then_some(()).ok_or(NodeError::NotLeader)
     }
 
-    /// Hands leadership over to member `to`, and waits until this member knows that it leads. raft gives up after an election's
-    /// time; proposals wait meanwhile.
+    /// Transfers the raft leadership to member `to`, and waits until this member sees `to` as the leader. Raft aborts a
+    /// transfer that takes longer than one election timeout. New proposals are held back while the transfer is in
+    /// progress.
     ///
     /// # Errors
-    /// [`NodeError::TransferTimeout`], [`NodeError::Stopped`], [`NodeError::TooManyRequests`].
+    /// Returns [`NodeError::TransferTimeout`] at the deadline, [`NodeError::TooManyRequests`] on overload, and
+    /// [`NodeError::Stopped`] if the member has stopped.
     pub async fn move_leader(&self, to: u64, deadline: Instant) -> Result<(), NodeError> {
-        self.submit(Event::MoveLeader(to))?;
+        self.submit(EventLoopInput::MoveLeader(to))?;
         self.await_leader(|leader| leader == to, deadline).await
     }
 
-    /// Hands leadership over to another voter before this member stops, if it leads and there is one. Waits for at most an
-    /// election's time.
+    /// Hands the leadership over to another voter, in preparation for shutting this member down. Does nothing if this
+    /// member is not the leader, or if there is no other voter. Waits at most one election timeout for the transfer.
     ///
     /// # Errors
-    /// Those of [`Node::move_leader`].
+    /// Returns the errors of [`Node::move_leader`].
     pub async fn hand_over(&self) -> Result<(), NodeError> {
         let (caller, successor) = oneshot::channel();
-        self.submit(Event::HandOver(caller))?;
+        self.submit(EventLoopInput::HandOver(caller))?;
         let has_successor = successor.await.map_err(|_| NodeError::Stopped)?;
         if !has_successor {
             return Ok(());
@@ -385,7 +387,8 @@ impl Node {
         self.await_leader(is_other, deadline).await
     }
 
-    /// Waits until this member knows the leader that is wanted.
+    /// Waits until `is_wanted` returns true. The closure is called repeatedly with the id of the member that the local
+    /// member currently considers the leader.
     async fn await_leader(
         &self,
         is_wanted: impl Fn(u64) -> bool,
@@ -400,14 +403,15 @@ impl Node {
         Ok(())
     }
 
-    /// Builds the store anew, so that the file is as small as what it holds, however long that takes. The member does nothing else
-    /// meanwhile; one that leads may lose that to another.
+    /// Defragments the store in order to shrink its file. The call has no timeout. The member does no other work during
+    /// the defragmentation, so it may lose its leadership if it is the leader.
     ///
     /// # Errors
-    /// [`NodeError::NotDefragmented`], [`NodeError::Stopped`], [`NodeError::TooManyRequests`].
+    /// Returns [`NodeError::NotDefragmented`] if defragmentation fails, [`NodeError::TooManyRequests`] on overload, and
+    /// [`NodeError::Stopped`] if the member stops.
     pub async fn defragment(&self) -> Result<(), NodeError> {
         let (caller, done) = oneshot::channel();
-        self.submit(Event::Defragment(caller))?;
+        self.submit(EventLoopInput::Defragment(caller))?;
         match done.await {
             Ok(true) => Ok(()),
             Ok(false) => Err(NodeError::NotDefragmented),
@@ -415,11 +419,12 @@ impl Node {
         }
     }
 
-    /// Waits until this member has caught up with a quorum, and makes known what it is called and where clients reach it,
-    /// unless the cluster knows.
+    /// Announces this member to the cluster. The method first waits until the member has caught up with a quorum. It
+    /// then proposes a log entry with the member's name and client URLs, unless the replicated state already contains
+    /// both.
     ///
     /// # Errors
-    /// Those of [`Node::barrier`] and [`Node::propose`].
+    /// Returns the errors of [`Node::barrier`] and [`Node::propose`].
     pub async fn introduce(&self, deadline: Instant) -> Result<(), NodeError> {
         let view = self.barrier(deadline).await?;
         let config = self.config();
@@ -443,49 +448,58 @@ impl Node {
         Ok(())
     }
 
-    /// Proposes, at this member or through the leader, and waits until this member has applied the entry. Proposed again
-    /// only while it is certain that the entry has not been, and will not be, applied.
+    /// Proposes `command` to raft, and waits until this member has applied it. If this member is not the leader, the
+    /// proposal is forwarded to the leader. The method retries the proposal only if it is certain that the earlier
+    /// attempt was not applied and never will be.
     ///
     /// # Errors
-    /// Any but [`NodeError::WaitTimeout`].
-    pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, NodeError> {
-        let _permit = permit(&self.shared.proposals)?;
+    /// The documentation of each [`NodeError`] variant says whether the command may still be applied after that error.
+    /// This method never returns [`NodeError::WaitTimeout`].
+    pub async fn propose(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<ProposalOutcome, NodeError> {
+        let _permit = permit(&self.inner.proposals)?;
         let entry = entry::encode(&command);
         let bytes_max = match command.op {
-            // As much as came in, which its transport has limited.
+            // The transport has already limited the size of a v2 request.
             Op::V2(_) => REQUEST_BYTES_MAX,
-            _ => self.shared.config.max_request_bytes,
+            _ => self.inner.config.max_request_bytes,
         };
         if entry.len() > bytes_max {
             return Err(NodeError::TooLarge);
         }
-        let needs = self.await_version(&command, &entry, deadline).await?;
-        let stage = Arc::new(Stage::default());
+        let required_version = self.await_version(&command, &entry, deadline).await?;
+        let stage = Arc::new(ProposalSendState::default());
         let (answer, outcome) = oneshot::channel();
-        self.submit(Event::Propose(Proposal {
+        self.submit(EventLoopInput::Propose(Proposal {
             request_id: command.request_id,
             entry,
             is_conf_change: conf_change(&command.op).is_some(),
-            needs,
+            required_version,
             deadline,
             stage: Arc::clone(&stage),
             answer,
         }))?;
         let pending = self.metrics().proposals.begin();
-        match within(deadline, outcome).await {
+        match timeout_at(deadline, outcome).await {
             Some(Ok(answer)) => {
                 pending.answered();
                 Ok(answer?)
             }
-            Some(Err(_)) if stage.is_overtaken() => Err(NodeError::Timeout),
+            Some(Err(_)) if stage.is_outcome_unknown() => Err(NodeError::Timeout),
             Some(Err(_)) => Err(NodeError::Stopped),
             None if stage.abandon() && self.status().leader == 0 => Err(NodeError::NoLeader),
             None => Err(NodeError::Timeout),
         }
     }
 
-    /// Gives the version that the cluster must have for an entry. A new cluster gets it in a moment, so that is waited for; whoever
-    /// upgrades one takes longer.
+    /// Returns the minimum cluster version that `command` requires. If the cluster's version is still lower, the method
+    /// first waits for it to rise, for at most one election timeout.
+    ///
+    /// That wait is long enough for a new cluster, which raises its version right after it starts. It is not long
+    /// enough for a rolling upgrade to finish.
     async fn await_version(
         &self,
         command: &Command,
@@ -493,30 +507,31 @@ impl Node {
         deadline: Instant,
     ) -> Result<Version, NodeError> {
         let view = self.view();
-        let needs = needed(&view.state, command, entry);
-        if !is_early(needs, &view.state) {
-            return Ok(needs);
+        let required_version = required_cluster_version(&view.state, command, entry);
+        if !needs_newer_cluster(required_version, &view.state) {
+            return Ok(required_version);
         }
         drop(view);
-        let soon = deadline.min(Instant::now() + self.config().election);
-        let risen = self.view_that(|view| view.state.version() >= needs);
-        match within(soon, risen).await {
-            Some(Some(_)) => Ok(needs),
+        let wait_deadline = deadline.min(Instant::now() + self.config().election);
+        let upgraded = self.wait_for_view(|view| view.state.version() >= required_version);
+        match timeout_at(wait_deadline, upgraded).await {
+            Some(Some(_)) => Ok(required_version),
             Some(None) => Err(NodeError::Stopped),
-            None => Err(Hindrance::OlderMembers.into()),
+            None => Err(ProposalRejection::OlderMembers.into()),
         }
     }
 
-    /// The digest of the log up to `index`, if that was applied here not long ago.
+    /// Returns the hash (digest) that the replicated state had after the log entry at `index` was applied. Returns
+    /// `None` unless this member applied that entry recently.
     pub(super) fn digest_at(&self, index: u64) -> Option<u64> {
-        self.shared.common.digests.at(index)
+        self.inner.common.digests.at(index)
     }
 
-    pub(super) fn submit(&self, event: Event) -> Result<(), NodeError> {
-        self.shared
+    pub(super) fn submit(&self, event: EventLoopInput) -> Result<(), NodeError> {
+        self.inner
             .events
             .try_send(event)
-            .map_err(|refused| match refused {
+            .map_err(|error| match error {
                 mpsc::error::TrySendError::Full(_) => NodeError::TooManyRequests,
                 mpsc::error::TrySendError::Closed(_) => NodeError::Stopped,
             })
@@ -529,8 +544,9 @@ fn permit(semaphore: &Semaphore) -> Result<SemaphorePermit<'_>, NodeError> {
         .map_err(|_| NodeError::TooManyRequests)
 }
 
-/// Awaits `future`, but not beyond `deadline`. (The simulated tokio has no `timeout_at`.)
-async fn within<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+/// Awaits `future` until `deadline`, and returns `None` if the deadline passes first. This function replaces
+/// `tokio::time::timeout_at`, which the simulator's replacement for tokio does not provide.
+async fn timeout_at<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let left = deadline.saturating_duration_since(Instant::now());
     tokio::time::timeout(left, future).await.ok()
 }

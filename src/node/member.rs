@@ -1,106 +1,126 @@
-//! Starting a member: from what its disk says to a running event loop.
+//! Starts a member: opens its store, restores its state and spawns the event loop.
 
-use super::apply::Applier;
-use super::barriers::Barriers;
-use super::compaction::Compaction;
-use super::comparison::Comparison;
-use super::event_loop::{APPEND_BYTES_MAX, EventLoop, Later};
+use super::apply::LogEntryApplier;
+use super::barriers::ReadIndexBatcher;
+use super::compaction::AutoCompactor;
+use super::corruption_check::CorruptionChecker;
+use super::event_loop::{APPEND_BYTES_MAX, EventLoop, WorkAfterRaftReady};
 use super::failure::MemberError;
-use super::handle::Common;
 use super::join;
-use super::lease::LeaseKeeper;
-use super::log::Log;
-use super::opening::open;
-use super::peer::Peers;
-use super::proposal::Proposals;
-use super::snapshot::inbox::Inbox;
-use super::snapshot::offers::Offers;
-use super::startup::Startup;
-use super::ticker::Ticker;
-use super::token::TokenKeeper;
-use super::versions::keeper::VersionKeeper;
-use super::{Node, NodeStatus, PeerService, View};
-use crate::config::{Age, Config};
-use crate::observer::{Observed, Observer};
+use super::lease::LeaseExpirer;
+use super::log::RaftLogStore;
+use super::open_store::open;
+use super::peer::PeerTransport;
+use super::proposal::ProposalTracker;
+use super::shared::SharedNodeState;
+use super::snapshot::inbox::SnapshotInbox;
+use super::snapshot::offers::SnapshotOffers;
+use super::startup::StartupCatchUpTracker;
+use super::ticker::RaftTicker;
+use super::token::TokenLifetimeManager;
+use super::versions::keeper::ClusterVersionUpgrader;
+use super::{Node, NodeStatus, PeerService, ReadView};
+use crate::config::{Config, VersionConfig};
+use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
-use crate::state::{Image, State};
-use crate::storage::{Commits, Durability, Loaded, Storage, StorageError};
+use crate::state::{State, StateImage};
+use crate::storage::{CommitCounter, CommitDurability, LoadedStore, Storage, StorageError};
 use raft::RawNode;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Events that wait for the loop. While it waits for the disk, this much arrives before calls are refused.
+/// Maximum number of events in the event loop's input queue. Events pile up in the queue while the loop waits for the
+/// disk. Once the queue is full, further client calls are rejected.
 const EVENTS_WAITING_MAX: usize = 8192;
 
-/// Appends to one follower that may be unanswered: replication is pipelined up to here.
+/// Maximum number of append messages that the leader may have in flight to one follower without an acknowledgement.
 const INFLIGHT_APPENDS_MAX: usize = 256;
 
-/// Bytes of entries that may wait for a quorum; more is refused until some have committed.
+/// Maximum total size of the uncommitted log entries, in bytes. While this size is exceeded, raft drops new proposals
+/// until some entries have been committed.
 const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 
-/// Bytes of entries applied in one transaction, so that a long replay leaves room for ticks.
+/// Maximum total size in bytes of the committed log entries that are applied in one batch. The limit ensures that
+/// replaying a long log does not delay raft's ticks.
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
-/// A started member.
-pub struct Member {
-    /// The handle for everyone else.
+/// A member that has been started. It consists of a handle for using the member, the member's services, and the task
+/// that runs its event loop.
+pub struct RunningMember {
+    /// Handle to this member. The rest of the server uses the handle to propose writes and to read the member's state.
     pub node: Node,
-    /// What other members call.
+    /// The gRPC service that handles requests from the other members of the cluster.
     pub peers: PeerService,
-    /// Compares its state with that of others.
-    pub comparison: Comparison,
-    /// Compacts what is older than the member was told to keep.
-    pub compaction: Compaction,
-    /// Ends when the member has been told to stop, or cannot go on.
+    /// Background task that detects corruption by comparing this member's state with the states of its peers.
+    pub comparison: CorruptionChecker,
+    /// Background task for automatic compaction. It removes the key history that is older than the configured
+    /// retention.
+    pub compaction: AutoCompactor,
+    /// The event loop task. It ends on shutdown or on a fatal error.
     pub task: JoinHandle<Result<(), MemberError>>,
 }
 
-impl Member {
-    /// Opens the store and starts the event loop, which runs until `stop` holds `true` or its sender is gone. The store is created for
-    /// a member that joins a cluster, is alone in it, or leaves nothing there by which others could know it; anybody else who has
-    /// none asks first ([`ask_others`](super::ask_others)), and then starts with [`Member::start_as`].
+impl RunningMember {
+    /// Starts a member: opens its store and spawns its event loop. The loop runs until `stop` becomes `true` or the
+    /// sender of `stop` is dropped.
+    ///
+    /// If the store does not exist, it is created in three cases:
+    ///
+    /// - The member joins a running cluster.
+    /// - The member is the only one in its cluster.
+    /// - The member advertises no client URLs, so its peers could not recognise it anyway.
+    ///
+    /// Any other member that has no store must first call [`confirm_first_start`](super::confirm_first_start), and must
+    /// then start with [`RunningMember::start_as`].
     ///
     /// # Errors
-    /// [`MemberError::Blank`], [`MemberError::CannotJoin`], [`MemberError::Removed`], [`MemberError::Disk`], [`MemberError::Open`], [`MemberError::Storage`], [`MemberError::Raft`].
+    /// Returns [`MemberError::Blank`] if the peers must be asked first, [`MemberError::CannotJoin`] if joining fails,
+    /// and [`MemberError::Removed`] if the member has been removed. Disk, store and raft failures are returned as
+    /// [`MemberError::Disk`], [`MemberError::Open`], [`MemberError::Storage`] or [`MemberError::Raft`].
     pub async fn start(
         config: Config,
         disk: Disk,
         clock: Clock,
         observer: Arc<dyn Observer>,
-        to_peers: Option<ClientTls>,
+        peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
-    ) -> Result<Member, MemberError> {
-        let how = (Age::default(), false);
-        Member::start_as(how, config, disk, clock, observer, to_peers, stop).await
+    ) -> Result<RunningMember, MemberError> {
+        let options = (VersionConfig::default(), false);
+        RunningMember::start_as(options, config, disk, clock, observer, peer_tls, stop).await
     }
 
-    /// The same for a member of a certain age, which may stand for another version than its build's. If it `is_unknown`, the others have
-    /// said so, and its store is created if there is none.
+    /// Starts a member like [`RunningMember::start`], but takes two more settings.
+    ///
+    /// `version_config` sets the version that the member acts as, which may differ from the version of this build.
+    /// `is_unknown` must be true only if the peers have confirmed that this member has never run before. In that case,
+    /// the store is created if it is missing.
     ///
     /// # Errors
-    /// Those of [`Member::start`], and [`MemberError::Outdated`].
+    /// Returns the errors of [`RunningMember::start`]. Returns [`MemberError::Outdated`] if the cluster version is
+    /// newer than the member's version.
     pub async fn start_as(
-        (age, is_unknown): (Age, bool),
+        (version_config, is_unknown): (VersionConfig, bool),
         mut config: Config,
         disk: Disk,
         clock: Clock,
         observer: Arc<dyn Observer>,
-        to_peers: Option<ClientTls>,
+        peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
-    ) -> Result<Member, MemberError> {
-        let claimed = claim(&mut config, age, to_peers.as_ref(), &disk, is_unknown).await;
-        let (storage, loaded, commits) = claimed?;
-        let (own, cluster) = (age.version, loaded.image.meta.version);
+    ) -> Result<RunningMember, MemberError> {
+        let tls = peer_tls.as_ref();
+        let (storage, loaded, commits) =
+            open_or_create_store(&mut config, version_config, tls, &disk, is_unknown).await?;
+        let (own, cluster) = (version_config.version, loaded.image.meta.version);
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
         }
         let applied = loaded.image.meta.applied_index;
         let id = config.member_id;
-        observer.observe(Observed::Started { id, applied });
+        observer.observe(ObservedEvent::Started { id, applied });
         let boot_nonce = random_u64();
         let raft = start_raft(&config, &storage, &loaded, boot_nonce)?;
         let (events, queue) = mpsc::channel(EVENTS_WAITING_MAX);
@@ -109,21 +129,16 @@ impl Member {
             return Err(MemberError::Removed);
         }
         let first = first_view(&state, raft.raft.term, &storage)?;
-        let (view, viewers) = watched(Arc::clone(&first));
+        let (view, views) = watched(Arc::clone(&first));
         let (defragments, defragmenting) = watched(false);
-        let common = Common::new(&config, own, first, boot_nonce, &clock, defragmenting);
-        let mut peers = Peers::new(&config, to_peers.clone(), events.clone(), &clock, &common);
-        peers.follow(state.members());
-        peers.cluster_has(state.version());
-        let (status, readers) = watch::channel(NodeStatus {
-            leader: 0,
-            term: raft.raft.term,
-            last_index: loaded.last_index,
-            applied_index: applied,
-            db_size: storage.size_bytes(),
-            db_size_in_use: storage.kept_bytes(),
-        });
-        let applier = Applier {
+        let common = SharedNodeState::new(&config, own, first, boot_nonce, &clock, defragmenting);
+        let mut peers =
+            PeerTransport::new(&config, peer_tls.clone(), events.clone(), &clock, &common);
+        peers.set_members(state.members());
+        peers.set_cluster_version(state.version());
+        let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
+        let (status, statuses) = watch::channel(status);
+        let applier = LogEntryApplier {
             storage,
             disk,
             commits,
@@ -137,14 +152,14 @@ impl Member {
         let event_loop = EventLoop {
             raft,
             applier,
-            inbox: Inbox::new(config.member_id),
-            proposals: Proposals::default(),
-            barriers: Barriers::new(config.member_id, boot_nonce),
+            inbox: SnapshotInbox::new(config.member_id),
+            proposals: ProposalTracker::default(),
+            barriers: ReadIndexBatcher::new(config.member_id, boot_nonce),
             peers,
-            ticker: Ticker::new(clock.clone(), config.heartbeat),
+            ticker: RaftTicker::new(clock.clone(), config.heartbeat),
             token_keeper: token_keeper(&config, &clock, &common),
-            lease_keeper: LeaseKeeper::new(&config, &common.lease_clock, &common.request_ids),
-            version_keeper: VersionKeeper::new(own, &config, &common.request_ids),
+            lease_keeper: LeaseExpirer::new(&config, &common.lease_clock, &common.request_ids),
+            version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             watches: Arc::clone(&common.watches),
             queue,
             stop,
@@ -152,19 +167,19 @@ impl Member {
             view,
             status,
             metrics: Arc::clone(&common.metrics),
-            defragments,
-            sole_index: Arc::clone(&common.sole_index),
+            is_defragmenting: defragments,
+            sole_index: Arc::clone(&common.single_member_read_index),
             forwarded: Vec::new(),
-            led: None,
-            farewell_ticks: 0,
-            later: Later::default(),
+            leader_term: None,
+            ticks_since_removal: 0,
+            deferred: WorkAfterRaftReady::default(),
         };
-        let peers = PeerService::new(&config, viewers.clone(), &common, events.clone());
-        let startup = Startup::new(loaded.last_index);
-        let node = Node::new(config, observer, events, viewers, readers, common, startup);
-        Ok(Member {
-            comparison: Comparison::new(node.clone(), to_peers),
-            compaction: Compaction::new(node.clone(), clock),
+        let peers = PeerService::new(&config, views.clone(), &common, events.clone());
+        let startup = StartupCatchUpTracker::new(loaded.last_index);
+        let node = Node::new(config, observer, events, views, statuses, common, startup);
+        Ok(RunningMember {
+            comparison: CorruptionChecker::new(node.clone(), peer_tls),
+            compaction: AutoCompactor::new(node.clone(), clock),
             node,
             peers,
             task: spawn_on_own_thread(event_loop.run()),
@@ -172,60 +187,77 @@ impl Member {
     }
 }
 
-fn token_keeper(config: &Config, clock: &Clock, common: &Common) -> TokenKeeper {
-    let (uses, request_ids) = (&common.token_uses, &common.request_ids);
-    TokenKeeper::new(config, clock.clone(), uses, request_ids)
+/// Returns the status of a member that has just started and knows no leader.
+fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u64) -> NodeStatus {
+    NodeStatus {
+        leader: 0,
+        term,
+        last_index,
+        applied_index,
+        db_size: storage.size_bytes(),
+        db_size_in_use: storage.kv_bytes(),
+    }
 }
 
-fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<View>, MemberError> {
+fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenLifetimeManager {
+    let (uses, request_ids) = (&common.token_uses, &common.request_ids);
+    TokenLifetimeManager::new(config, clock.clone(), uses, request_ids)
+}
+
+fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<ReadView>, MemberError> {
     let (state, values) = (state.clone(), storage.reader()?);
-    Ok(Arc::new(View {
+    Ok(Arc::new(ReadView {
         state,
         term,
         values,
     }))
 }
 
-/// The state that the store holds, with everything that is derived from it.
-fn restore(storage: &Storage, mut image: Image, created: bool) -> Result<State, MemberError> {
+/// Builds the member's in-memory state from `image`, which holds the records that were loaded from the store. Data that
+/// is not stored but derived from those records is rebuilt as well.
+fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<State, MemberError> {
     if planted(Bug::EnabledFlagLostOnBoot) {
         image.meta.auth_enabled = false;
     }
     if planted(Bug::AuthRevBumpOnBoot) && !created {
         image.meta.auth_revision += 1;
-        let transaction = storage.begin(Durability::Synced)?;
+        let transaction = storage.begin(CommitDurability::Synced)?;
         transaction.tables().put_state(&image.meta)?;
         blocking(|| transaction.commit())?;
     }
     let mut state = State::restore(image);
-    // The image was larger than the state is.
+    // The image used more memory than the state does.
     release_memory();
     if planted(Bug::PermCacheEmptyAfterBoot) {
-        state.forget_rights();
+        state.planted_clear_permissions();
     }
     Ok(state)
 }
 
-/// Opens the store. For a new one others are asked first whose it is to be, if the member joins their cluster.
-async fn claim(
+/// Opens the member's store, or creates it if it is missing. Then copies the cluster id and the member id from the
+/// store into `config`.
+///
+/// A member that joins a running cluster and has no store yet first fetches both ids from its peers. `is_unknown` is
+/// true if the peers have confirmed that this member has never run before.
+async fn open_or_create_store(
     config: &mut Config,
-    age: Age,
-    to_peers: Option<&ClientTls>,
+    version_config: VersionConfig,
+    peer_tls: Option<&ClientTls>,
     disk: &Disk,
     is_unknown: bool,
-) -> Result<(Storage, Loaded, Commits), MemberError> {
-    let secured = to_peers.is_some();
-    let may_begin = is_unknown
+) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+    let uses_tls = peer_tls.is_some();
+    let may_create = is_unknown
         || config.joins
-        || !join::leaves_traces(config)
+        || !join::is_recognisable_by_peers(config)
         || planted(Bug::BlankVotesAtOnce);
-    let opened = match open(config, age, secured, may_begin, disk).await {
+    let opened = match open(config, version_config, uses_tls, may_create, disk).await {
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,
             ..
         }) if config.joins => {
-            join::identify(config, age.version, to_peers).await?;
-            open(config, age, secured, true, disk).await
+            join::fetch_ids(config, version_config.version, peer_tls).await?;
+            open(config, version_config, uses_tls, true, disk).await
         }
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,
@@ -241,32 +273,32 @@ async fn claim(
 fn start_raft(
     config: &Config,
     storage: &Storage,
-    loaded: &Loaded,
+    loaded: &LoadedStore,
     boot_nonce: u64,
-) -> Result<RawNode<Log>, MemberError> {
+) -> Result<RawNode<RaftLogStore>, MemberError> {
     let ticks = config.election.as_nanos() / config.heartbeat.as_nanos().max(1);
     let raft_config = raft::Config {
         id: config.member_id,
         heartbeat_tick: 1,
-        // raft wants an election to take longer than a heartbeat.
+        // Raft requires the election timeout to be longer than the heartbeat interval.
         election_tick: usize::try_from(ticks).unwrap_or(usize::MAX / 2).max(2),
         applied: loaded.image.meta.applied_index,
         max_size_per_msg: APPEND_BYTES_MAX as u64,
         max_inflight_msgs: INFLIGHT_APPENDS_MAX,
         max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
         max_committed_size_per_ready: COMMITTED_BYTES_MAX,
-        // A member that was cut off must neither depose a working leader when it comes back, nor go on leading alone.
+        // A partitioned member must not depose a working leader when it returns, or keep leading without a quorum.
         pre_vote: true,
         check_quorum: true,
-        // Leases would trust clocks.
+        // Lease-based reads would depend on clocks.
         read_only_option: raft::ReadOnlyOption::Safe,
         ..raft::Config::default()
     };
-    let offers = Offers::new(boot_nonce, config.snapshot_part_bytes);
+    let offers = SnapshotOffers::new(boot_nonce, config.snapshot_part_bytes);
     let silent = slog::Logger::root(slog::Discard, slog::o!());
     Ok(RawNode::new(
         &raft_config,
-        Log::new(storage.clone(), loaded, config.snapshot_count, offers),
+        RaftLogStore::new(storage.clone(), loaded, config.snapshot_count, offers),
         &silent,
     )?)
 }

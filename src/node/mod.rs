@@ -1,14 +1,15 @@
-//! Drives raft: the event loop, the log store, peers, barriers, waiters and the published view.
+//! Drives raft: the event loop, the log store, peer connections, ReadIndex requests, pending proposals and the state
+//! snapshots that readers use.
 //!
-//! A request enters through [`Node`], which hands it to the event loop ([`event_loop`]) and waits. The loop alone touches
-//! raft and the state; what it makes known goes through two watched values, the [`View`] and the [`NodeStatus`]. Nothing
-//! here decides what a caller may do.
+//! A request enters through [`Node`], which passes it to the event loop ([`event_loop`]) and waits for the result. Only
+//! the loop touches raft and the state. It publishes two values that other tasks can watch: a read-only state snapshot
+//! ([`ReadView`]) and the [`NodeStatus`]. This module makes no authorisation decisions.
 
 mod apply;
 mod barriers;
 mod compaction;
-mod comparison;
 mod conf_change;
+mod corruption_check;
 mod digests;
 mod event;
 mod event_loop;
@@ -18,9 +19,10 @@ mod join;
 mod lease;
 mod log;
 mod member;
-mod opening;
+mod open_store;
 mod peer;
 mod proposal;
+mod shared;
 mod snapshot;
 mod startup;
 mod ticker;
@@ -32,20 +34,22 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-pub use crate::storage::Backup;
-pub use crate::wire::entry::EntryError;
-pub use compaction::Compaction;
-pub use comparison::Comparison;
-pub use conf_change::Hindrance;
+pub use crate::storage::BackupStream;
+pub use crate::wire::entry::EntryDecodeError;
+pub use compaction::AutoCompactor;
+pub use conf_change::ProposalRejection;
+pub use corruption_check::CorruptionChecker;
 pub use failure::MemberError;
 pub use handle::{Node, NodeError};
-pub use join::first_start::{ask_others, blank_answers};
-pub use member::Member;
+pub use join::first_start::{confirm_first_start, first_start_peer_router};
+pub use member::RunningMember;
 pub use peer::service::PeerService;
 pub use peer::timeouts::PEER_KEEPALIVE;
 pub(crate) use peer::timeouts::PeerTimeouts;
-pub use proposal::Outcome;
-pub use snapshot::remains::back_up;
-pub use snapshot::restore::{NewMember, restore};
-pub use view::{NodeStatus, View};
-pub use watch::{News, WatchStream, Watches};
+pub use proposal::ProposalOutcome;
+pub use snapshot::offline_backup::back_up;
+pub use snapshot::restore::{RestoredMemberConfig, restore};
+pub use view::{NodeStatus, ReadView};
+pub use watch::{OpenWatches, WatchStream, WatchUpdate};
+
+pub use crate::deprecated::node::*;

@@ -1,37 +1,41 @@
-//! Decides when a starting member may answer from its own state.
+//! Decides when a starting member may serve from its local state.
 //!
-//! A member must never answer from an older state than one that it has answered from before, and an empty state must not be
-//! mistaken for a cluster with authentication off. The store does not record how far the log had been applied before a crash,
+//! A member must never serve from an older state than it has served from before, and an empty state must not be
+//! mistaken for a cluster with auth disabled. The store does not record the exact applied index at the time of a crash,
 //! so the member waits until one of these holds:
 //!
-//! - It has applied the whole log that it started with. It cannot have applied more before, since only synced entries are applied.
-//! - It has completed a ReadIndex and applied up to it. A member that has never caught up has only this way.
+//! - It has applied the whole log that it started with. It cannot have applied more than that before the restart,
+//!   because only entries that are synced to disk are applied.
+//! - It has completed a ReadIndex and applied up to it. This is the only option for a member that has never caught up.
 
-use super::View;
+use super::ReadView;
 use crate::config::Config;
 use crate::planted::{Bug, planted};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Progress of a member's start.
-pub(super) struct Startup {
-    /// Last log index at start; 0 for a member without data.
+/// Tracks whether a member that has just started has caught up with the cluster far enough to serve requests from its
+/// local state.
+pub(super) struct StartupCatchUpTracker {
+    /// Index of the last entry that was in the raft log when the member started. It is 0 if the member started without
+    /// data.
     log_end: u64,
     has_caught_up: AtomicBool,
 }
 
-impl Startup {
-    pub(super) fn new(log_end: u64) -> Startup {
-        let skips_wait = match log_end {
+impl StartupCatchUpTracker {
+    pub(super) fn new(log_end: u64) -> StartupCatchUpTracker {
+        let planted_skips_wait = match log_end {
             0 => planted(Bug::ServesWhileStartingB),
             _ => planted(Bug::ServesWhileStartingA),
         };
-        Startup {
+        StartupCatchUpTracker {
             log_end,
-            has_caught_up: AtomicBool::new(skips_wait),
+            has_caught_up: AtomicBool::new(planted_skips_wait),
         }
     }
 
-    /// Records that the published view is recent enough. Later views are too.
+    /// Records that the member has caught up with the cluster since it started. From then on, the member may serve
+    /// requests from its local state.
     pub(super) fn finish(&self) {
         self.has_caught_up.store(true, Ordering::Release);
     }
@@ -40,15 +44,21 @@ impl Startup {
         self.has_caught_up.load(Ordering::Acquire)
     }
 
-    /// Whether `view` is recent enough without a ReadIndex.
-    pub(super) fn has_replayed(&self, view: &View, config: &Config) -> bool {
+    /// Whether a restarted member may serve requests without first making a ReadIndex request.
+    ///
+    /// Two conditions must hold in `view`, a snapshot of the member's state. First, the member has applied every entry
+    /// that was in its log at startup. Second, the member has caught up with the cluster at least once in the past.
+    pub(super) fn has_replayed(&self, view: &ReadView, config: &Config) -> bool {
         self.log_end > 0 && view.applied_index() >= self.log_end && has_published(view, config)
     }
 }
 
-/// Whether the state holds the member's name and client URLs. A member publishes them after its first ReadIndex
-/// ([`Node::introduce`](super::Node::introduce)), so they prove that it has caught up once.
-fn has_published(view: &View, config: &Config) -> bool {
+/// Whether this member has published its name and client URLs, that is, whether they appear in the replicated state.
+///
+/// A member proposes them only after its first ReadIndex has completed (see
+/// [`Node::introduce`](super::Node::introduce)). If they are present, the member has therefore caught up with the
+/// cluster at least once.
+fn has_published(view: &ReadView, config: &Config) -> bool {
     view.state.member(config.member_id).is_some_and(|own| {
         !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())
     })

@@ -1,34 +1,34 @@
-//! The beat of raft's logical clock, on the member's own clock, which may run fast or slow.
+//! Generates raft ticks from the member's own clock, which may run fast or slow.
 
-use crate::platform::{Clock, Sleep, random_bytes};
+use crate::platform::{Clock, SingleTimerSleep, random_bytes};
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(super) struct Ticker {
+pub(super) struct RaftTicker {
     clock: Clock,
     period: Duration,
-    /// On the member's clock.
+    /// Time of the next tick, on the member's clock.
     next: Duration,
-    timer: Sleep,
+    timer: SingleTimerSleep,
 }
 
-impl Ticker {
-    pub(super) fn new(clock: Clock, period: Duration) -> Ticker {
-        // Members that booted together would tick together, and two that draw the same election timeout would then
-        // stand for election in the same instant: each begins somewhere else in the period.
+impl RaftTicker {
+    pub(super) fn new(clock: Clock, period: Duration) -> RaftTicker {
+        // Start at a random offset within the period. Otherwise members that boot together would tick together, and two
+        // with the same randomised election timeout would campaign at the same instant.
         let first =
             period.mul_f64(f64::from(u32::from_be_bytes(random_bytes())) / f64::from(u32::MAX));
         let next = clock.mono() + first;
-        Ticker {
+        RaftTicker {
             clock,
             period,
             next,
-            timer: Sleep::new(first),
+            timer: SingleTimerSleep::new(first),
         }
     }
 
-    /// Resolves once in every period. Ticks that were missed, because the process stood still, are not made up for: a
-    /// burst of them would look like a silent leader.
+    /// Waits for the next raft tick. If the process was paused, the ticks that it missed are skipped. Delivering them
+    /// in a burst would make raft conclude that the leader has timed out.
     pub(super) async fn tick(&mut self) {
         loop {
             (&mut self.timer).await;
@@ -37,7 +37,7 @@ impl Ticker {
             if due {
                 self.next = (self.next + self.period).max(now);
             }
-            // The clocks disagree a little; what is left is slept again.
+            // The timer and the member's clock may drift apart, so sleep again for any remaining time.
             let left = self.next.saturating_sub(now).min(self.period);
             self.timer
                 .reset(Instant::now() + left.max(Duration::from_micros(1)));

@@ -1,39 +1,41 @@
-//! What the event loop publishes: for readers, and for whoever asks how the member is.
+//! Values that the event loop publishes: a read-only state snapshot for readers, and the node's status.
 
 use crate::state::State;
-use crate::storage::Reader;
+use crate::storage::KvValueReader;
 
-/// Everything a reader sees, at one applied index: state and data never disagree.
+/// A read-only snapshot of a member's data at one applied index. It contains both the in-memory replicated state and
+/// the values in the store, and the two are consistent with each other.
 #[derive(Debug)]
-pub struct View {
-    /// Replicated state at that index.
+pub struct ReadView {
+    /// The replicated state, as it was at the applied index at which this `ReadView` was taken.
     pub state: State,
-    /// Raft term when it was published, for response headers.
+    /// Raft term at the time when this `ReadView` was made available to readers. Responses report it in their headers.
     pub term: u64,
-    /// Values at that index. While a view is held, the store cannot reuse the space of what has changed since.
-    pub values: Reader,
+    /// Reader for the values in the store, as they were at the applied index of this `ReadView`. As long as the reader
+    /// exists, the store cannot reuse the space of values that have since been overwritten or deleted.
+    pub values: KvValueReader,
 }
 
-impl View {
-    /// The log index that the view describes.
+impl ReadView {
+    /// Returns the index of the last log entry that this state snapshot includes.
     pub fn applied_index(&self) -> u64 {
         self.state.meta().applied_index
     }
 }
 
-/// For Status.
+/// Status of a member's raft instance and of its store, as the Status RPC reports it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// The leader's id, 0 if none is known.
+    /// Member id of the current leader, or 0 if no leader is known.
     pub leader: u64,
-    /// Raft term.
+    /// The member's current raft term.
     pub term: u64,
-    /// Last index in the log.
+    /// Index of the last entry in the member's raft log.
     pub last_index: u64,
-    /// Applied index.
+    /// Index of the last log entry that the member has applied.
     pub applied_index: u64,
-    /// Size of the store, bytes.
+    /// Size of the store, in bytes.
     pub db_size: u64,
-    /// Bytes of it that versions of keys take.
+    /// Number of bytes in the store that are used by keys and values, including the old versions of keys.
     pub db_size_in_use: u64,
 }

@@ -1,9 +1,13 @@
-//! Memory that the process has freed.
+//! Returns freed memory to the operating system.
 
-/// Hands freed memory back to the operating system. By itself, glibc keeps all that lies below an allocation still in use.
+/// Gives freed heap memory back to the operating system. Without this call, glibc keeps all free heap memory at
+/// addresses below the highest allocation that is still in use.
 pub(crate) fn release_memory() {
     #[cfg(all(not(simulated), target_os = "linux", target_env = "gnu"))]
-    #[expect(unsafe_code, reason = "the standard library has no such call")]
+    #[expect(
+        unsafe_code,
+        reason = "the standard library has no wrapper for malloc_trim"
+    )]
     // SAFETY: the function has no preconditions, and takes the allocator's locks itself.
     unsafe {
         libc::malloc_trim(0);

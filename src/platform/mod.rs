@@ -1,61 +1,86 @@
-//! The only place where the real and the simulated world differ: byte streams, listener, executor, timer, clock, disk,
-//! blocking work and randomness.
+//! The only module that differs between the real build and the simulation build: byte streams, listener, executor,
+//! timer, clock, disk, blocking work and randomness.
 //!
-//! Everything else asks here, and nothing here knows keys, users, raft or etcd's messages. The same source serves both
-//! worlds: `tokio` is the simulated one under `cfg(simulated)`, and hyper and h2 are real in both. tonic's own `Channel` and
-//! `transport::Server` are absent on purpose: their timers need a real reactor.
+//! All other modules get these services from here, and this module knows nothing of keys, users, raft or etcd's
+//! messages. Both builds use the same source: `tokio` is the simulated runtime under `cfg(simulated)`, and hyper and h2
+//! are real in both. tonic's `Channel` and `transport::Server` are deliberately not used, because their timers need a
+//! real reactor.
 
 mod address;
 mod blocking;
 mod cost;
+mod dedicated_thread;
 mod disk;
 mod memory;
 mod net;
-mod own_thread;
 #[cfg(not(simulated))]
 mod process;
 mod random;
 mod read_ahead;
 #[cfg(simulated)]
-mod seeded;
+mod seeded_rng;
 #[cfg(not(simulated))]
-mod stand_back;
+mod thread_priority;
 mod time;
 mod traffic;
-mod watched;
+mod watched_value;
 mod workers;
 
 #[cfg(test)]
 mod tests;
 
-pub use address::{address_in, addresses_in};
-pub use blocking::blocking;
-pub(crate) use cost::charge_rows;
-#[cfg(simulated)]
-pub use cost::{limit_bandwidth, set_connect_time, set_row_costs};
-pub use disk::{Backend, Disk, REGISTER_BYTES, REPLACE, Register, Slot};
+pub use disk::Disk;
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};
-pub(crate) use memory::release_memory;
-#[cfg(simulated)]
-pub use net::TlsTexts;
 pub use net::{
-    Channel, ChannelOptions, ClientTls, CommonName, Executor, Io, Keepalive, Listener,
-    MAX_CONCURRENT_STREAMS, ResponseBody, SHUTDOWN_GRACE, ServeOptions, ServerTls, Timer, TlsError,
-    TlsFiles, TlsRules, UNSENT, bind, deadline, grpc_timeout, is_unsent, serve, serve_for_now,
-    with_deadline,
+    Channel, ChannelOptions, ClientTls, Keepalive, ServerTls, TlsError, TlsFiles, TlsRules,
 };
-pub use own_thread::spawn_on_own_thread;
-#[cfg(not(simulated))]
-pub use process::ProcessUse;
-pub use random::{random_bytes, random_u64};
-pub use read_ahead::read_ahead;
-#[cfg(all(test, simulated))]
-pub(crate) use tests::simulate;
+pub use time::Clock;
 #[cfg(simulated)]
 pub use time::SimClock;
-pub(crate) use time::Sleep;
-pub use time::{Clock, rfc3339};
-pub use traffic::Traffic;
-pub use watched::{Setter, Watched, watched};
-pub use workers::{Background, WorkError, Workers};
+
+// Public only for the other crates of this repository (`docs/api.md`).
+#[cfg(simulated)]
+#[doc(hidden)]
+pub use self::{
+    cost::{limit_bandwidth, set_connect_time, set_row_costs},
+    net::TlsPemData,
+};
+#[doc(hidden)]
+pub use address::{address_in, addresses_in};
+#[doc(hidden)]
+pub use blocking::blocking;
+#[doc(hidden)]
+pub use dedicated_thread::spawn_on_own_thread;
+#[doc(hidden)]
+pub use disk::{CommitRegister, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
+#[doc(hidden)]
+pub use net::{
+    CommonName, FlushFilterStream, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
+    ResponseBody, SHUTDOWN_GRACE, ServeOptions, UNSENT, bind, deadline, grpc_timeout, is_unsent,
+    serve, serve_for_now, with_deadline,
+};
+#[cfg(not(simulated))]
+#[doc(hidden)]
+pub use process::ProcessUsage;
+#[doc(hidden)]
+pub use random::{random_bytes, random_u64};
+#[doc(hidden)]
+pub use read_ahead::read_ahead;
+#[doc(hidden)]
+pub use time::rfc3339;
+#[doc(hidden)]
+pub use traffic::TrafficCounters;
+#[doc(hidden)]
+pub use watched_value::{WatchedValue, WatchedValueSetter, watched};
+#[doc(hidden)]
+pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
+
+pub(crate) use cost::charge_rows;
+pub(crate) use memory::release_memory;
+#[cfg(all(test, simulated))]
+pub(crate) use tests::simulate;
+pub(crate) use time::SingleTimerSleep;
+
+#[doc(hidden)]
+pub use crate::deprecated::platform::*;

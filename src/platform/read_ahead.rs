@@ -1,14 +1,17 @@
-//! Work in two halves that need not wait for each other, such as reading a large file and writing another one.
+//! A two-stage producer-consumer pipeline, for example to read one large file while writing another.
 
-/// How much may be read before it is taken.
+/// Maximum number of items that the producer may queue for the consumer.
 #[cfg(not(simulated))]
-const AHEAD_MAX: usize = 4;
+const QUEUED_ITEMS_MAX: usize = 4;
 
-/// Gives `take` everything that `read` comes up with, until one of them ends it. In a real build `read` works on a thread of its own, a
-/// little ahead; in a simulation, which has one thread, they take turns.
+/// Calls `read` repeatedly to produce items, and passes each item to `take`. Stops when `read` returns `None` or when
+/// `take` fails.
+///
+/// In the real build, `read` runs on its own thread and stays a few items ahead of `take`. A simulation has only one
+/// thread, so there `read` and `take` are called in turn.
 ///
 /// # Errors
-/// Those of `take`.
+/// Returns the first error of `take`.
 pub fn read_ahead<T: Send, E>(
     mut read: impl FnMut() -> Option<T> + Send,
     mut take: impl FnMut(T) -> Result<(), E>,
@@ -16,15 +19,15 @@ pub fn read_ahead<T: Send, E>(
     #[cfg(not(simulated))]
     {
         std::thread::scope(|threads| {
-            let (ready, waiting) = std::sync::mpsc::sync_channel(AHEAD_MAX);
+            let (sender, receiver) = std::sync::mpsc::sync_channel(QUEUED_ITEMS_MAX);
             threads.spawn(move || {
                 while let Some(read) = read() {
-                    if ready.send(read).is_err() {
-                        break; // Nobody wants more.
+                    if sender.send(read).is_err() {
+                        break; // The consumer has stopped.
                     }
                 }
             });
-            for read in waiting {
+            for read in receiver {
                 take(read)?;
             }
             Ok(())
@@ -44,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_taken_in_order_until_somebody_has_enough() {
+    fn read_ahead_delivers_items_in_order_until_the_consumer_fails() {
         let mut numbers = 0..1_000;
         let mut taken = Vec::new();
         let all = read_ahead(

@@ -1,4 +1,4 @@
-//! How many bytes go over connections.
+//! Byte counters for network connections.
 
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
@@ -7,37 +7,40 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The bytes of any number of connections, as the network has them.
+/// Counters of the bytes that a set of connections has sent and received on the wire.
 #[derive(Debug, Default)]
-pub struct Traffic {
+pub struct TrafficCounters {
     received: AtomicU64,
     sent: AtomicU64,
 }
 
-impl Traffic {
-    /// From the other ends.
+impl TrafficCounters {
+    /// Returns the total number of bytes received.
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// To the other ends.
+    /// Returns the total number of bytes sent.
     pub fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 }
 
-/// A stream whose bytes are counted.
-pub(in crate::platform) struct Counted<S> {
+/// A stream wrapper that counts the bytes that are read and written. It adds the counts to a shared `TrafficCounters`.
+pub(in crate::platform) struct ByteCountingStream<S> {
     stream: S,
-    traffic: Arc<Traffic>,
+    traffic: Arc<TrafficCounters>,
 }
 
-impl<S> Counted<S> {
-    pub(in crate::platform) fn new(stream: S, traffic: Arc<Traffic>) -> Counted<S> {
-        Counted { stream, traffic }
+impl<S> ByteCountingStream<S> {
+    pub(in crate::platform) fn new(
+        stream: S,
+        traffic: Arc<TrafficCounters>,
+    ) -> ByteCountingStream<S> {
+        ByteCountingStream { stream, traffic }
     }
 
-    fn wrote(&self, written: Result<usize>) -> Poll<Result<usize>> {
+    fn record_write(&self, written: Result<usize>) -> Poll<Result<usize>> {
         let written = written?;
         self.traffic
             .sent
@@ -46,7 +49,7 @@ impl<S> Counted<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ByteCountingStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -62,14 +65,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ByteCountingStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
         let written = ready!(Pin::new(&mut self.stream).poll_write(cx, bytes));
-        self.wrote(written)
+        self.record_write(written)
     }
 
     fn poll_write_vectored(
@@ -78,7 +81,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
         let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(cx, slices));
-        self.wrote(written)
+        self.record_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -1,68 +1,74 @@
-//! Workers for jobs that take a core for a while, such as hashing: only a few run at a time, and only so many callers may
-//! wait. A real server runs them on threads that stand back for all others. A simulation runs them inline, behind a virtual delay as long as
-//! the real job, so that races keep their true width.
+//! Worker pool for CPU-heavy jobs such as password hashing. It limits both the running jobs and the waiting callers.
+//!
+//! The real build runs jobs on low-priority threads. A simulation runs each job inline, after a virtual delay that
+//! matches the job's real duration. Other events thus have as much time to race with the job as in reality.
 
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
-/// Callers that may wait for one worker. At a dozen jobs a second, whoever stands further back would not be served within
-/// the seven seconds of a request anyway.
+/// Maximum number of callers that may wait, per worker in the pool. A worker finishes about a dozen jobs per second.
+/// With a longer queue, the last caller would reach the request timeout of seven seconds before its job had finished.
 const WAITING_PER_WORKER_MAX: usize = 64;
 
-/// Why a job gave nothing.
+/// The reason why a job submitted to a worker pool produced no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WorkError {
-    /// Too many callers wait already.
+pub enum WorkerPoolError {
+    /// The job was rejected, because too many callers are already waiting for a worker.
     #[error("too many requests")]
     TooMany,
-    /// No worker was done in time.
+    /// The job did not finish before its deadline.
     #[error("request timed out")]
     Timeout,
-    /// The worker died.
+    /// The job panicked or could not be started.
     #[error("a worker died: {0}")]
     Died(String),
 }
 
-/// A bounded pool of workers.
-pub struct Workers {
-    /// One permit for each worker.
+/// A pool for CPU-heavy jobs such as password hashing. It limits how many jobs run at the same time, and also how many
+/// callers may wait for a free worker.
+pub struct WorkerPool {
+    /// Semaphore that limits how many jobs run at the same time. It has one permit for each worker.
     workers: Arc<Semaphore>,
-    /// One permit for each caller, working or waiting.
+    /// Semaphore that limits the number of callers. Each caller holds one permit while its job is waiting or running.
     callers: Semaphore,
-    threads: world::Threads,
+    threads: imp::WorkerThreads,
 }
 
-impl Workers {
-    /// `workers` jobs at a time, at least one.
-    pub fn new(workers: usize) -> Workers {
+impl WorkerPool {
+    /// Creates a pool that runs up to `workers` jobs at a time. A value of 0 is treated as 1.
+    pub fn new(workers: usize) -> WorkerPool {
         let workers = workers.max(1);
         let callers = workers
             .saturating_mul(1 + WAITING_PER_WORKER_MAX)
             .min(Semaphore::MAX_PERMITS);
-        Workers {
+        WorkerPool {
             workers: Arc::new(Semaphore::new(workers.min(Semaphore::MAX_PERMITS))),
             callers: Semaphore::new(callers),
-            threads: world::Threads::new(),
+            threads: imp::WorkerThreads::new(),
         }
     }
 
     /// Runs `job` on a worker.
     ///
     /// # Errors
-    /// [`WorkError::TooMany`] when too many callers wait, [`WorkError::Timeout`] when it is not done at `deadline`.
+    /// Returns [`WorkerPoolError::TooMany`] if too many callers are waiting, and [`WorkerPoolError::Timeout`] if the job has not
+    /// finished by `deadline`.
     pub async fn run<T: Send + 'static>(
         &self,
         deadline: Instant,
         job: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, WorkError> {
-        let _caller = self.callers.try_acquire().map_err(|_| WorkError::TooMany)?;
+    ) -> Result<T, WorkerPoolError> {
+        let _caller = self
+            .callers
+            .try_acquire()
+            .map_err(|_| WorkerPoolError::TooMany)?;
         let workers = Arc::clone(&self.workers);
         let done = async {
             let worker = workers.acquire_owned().await;
-            let worker = worker.map_err(|error| WorkError::Died(error.to_string()))?;
-            world::hold().await;
-            // The permit travels with the job: a caller that goes away cannot stop a running job, so its worker is not free.
+            let worker = worker.map_err(|error| WorkerPoolError::Died(error.to_string()))?;
+            imp::simulate_job_time().await;
+            // The job owns the permit. Cancelling the caller cannot stop a running job, so the worker stays busy.
             let work = move || {
                 let done = job();
                 drop(worker);
@@ -71,73 +77,80 @@ impl Workers {
             self.threads.run(work).await
         };
         let left = deadline.saturating_duration_since(Instant::now());
-        timeout(left, done).await.map_err(|_| WorkError::Timeout)?
+        timeout(left, done)
+            .await
+            .map_err(|_| WorkerPoolError::Timeout)?
     }
 }
 
-/// A place for long work that lets everything else go first. A simulation gives it no time at all.
-pub struct Background(world::Threads);
+/// Runs long jobs on low-priority threads. In a simulation the jobs take no virtual time.
+pub struct BackgroundPool(imp::WorkerThreads);
 
-impl Default for Background {
-    fn default() -> Background {
-        Background(world::Threads::new())
+impl Default for BackgroundPool {
+    fn default() -> BackgroundPool {
+        BackgroundPool(imp::WorkerThreads::new())
     }
 }
 
-impl Background {
-    /// Does `work` there.
+impl BackgroundPool {
+    /// Runs `work` on a low-priority thread.
     ///
     /// # Errors
-    /// [`WorkError::Died`] if it panicked.
+    /// Returns [`WorkerPoolError::Died`] if `work` panics.
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, WorkError> {
+    ) -> Result<T, WorkerPoolError> {
         self.0.run(work).await
     }
 }
 
 #[cfg(not(simulated))]
-mod world {
-    use super::WorkError;
-    use crate::platform::stand_back::stand_back;
+mod imp {
+    use super::WorkerPoolError;
+    use crate::platform::thread_priority::lower_priority;
     use std::io;
     use std::time::Duration;
     use tokio::runtime::{Builder, Runtime};
 
-    /// How long a thread waits for its next job. A new one makes others wait: it starts beside them and stands back only then,
-    /// and they had to wait for milliseconds when each job had a thread of its own.
+    /// Time for which an idle worker thread is kept alive. The time is long so that threads are reused. A new thread
+    /// runs at normal priority until it has lowered its own priority. Starting a new thread for every job would
+    /// therefore delay other threads by milliseconds.
     const IDLE_MAX: Duration = Duration::from_secs(3_600);
 
-    /// Threads that do nothing but jobs, since one that has stood back may not step forward again.
-    pub(super) struct Threads(io::Result<Runtime>);
+    /// Threads that run only low-priority jobs. They are separate from the runtime's threads, because a thread cannot
+    /// raise its priority again after lowering it.
+    pub(super) struct WorkerThreads(io::Result<Runtime>);
 
-    impl Threads {
-        pub(super) fn new() -> Threads {
+    impl WorkerThreads {
+        pub(super) fn new() -> WorkerThreads {
             let mut threads = Builder::new_current_thread();
-            threads.thread_name("worker").on_thread_start(stand_back);
-            Threads(threads.thread_keep_alive(IDLE_MAX).build())
+            threads
+                .thread_name("worker")
+                .on_thread_start(lower_priority);
+            WorkerThreads(threads.thread_keep_alive(IDLE_MAX).build())
         }
 
         pub(super) async fn run<T: Send + 'static>(
             &self,
             work: impl FnOnce() -> T + Send + 'static,
-        ) -> Result<T, WorkError> {
+        ) -> Result<T, WorkerPoolError> {
             let threads = self.0.as_ref();
-            let threads = threads.map_err(|error| WorkError::Died(error.to_string()))?;
+            let threads = threads.map_err(|error| WorkerPoolError::Died(error.to_string()))?;
             let done = threads.spawn_blocking(work).await;
-            done.map_err(|error| WorkError::Died(error.to_string()))
+            done.map_err(|error| WorkerPoolError::Died(error.to_string()))
         }
     }
 
-    /// A real job takes the time that it takes.
-    pub(super) async fn hold() {}
+    /// Does nothing. In the real build a job takes real time, so no delay needs to be simulated.
+    pub(super) async fn simulate_job_time() {}
 
-    impl Drop for Threads {
-        /// Waits for no job: a runtime may not wait inside of another.
+    impl Drop for WorkerThreads {
+        /// Shuts down the runtime of the worker threads without waiting for running jobs. Waiting would block, and
+        /// tokio does not allow that inside another runtime.
         fn drop(&mut self) {
-            let gone = Err(io::ErrorKind::NotConnected.into());
-            if let Ok(threads) = std::mem::replace(&mut self.0, gone) {
+            let placeholder = Err(io::ErrorKind::NotConnected.into());
+            if let Ok(threads) = std::mem::replace(&mut self.0, placeholder) {
                 threads.shutdown_background();
             }
         }
@@ -145,29 +158,29 @@ mod world {
 }
 
 #[cfg(simulated)]
-mod world {
-    use super::WorkError;
+mod imp {
+    use super::WorkerPoolError;
     use crate::platform::random_bytes;
     use std::time::Duration;
 
-    /// A simulation has one thread.
-    pub(super) struct Threads;
+    /// Runs jobs inline, because a simulation has only one thread.
+    pub(super) struct WorkerThreads;
 
-    impl Threads {
-        pub(super) fn new() -> Threads {
-            Threads
+    impl WorkerThreads {
+        pub(super) fn new() -> WorkerThreads {
+            WorkerThreads
         }
 
-        pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> Result<T, WorkError> {
+        pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> Result<T, WorkerPoolError> {
             Ok(work())
         }
     }
 
-    /// Holds a worker for 80 to 120 ms of virtual time, which is what bcrypt takes at its default cost.
-    pub(super) async fn hold() {
-        let drawn = u64::from(u16::from_le_bytes(random_bytes::<2>()));
-        let more = Duration::from_micros(drawn * 40_000 / 65_536);
-        tokio::time::sleep(Duration::from_millis(80) + more).await;
+    /// Occupies a worker for 80 to 120 ms of virtual time, the time that bcrypt takes at its default cost.
+    pub(super) async fn simulate_job_time() {
+        let random = u64::from(u16::from_le_bytes(random_bytes::<2>()));
+        let jitter = Duration::from_micros(random * 40_000 / 65_536);
+        tokio::time::sleep(Duration::from_millis(80) + jitter).await;
     }
 }
 
@@ -177,41 +190,46 @@ mod tests {
     use std::pin::Pin;
     use std::time::Duration;
 
-    /// Runs `story` in the world of this build.
-    fn block_on(story: impl Future<Output = ()> + 'static) {
-        // Without its type, so that the runtime is compiled once.
-        let story: Pin<Box<dyn Future<Output = ()>>> = Box::pin(story);
+    /// Runs `test` on the runtime of this build, real or simulated.
+    fn block_on(test: impl Future<Output = ()> + 'static) {
+        // Erase the type, so that the runtime is compiled only once.
+        let test: Pin<Box<dyn Future<Output = ()>>> = Box::pin(test);
         #[cfg(simulated)]
-        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default())
-            .block_on(story);
+        madsim::runtime::Runtime::with_seed_and_config(1, madsim::Config::default()).block_on(test);
         #[cfg(not(simulated))]
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .unwrap()
-            .block_on(story);
+            .block_on(test);
     }
 
     #[test]
-    fn callers_beyond_the_limit_are_refused_at_once() {
+    fn worker_pool_rejects_a_job_immediately_when_its_queue_is_full() {
         block_on(async {
-            let pool = Workers::new(1);
-            let soon = Instant::now() + Duration::from_secs(60);
+            let pool = WorkerPool::new(1);
+            let deadline = Instant::now() + Duration::from_secs(60);
             let all = u32::try_from(1 + WAITING_PER_WORKER_MAX).unwrap();
-            let crowd = pool.callers.try_acquire_many(all).unwrap();
-            assert_eq!(pool.run(soon, || 7).await, Err(WorkError::TooMany));
-            drop(crowd);
-            assert_eq!(pool.run(soon, || 7).await, Ok(7));
+            let all_permits = pool.callers.try_acquire_many(all).unwrap();
+            assert_eq!(
+                pool.run(deadline, || 7).await,
+                Err(WorkerPoolError::TooMany)
+            );
+            drop(all_permits);
+            assert_eq!(pool.run(deadline, || 7).await, Ok(7));
         });
     }
 
     #[test]
-    fn no_caller_waits_longer_than_it_wants_to() {
+    fn caller_waiting_for_a_worker_times_out_at_its_deadline() {
         block_on(async {
-            let pool = Workers::new(1);
+            let pool = WorkerPool::new(1);
             let busy = Arc::clone(&pool.workers).acquire_owned().await;
             let deadline = Instant::now() + Duration::from_millis(20);
-            assert_eq!(pool.run(deadline, || 7).await, Err(WorkError::Timeout));
+            assert_eq!(
+                pool.run(deadline, || 7).await,
+                Err(WorkerPoolError::Timeout)
+            );
             drop(busy);
         });
     }

@@ -1,13 +1,13 @@
-//! What a backup holds, for people and for programs.
+//! Formats the output of `gatehouse snapshot status`.
 
-use crate::args::commands::backup::StatusFormat;
+use crate::args::commands::backup::SnapshotStatusFormat;
 use gatehouse::storage::BackupStatus;
 
-/// What stands above the columns of etcd's table.
+/// Column headings of etcd's status table.
 const TITLES: [&str; 4] = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"];
 
-/// The status in one of its forms, without a line's end behind it.
-pub(super) fn shown(status: BackupStatus, format: StatusFormat) -> String {
+/// Formats a backup's status, without a trailing newline.
+pub(super) fn format_status(status: BackupStatus, format: SnapshotStatusFormat) -> String {
     let BackupStatus {
         hash,
         revision,
@@ -15,22 +15,22 @@ pub(super) fn shown(status: BackupStatus, format: StatusFormat) -> String {
         total_size,
     } = status;
     match format {
-        StatusFormat::Simple => {
+        SnapshotStatusFormat::Simple => {
             format!("{hash:08x}, revision {revision}, {total_keys} keys, {total_size} bytes")
         }
-        StatusFormat::Json => format!(
+        SnapshotStatusFormat::Json => format!(
             r#"{{"hash":{hash},"revision":{revision},"totalKey":{total_keys},"totalSize":{total_size}}}"#
         ),
-        StatusFormat::Table => table([
+        SnapshotStatusFormat::Table => table([
             format!("{hash:x}"),
             revision.to_string(),
             total_keys.to_string(),
-            rounded(total_size),
+            format_size(total_size),
         ]),
     }
 }
 
-/// One row under its titles, each column as wide as the wider of the two.
+/// Renders a table with one data row. Each column is as wide as the wider of its heading and its value.
 fn table(row: [String; 4]) -> String {
     let columns = || TITLES.into_iter().zip(&row);
     let width = |title: &str, cell: &str| title.len().max(cell.len());
@@ -48,8 +48,8 @@ fn table(row: [String; 4]) -> String {
     format!("{rule}\n| {titles} |\n{rule}\n| {cells} |\n{rule}")
 }
 
-/// Bytes as etcd writes them: `25 kB`, `2.1 MB`.
-fn rounded(bytes: u64) -> String {
+/// Formats a size in bytes the way etcd does, such as `25 kB` or `2.1 MB`.
+fn format_size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 10 {
         return format!("{bytes} B");
@@ -62,7 +62,7 @@ fn rounded(bytes: u64) -> String {
         return format!("{}.{} {unit}", tenths / 10, tenths % 10);
     }
     let (whole, rest) = (tenths / 10, tenths % 10);
-    // Half of one goes to the even neighbour.
+    // Round half to even.
     let up = rest > 5 || (rest == 5 && whole % 2 == 1);
     format!("{} {unit}", whole + u128::from(up))
 }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_those_of_etcdctl() {
+    fn sizes_are_formatted_like_etcdctl() {
         for (bytes, expected) in [
             (0, "0 B"),
             (999, "999 B"),
@@ -83,7 +83,7 @@ mod tests {
             (2_147_483_648, "2.1 GB"),
             (u64::MAX, "18 EB"),
         ] {
-            assert_eq!(rounded(bytes), expected);
+            assert_eq!(format_size(bytes), expected);
         }
     }
 }

@@ -1,57 +1,58 @@
-//! The one transition: [`State::apply`]. Decides whether the entry is allowed at its log position, carries it out, and
-//! folds what happened into the digest. A refused entry leaves no trace but the applied index and the digest.
+//! The state transition, [`State::apply`]. It checks the caller's permissions against the state just before the log
+//! entry, executes the entry, and adds the outcome to the digest (the running hash that members compare). A rejected
+//! entry changes only the applied index and the digest.
 
-use super::command::{Caller, Command, Identity, MemberOp, Op};
-use super::effects::Effects;
-use super::gate::Gate;
-use super::outcome::{Applied, ApplyError, Response, Write};
-use super::{ReadError, State, ValueError, Values, digest, kv, v2};
+use super::auth_requirement::AuthRequirement;
+use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
+use super::effects::ApplyEffects;
+use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
+use super::{ReadError, State, ValueError, ValueSource, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
-    /// Applies one committed entry (`None`: raft's own empty entry). `index` is exactly one above the last applied.
+    /// Applies one committed log entry. `command` is `None` for raft's own empty entries.
     ///
     /// # Errors
-    /// [`ValueError`] when the store fails; the state is then unusable and the member must stop.
+    /// Returns a [`ValueError`] if the store fails. The state is then unusable and the member must stop.
     ///
     /// # Panics
-    /// When `index` does not follow the last applied.
+    /// Panics if `index` is not exactly one above the last applied index.
     pub fn apply(
         &mut self,
         index: u64,
         term: u64,
         command: Option<Command>,
-        values: &dyn Values,
-    ) -> Result<Applied, ValueError> {
+        values: &dyn ValueSource,
+    ) -> Result<AppliedEntry, ValueError> {
         assert_eq!(
             index,
             self.applied_index + 1,
-            "entries arrive once and in order"
+            "entries must be applied exactly once and in order"
         );
         let auth_revision_before = self.auth.revision();
-        let mut effects = Effects::default();
+        let mut effects = ApplyEffects::default();
         let executed = match command {
             Some(command) => self.execute(index, command, values, &mut effects),
-            None => Ok(Response::Done),
+            None => Ok(ApplyResponse::Done),
         };
         let result = match executed {
             Ok(response) => Ok(response),
             Err(ReadError::Value(error)) => return Err(error),
-            Err(ReadError::Refused(refusal)) => {
-                assert!(effects.is_empty(), "a refused entry does nothing");
-                Err(refusal)
+            Err(ReadError::Refused(rejection)) => {
+                assert!(effects.is_empty(), "a rejected entry must have no effects");
+                Err(rejection)
             }
         };
         assert!(
             self.auth.revision() >= auth_revision_before,
-            "the auth revision never falls"
+            "the auth revision must never decrease"
         );
-        // Refused entries count too: skipping one would fork the replicas.
+        // Rejected entries advance the applied index too. Skipping one would make the replicas diverge.
         self.applied_index = index;
         self.applied_term = term;
-        let Effects { writes, events } = effects;
+        let ApplyEffects { writes, events } = effects;
         let revision = self.kv.revision;
-        let applied = Applied {
+        let applied = AppliedEntry {
             index,
             revision,
             result,
@@ -66,16 +67,16 @@ impl State {
         &mut self,
         index: u64,
         command: Command,
-        values: &dyn Values,
-        effects: &mut Effects,
-    ) -> Result<Response, ReadError> {
+        values: &dyn ValueSource,
+        effects: &mut ApplyEffects,
+    ) -> Result<ApplyResponse, ReadError> {
         let Command {
             request_id: _,
             caller,
             op,
         } = command;
-        // The gate comes before the operation's own validation.
-        if !decided_early(&op, &caller) && !is_unguarded(&op) {
+        // Check permissions before the operation's own validation.
+        if !planted_checked_before_apply(&op, &caller) && !planted_skips_admin_check(&op) {
             self.permit(&caller, &op)?;
         }
         self.check_alarms(&op)?;
@@ -83,25 +84,25 @@ impl State {
         match op {
             Op::Put(put) => {
                 let previous = kv::put(&mut self.kv, put, values, effects)?;
-                return Ok(Response::Put(previous));
+                return Ok(ApplyResponse::Put(previous));
             }
             Op::DeleteRange(delete) => {
                 let deleted = kv::delete_range(&mut self.kv, &delete, values, effects)?;
-                return Ok(Response::DeleteRange(deleted));
+                return Ok(ApplyResponse::DeleteRange(deleted));
             }
             Op::Txn(txn) => {
                 let done = kv::write_txn(&mut self.kv, txn, values, effects)?;
-                return Ok(Response::Txn(done));
+                return Ok(ApplyResponse::Txn(done));
             }
             Op::Compact(revision) => kv::compact(&mut self.kv, revision, self.version, effects)?,
             Op::LeaseGrant(grant) => {
                 self.kv.leases.grant(index, grant, effects)?;
-                return Ok(Response::LeaseGranted(grant));
+                return Ok(ApplyResponse::LeaseGranted(grant));
             }
             Op::LeaseRevoke(id) => kv::revoke_lease(&mut self.kv, id, values, effects)?,
             Op::LeaseRenew(id) => {
                 let ttl = self.kv.leases.renew(index, id, effects);
-                return Ok(Response::LeaseRenewed(ttl));
+                return Ok(ApplyResponse::LeaseRenewed(ttl));
             }
             Op::LeaseExpire(id, renewed) => {
                 let lease = self.kv.leases.get(id);
@@ -109,7 +110,7 @@ impl State {
                     kv::revoke_lease(&mut self.kv, id, values, effects)?;
                 }
             }
-            Op::LeaseCheckpoint(left) => self.kv.leases.checkpoint(&left, effects),
+            Op::LeaseCheckpoint(remaining) => self.kv.leases.checkpoint(&remaining, effects),
             Op::Member(op) => return Ok(self.change_members(&caller, op, effects)?),
             Op::Authenticate(login) => return Ok(auth.authenticate(index, login, effects)?),
             Op::AuthEnable => auth.enable(effects)?,
@@ -134,52 +135,53 @@ impl State {
             Op::V2(command) => {
                 let mut rows = Vec::new();
                 let result = self.v2.apply(*command, &mut rows);
-                effects.writes.extend(rows.into_iter().map(Write::V2));
-                return Ok(Response::V2(result));
+                effects.writes.extend(rows.into_iter().map(StoreWrite::V2));
+                return Ok(ApplyResponse::V2(result));
             }
             Op::ClusterVersion(version) => {
                 self.version = self.version.max(version);
-                return Ok(Response::ClusterVersion(self.version));
+                return Ok(ApplyResponse::ClusterVersion(self.version));
             }
         }
-        Ok(Response::Done)
+        Ok(ApplyResponse::Done)
     }
 
     fn change_members(
         &mut self,
         caller: &Caller,
         op: MemberOp,
-        effects: &mut Effects,
-    ) -> Result<Response, ApplyError> {
+        effects: &mut ApplyEffects,
+    ) -> Result<ApplyResponse, ApplyError> {
         if let MemberOp::Alarm(change) = &op
-            && caller.identity == Identity::Internal
+            && caller.identity == CallerIdentity::Internal
             && self.members.get(change.id).is_none()
         {
-            // Whoever was removed while members were about to warn of it has taken what was wrong along.
+            // A member raised this alarm for a member that has since been removed, so the alarm no longer applies.
             return Err(ApplyError::MemberNotFound);
         }
         self.members.change(op, effects)?;
         let members = self.members.present();
         let members = members.map(|(id, member)| (id, member.clone()));
-        Ok(Response::Members(members.collect()))
+        Ok(ApplyResponse::Members(members.collect()))
     }
 
-    /// Decides whether the caller may ask for `op` in this state. Whoever logs in has no credential yet: its password was
-    /// compared where the login arrived.
+    /// Checks that the caller may execute `op` in this state. `Authenticate` needs no credential, because the member
+    /// that received the login has already verified the password.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], then for data under a signed token
-    /// [`ApplyError::AuthOldRevision`], for changes of auth [`ApplyError::UserNotFound`], then [`ApplyError::PermissionDenied`].
+    /// Returns the first of these that applies: [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`],
+    /// [`ApplyError::AuthOldRevision`] (key-value requests with a JWT), [`ApplyError::UserNotFound`] (admin requests),
+    /// [`ApplyError::PermissionDenied`].
     pub fn permit(&self, caller: &Caller, op: &Op) -> Result<(), ApplyError> {
-        let gate = match op {
+        let requirement = match op {
             Op::Put(put) => return self.auth.access(caller)?.put(put, &self.kv.leases),
             Op::DeleteRange(delete) => return self.auth.access(caller)?.delete_range(delete),
             Op::Txn(txn) => return self.auth.access(caller)?.txn(txn, &self.kv.leases),
             Op::LeaseRevoke(id) | Op::LeaseRenew(id) => {
                 return self.permit_attached(caller, *id, |access, keys| access.write(keys));
             }
-            // Also while auth is off: whether a token or a lease lives, how a member is reached or what it understands, is nobody else's
-            // to say.
+            // Only the cluster may propose these, even while auth is disabled. They control the expiry of tokens and
+            // leases, a member's client URLs and the cluster version.
             Op::TokenRefresh(_)
             | Op::TokenExpire(_)
             | Op::LeaseExpire(..)
@@ -187,60 +189,66 @@ impl State {
             | Op::ClusterVersion(_)
             | Op::Member(MemberOp::Publish(_)) => {
                 return match caller.identity {
-                    Identity::Internal => Ok(()),
-                    Identity::Anonymous | Identity::User(..) => Err(ApplyError::PermissionDenied),
+                    CallerIdentity::Internal => Ok(()),
+                    CallerIdentity::Anonymous | CallerIdentity::User(..) => {
+                        Err(ApplyError::PermissionDenied)
+                    }
                 };
             }
             Op::V2(command) => {
-                let is_clusters = matches!(command.op, v2::Op::Expire(_));
-                return match is_clusters && caller.identity != Identity::Internal {
+                let is_internal_only = matches!(command.op, v2::Op::Expire(_));
+                return match is_internal_only && caller.identity != CallerIdentity::Internal {
                     true => Err(ApplyError::PermissionDenied),
                     false => Ok(()),
                 };
             }
-            Op::Authenticate(_) => const { Gate::of("Authenticate") },
-            Op::LeaseGrant(_) => const { Gate::of("LeaseGrant") },
-            Op::Compact(_) => const { Gate::of("Compact") },
-            Op::AuthEnable => const { Gate::of("AuthEnable") },
-            Op::AuthDisable => const { Gate::of("AuthDisable") },
-            Op::UserAdd(_) => const { Gate::of("UserAdd") },
-            Op::UserDelete(_) => const { Gate::of("UserDelete") },
-            Op::UserChangePassword(..) => const { Gate::of("UserChangePassword") },
-            Op::UserGrantRole(..) => const { Gate::of("UserGrantRole") },
-            Op::UserRevokeRole(..) => const { Gate::of("UserRevokeRole") },
-            Op::RoleAdd(_) => const { Gate::of("RoleAdd") },
-            Op::RoleDelete(_) => const { Gate::of("RoleDelete") },
-            Op::RoleGrantPermission(..) => const { Gate::of("RoleGrantPermission") },
-            Op::RoleRevokePermission(..) => const { Gate::of("RoleRevokePermission") },
-            Op::Member(MemberOp::Add(_)) => const { Gate::of("MemberAdd") },
-            Op::Member(MemberOp::Remove(_)) => const { Gate::of("MemberRemove") },
-            Op::Member(MemberOp::Update(..)) => const { Gate::of("MemberUpdate") },
-            Op::Member(MemberOp::Promote(_)) => const { Gate::of("MemberPromote") },
+            Op::Authenticate(_) => const { AuthRequirement::of("Authenticate") },
+            Op::LeaseGrant(_) => const { AuthRequirement::of("LeaseGrant") },
+            Op::Compact(_) => const { AuthRequirement::of("Compact") },
+            Op::AuthEnable => const { AuthRequirement::of("AuthEnable") },
+            Op::AuthDisable => const { AuthRequirement::of("AuthDisable") },
+            Op::UserAdd(_) => const { AuthRequirement::of("UserAdd") },
+            Op::UserDelete(_) => const { AuthRequirement::of("UserDelete") },
+            Op::UserChangePassword(..) => const { AuthRequirement::of("UserChangePassword") },
+            Op::UserGrantRole(..) => const { AuthRequirement::of("UserGrantRole") },
+            Op::UserRevokeRole(..) => const { AuthRequirement::of("UserRevokeRole") },
+            Op::RoleAdd(_) => const { AuthRequirement::of("RoleAdd") },
+            Op::RoleDelete(_) => const { AuthRequirement::of("RoleDelete") },
+            Op::RoleGrantPermission(..) => const { AuthRequirement::of("RoleGrantPermission") },
+            Op::RoleRevokePermission(..) => const { AuthRequirement::of("RoleRevokePermission") },
+            Op::Member(MemberOp::Add(_)) => const { AuthRequirement::of("MemberAdd") },
+            Op::Member(MemberOp::Remove(_)) => const { AuthRequirement::of("MemberRemove") },
+            Op::Member(MemberOp::Update(..)) => const { AuthRequirement::of("MemberUpdate") },
+            Op::Member(MemberOp::Promote(_)) => const { AuthRequirement::of("MemberPromote") },
             // Members raise alarms themselves.
-            Op::Member(MemberOp::Alarm(_)) if caller.identity == Identity::Internal => Gate::Open,
-            // Whoever may look at them may not change them.
-            Op::Member(MemberOp::Alarm(_)) => Gate::Admin,
+            Op::Member(MemberOp::Alarm(_)) if caller.identity == CallerIdentity::Internal => {
+                AuthRequirement::Open
+            }
+            // Any user may list alarms, but only an admin may change them.
+            Op::Member(MemberOp::Alarm(_)) => AuthRequirement::Admin,
         };
-        self.pass(gate, caller)
+        self.check_requirement(requirement, caller)
     }
 }
 
-/// Whether a planted bug lets the entry pass because the member that took it has decided already.
-fn decided_early(op: &Op, caller: &Caller) -> bool {
+/// Implements several planted bugs. Returns whether `op` is applied without a permission check. With these bugs, the
+/// server wrongly relies on the earlier check by the member that received the request.
+fn planted_checked_before_apply(op: &Op, caller: &Caller) -> bool {
     let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
     (is_data && (planted(Bug::StaleMemberCheckA) || planted(Bug::CheckAtApiLayerA)))
         || (!is_data && planted(Bug::CheckAtApiLayerB))
-        || (caller.identity == Identity::Anonymous && planted(Bug::StaleMemberCheckB))
+        || (caller.identity == CallerIdentity::Anonymous && planted(Bug::StaleMemberCheckB))
 }
 
-/// Whether a planted bug forgets to ask who looks after the cluster.
-fn is_unguarded(op: &Op) -> bool {
+/// Implements a planted bug. Returns whether `op` is applied without checking that its caller is an admin. If the bug
+/// is enabled, this is true for compactions, alarm changes and membership changes.
+fn planted_skips_admin_check(op: &Op) -> bool {
     planted(Bug::MaintenanceUnguardedB) && matches!(op, Op::Compact(_) | Op::Member(_))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::folded_store::FoldedStore;
+    use super::super::tests::memory_store::MemoryStore;
     use super::super::*;
 
     fn put(key: &'static str, value: &'static str) -> Option<Command> {
@@ -257,17 +265,17 @@ mod tests {
     }
 
     fn digest_after(entries: Vec<Option<Command>>) -> u64 {
-        let mut state = State::restore(Image::default());
+        let mut state = State::restore(StateImage::default());
         for (index, entry) in (1..).zip(entries) {
             state
-                .apply(index, 1, entry, &FoldedStore::default())
+                .apply(index, 1, entry, &MemoryStore::default())
                 .unwrap();
         }
         state.meta().digest
     }
 
     #[test]
-    fn the_digest_tells_logs_apart() {
+    fn state_digests_are_equal_only_if_the_applied_logs_are_equal() {
         let enable = Command {
             request_id: 1,
             caller: Caller::ANONYMOUS,
@@ -282,7 +290,7 @@ mod tests {
             vec![put("a1", "")],
             vec![put("a", "1"), put("b", "1")],
             vec![put("b", "1"), put("a", "1")],
-            // Refused: there is no user `root`.
+            // Rejected, because there is no user `root`.
             vec![Some(enable)],
         ];
         let mut digests: Vec<u64> = logs.iter().cloned().map(digest_after).collect();
@@ -297,10 +305,13 @@ mod tests {
     }
 
     #[test]
-    fn raft_entries_are_counted() {
-        let mut state = State::restore(Image::default());
-        let applied = state.apply(1, 3, None, &FoldedStore::default()).unwrap();
-        assert_eq!((applied.index, applied.result), (1, Ok(Response::Done)));
+    fn empty_raft_entry_advances_applied_index_and_term() {
+        let mut state = State::restore(StateImage::default());
+        let applied = state.apply(1, 3, None, &MemoryStore::default()).unwrap();
+        assert_eq!(
+            (applied.index, applied.result),
+            (1, Ok(ApplyResponse::Done))
+        );
         assert_eq!(
             (state.meta().applied_index, state.meta().applied_term),
             (1, 3)
@@ -308,11 +319,11 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "entries arrive once and in order")]
-    fn an_entry_is_not_applied_twice() {
-        let mut state = State::restore(Image::default());
+    #[should_panic(expected = "entries must be applied exactly once and in order")]
+    fn applying_the_same_index_twice_panics() {
+        let mut state = State::restore(StateImage::default());
         for _ in 0..2 {
-            let _ = state.apply(1, 1, None, &FoldedStore::default());
+            let _ = state.apply(1, 1, None, &MemoryStore::default());
         }
     }
 }

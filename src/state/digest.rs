@@ -1,19 +1,22 @@
-//! Hashes that tell members apart: over every entry and its outcome, over the auth store, over the keys. Each value is
-//! written with its length or as a number of fixed size, so that no two different states are written alike.
+//! Hashes that detect divergence between members. They cover each applied log entry with its outcome, the auth store,
+//! and the keys. Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
 
 use super::command::{Alarm, LeaseGrant, Permission, PermissionKind, RawRange, TokenKey};
-pub(super) use super::fingerprint::Fingerprint;
+pub(super) use super::fingerprint::StateHasher;
 use super::name::{RoleName, UserName};
 use super::outcome::{
-    Applied, ApplyError, Deleted, Found, KeyValue, Response, TxnOpResponse, TxnResponse, Write,
+    AppliedEntry, ApplyError, ApplyResponse, DeleteResult, KeyValue, RangeResult, StoreWrite,
+    TxnOpResponse, TxnResponse,
 };
 use super::record::{
-    KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, Meta, TokenRecord, UserRecord,
+    KvRecord, KvRevision, LeaseRecord, MemberRecord, MemberRole, StateMeta, TokenRecord, UserRecord,
 };
 
-/// The digest after the entry that did `applied`, where `meta` is the state after it with the digest before it.
-pub(super) fn of_entry(meta: &Meta, applied: &Applied) -> u64 {
-    let mut fingerprint = Fingerprint::default();
+/// Computes the digest after one more log entry. The digest is a running hash over all applied log entries. `applied`
+/// is the outcome of the new entry. `meta` must be the metadata after that entry, except that `meta.digest` must still
+/// hold the previous digest.
+pub(super) fn of_entry(meta: &StateMeta, applied: &AppliedEntry) -> u64 {
+    let mut fingerprint = StateHasher::default();
     fingerprint.number(meta.digest);
     fingerprint.number(applied.index);
     fingerprint.auth_meta(meta);
@@ -26,14 +29,15 @@ pub(super) fn of_entry(meta: &Meta, applied: &Applied) -> u64 {
     fingerprint.finish()
 }
 
-/// The hash of the auth store: the auth part of `meta`, and the records in order of their names and keys.
+/// Returns the hash of the auth store. The hash covers the auth fields of `meta`, followed by the users, the roles and
+/// the tokens. Each of those three is hashed in sorted order.
 pub(super) fn of_auth<'a>(
-    meta: &Meta,
+    meta: &StateMeta,
     users: impl ExactSizeIterator<Item = (&'a UserName, &'a UserRecord)>,
     roles: impl ExactSizeIterator<Item = (&'a RoleName, Vec<Permission>)>,
     tokens: impl ExactSizeIterator<Item = (&'a TokenKey, &'a TokenRecord)>,
 ) -> u64 {
-    let mut fingerprint = Fingerprint::default();
+    let mut fingerprint = StateHasher::default();
     fingerprint.auth_meta(meta);
     fingerprint.length(users.len());
     for (name, user) in users {
@@ -53,8 +57,8 @@ pub(super) fn of_auth<'a>(
     fingerprint.finish()
 }
 
-impl Fingerprint {
-    /// Writes one version of a key.
+impl StateHasher {
+    /// Adds one version of a key to the hash.
     pub(super) fn kv(&mut self, at: KvRevision, record: &KvRecord) {
         let KvRecord {
             key,
@@ -74,7 +78,7 @@ impl Fingerprint {
         self.flag(*tombstone);
     }
 
-    fn auth_meta(&mut self, meta: &Meta) {
+    fn auth_meta(&mut self, meta: &StateMeta) {
         self.flag(meta.auth_enabled);
         self.number(meta.auth_revision);
         self.number(meta.generation);
@@ -170,89 +174,89 @@ impl Fingerprint {
         }
     }
 
-    fn write(&mut self, write: &Write) {
+    fn write(&mut self, write: &StoreWrite) {
         match write {
-            Write::Kv(at, record) => {
+            StoreWrite::Kv(at, record) => {
                 self.tag(0);
                 self.kv(*at, record);
             }
-            Write::KvGone(at) => {
+            StoreWrite::KvGone(at) => {
                 self.tag(4);
                 self.signed(at.main);
                 self.signed(at.sub);
             }
-            Write::User(name, user) => {
+            StoreWrite::User(name, user) => {
                 self.tag(1);
                 self.text(name.as_str());
                 self.optional(user.as_ref(), Self::user);
             }
-            Write::Role(name, role) => {
+            StoreWrite::Role(name, role) => {
                 self.tag(2);
                 self.text(name.as_str());
                 self.optional(role.as_ref(), |fingerprint, role| {
                     fingerprint.permissions(role)
                 });
             }
-            Write::Token(key, token) => {
+            StoreWrite::Token(key, token) => {
                 self.tag(3);
                 self.token_key(key);
                 self.optional(token.as_ref(), Self::token);
             }
-            Write::Lease(id, lease) => {
+            StoreWrite::Lease(id, lease) => {
                 self.tag(5);
                 self.signed(*id);
                 self.optional(lease.as_ref(), Self::lease);
             }
-            Write::Member(id, member) => {
+            StoreWrite::Member(id, member) => {
                 self.tag(6);
                 self.number(*id);
                 self.member(member);
             }
-            Write::V2(row) => {
+            StoreWrite::V2(row) => {
                 self.tag(7);
                 self.v2_row(row);
             }
         }
     }
 
-    fn result(&mut self, result: &Result<Response, ApplyError>) {
+    fn result(&mut self, result: &Result<ApplyResponse, ApplyError>) {
         match result {
             Ok(response) => {
                 self.tag(0);
                 self.response(response);
             }
-            Err(refusal) => {
+            Err(error) => {
                 self.tag(1);
-                self.tag(refusal_number(refusal));
+                self.tag(error_code(error));
             }
         }
     }
 
-    fn response(&mut self, response: &Response) {
+    fn response(&mut self, response: &ApplyResponse) {
         match response {
-            Response::Put(previous) => {
+            ApplyResponse::Put(previous) => {
                 self.tag(0);
                 self.optional(previous.as_ref(), Self::key_value);
             }
-            Response::DeleteRange(deleted) => {
+            ApplyResponse::DeleteRange(deleted) => {
                 self.tag(1);
                 self.deleted(deleted);
             }
-            Response::Txn(txn) => {
+            ApplyResponse::Txn(txn) => {
                 self.tag(2);
                 self.txn(txn);
             }
-            Response::Authenticated(key) => {
+            ApplyResponse::Authenticated(key) => {
                 self.tag(3);
                 self.token_key(key);
             }
-            Response::AuthenticateAgain => self.tag(4),
-            Response::Done => self.tag(5),
-            Response::Admitted(revision) => {
+            ApplyResponse::AuthenticateAgain => self.tag(4),
+            ApplyResponse::Done => self.tag(5),
+            ApplyResponse::Admitted(revision) => {
                 self.tag(8);
                 self.number(*revision);
             }
-            Response::Members(members) => {
+            ApplyResponse::Members(members) => {
                 self.tag(9);
                 self.length(members.len());
                 for (id, member) in members {
@@ -260,23 +264,23 @@ impl Fingerprint {
                     self.member(member);
                 }
             }
-            // What was done stands in the writes.
-            Response::V2(result) => {
+            // The changes of a successful v2 command are hashed with the entry's writes.
+            ApplyResponse::V2(result) => {
                 self.tag(10);
-                self.optional(result.as_ref().err(), |fingerprint, refusal| {
-                    fingerprint.text(&refusal.to_string());
+                self.optional(result.as_ref().err(), |fingerprint, error| {
+                    fingerprint.text(&error.to_string());
                 });
             }
-            Response::ClusterVersion(version) => {
+            ApplyResponse::ClusterVersion(version) => {
                 self.tag(11);
                 self.number(version.number().into());
             }
-            Response::LeaseGranted(LeaseGrant { id, ttl }) => {
+            ApplyResponse::LeaseGranted(LeaseGrant { id, ttl }) => {
                 self.tag(6);
                 self.signed(*id);
                 self.signed(*ttl);
             }
-            Response::LeaseRenewed(ttl) => {
+            ApplyResponse::LeaseRenewed(ttl) => {
                 self.tag(7);
                 self.optional(ttl.as_ref(), |fingerprint, ttl| fingerprint.signed(*ttl));
             }
@@ -288,7 +292,7 @@ impl Fingerprint {
         self.length(txn.responses.len());
         for response in &txn.responses {
             match response {
-                TxnOpResponse::Range(Found { kvs, more, count }) => {
+                TxnOpResponse::Range(RangeResult { kvs, more, count }) => {
                     self.tag(0);
                     self.key_values(kvs);
                     self.flag(*more);
@@ -310,7 +314,7 @@ impl Fingerprint {
         }
     }
 
-    fn deleted(&mut self, deleted: &Deleted) {
+    fn deleted(&mut self, deleted: &DeleteResult) {
         self.signed(deleted.deleted);
         self.key_values(&deleted.prev_kvs);
     }
@@ -339,9 +343,10 @@ impl Fingerprint {
     }
 }
 
-/// Numbers are part of the digest: append, never renumber.
-fn refusal_number(refusal: &ApplyError) -> u8 {
-    match refusal {
+/// Returns the numeric code of `error`. The code goes into the hash of applied log entries, which members compare with
+/// each other. An existing code must therefore never change, and a new error must get a new code.
+fn error_code(error: &ApplyError) -> u8 {
+    match error {
         ApplyError::UserEmpty => 0,
         ApplyError::InvalidAuthToken => 1,
         ApplyError::AuthOldRevision => 2,

@@ -1,18 +1,19 @@
-//! What an entry does besides its answer, collected while it is applied.
+//! Side effects of a log entry, collected while it is applied.
 
-use super::outcome::{Event, Write};
+use super::outcome::{StateEvent, StoreWrite};
 
-/// Writes for the store and events for watchers, both in order. Empty for a refused entry.
+/// The store writes and the watch events that applying one log entry produces. Each of the two lists is in order. Both
+/// are empty if the entry was rejected.
 #[derive(Debug, Default)]
-pub(super) struct Effects {
-    /// What the store must write.
-    pub(super) writes: Vec<Write>,
-    /// What watchers see.
-    pub(super) events: Vec<Event>,
+pub(super) struct ApplyEffects {
+    /// Changes that the store must persist.
+    pub(super) writes: Vec<StoreWrite>,
+    /// Events for watchers.
+    pub(super) events: Vec<StateEvent>,
 }
 
-impl Effects {
-    /// Whether nothing was done.
+impl ApplyEffects {
+    /// Whether the log entry produced no store writes and no watch events.
     pub(super) fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.events.is_empty()
     }

@@ -1,63 +1,66 @@
-//! What a key and a range end mean: [`KeyRange`], the half-open interval that grants, checks and reads all share, so
-//! that a request is never decided on one range and carried out on another. It knows nothing of users or of data.
+//! [`KeyRange`], the half-open interval of keys that etcd's `key` and `range_end` fields describe. Grants, permission
+//! checks and reads all use it, so a request is never authorised for one range and executed on another. This module
+//! does not depend on users or stored data.
 
 use super::command::RawRange;
 use bytes::Bytes;
 
-/// Where an interval of keys ends. Ordered; [`UpperBound::Open`] lies behind every key.
+/// Exclusive upper bound of a key interval. [`KeyUpperBound::Open`] sorts after every key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum UpperBound {
-    /// Right before this key.
+pub(super) enum KeyUpperBound {
+    /// The interval ends just before this key.
     Before(Bytes),
-    /// Nowhere: every key from the start on belongs to it.
+    /// The interval is unbounded: it contains every key from its start on.
     Open,
 }
 
-impl UpperBound {
-    /// Whether `key` lies before this end.
+impl KeyUpperBound {
+    /// Whether this upper bound lies above `key`, that is, whether `key` sorts before the bound.
     pub(super) fn is_above(&self, key: &Bytes) -> bool {
         match self {
-            UpperBound::Before(end) => key < end,
-            UpperBound::Open => true,
+            KeyUpperBound::Before(end) => key < end,
+            KeyUpperBound::Open => true,
         }
     }
 
-    /// Whether an interval that starts at `start` leaves no key between this end and itself.
+    /// Whether an interval that ends at this bound extends at least up to `start`. If it does, it overlaps or directly
+    /// adjoins a later interval that begins at `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
-            UpperBound::Before(end) => start <= end,
-            UpperBound::Open => true,
+            KeyUpperBound::Before(end) => start <= end,
+            KeyUpperBound::Open => true,
         }
     }
 }
 
-/// The keys from `start` (inclusive) to `end` (exclusive); no keys at all if the end does not lie above the start.
+/// The keys from `start` (inclusive) to `end` (exclusive). The range is empty if the end is not above the start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct KeyRange {
-    /// The first key.
+    /// Inclusive lower bound.
     pub(super) start: Bytes,
-    /// Where it ends.
-    pub(super) end: UpperBound,
+    /// Exclusive upper bound.
+    pub(super) end: KeyUpperBound,
 }
 
 impl KeyRange {
-    /// The interval of one key. No key lies between `key` and `key` followed by a zero byte, so the interval holds
-    /// exactly that key and needs no case of its own.
+    /// Returns the interval that contains only `key`. The interval starts at `key` and ends just before `key` followed
+    /// by a zero byte. No other key sorts between those two, so other code can treat a single key like any other
+    /// interval.
     pub(super) fn single(key: &Bytes) -> KeyRange {
         let mut successor = Vec::with_capacity(key.len() + 1);
         successor.extend_from_slice(key);
         successor.push(0);
         KeyRange {
             start: key.clone(),
-            end: UpperBound::Before(Bytes::from(successor)),
+            end: KeyUpperBound::Before(Bytes::from(successor)),
         }
     }
 
-    /// The same interval with the key that it ends before.
-    pub(super) fn with_its_end(self) -> KeyRange {
+    /// Implements a planted bug: extends the interval so that it includes its end key, which should be excluded.
+    pub(super) fn planted_include_end(self) -> KeyRange {
         let end = match self.end {
-            UpperBound::Before(end) => KeyRange::single(&end).end,
-            UpperBound::Open => UpperBound::Open,
+            KeyUpperBound::Before(end) => KeyRange::single(&end).end,
+            KeyUpperBound::Open => KeyUpperBound::Open,
         };
         KeyRange {
             start: self.start,
@@ -65,35 +68,35 @@ impl KeyRange {
         }
     }
 
-    /// Whether no key belongs to it.
+    /// Whether the interval contains no key.
     pub(super) fn is_empty(&self) -> bool {
         !self.end.is_above(&self.start)
     }
 }
 
 impl RawRange {
-    /// The interval that it names. An empty end is the key alone, one zero byte is no end (etcd's
-    /// `server/auth/range_perm_cache.go`).
+    /// Converts etcd's `key` and `range_end` to a half-open interval. An empty `range_end` selects the single key, and
+    /// a `range_end` of one zero byte selects all keys from `key` on (etcd's `server/auth/range_perm_cache.go`).
     pub(super) fn interval(&self) -> KeyRange {
         match &self.range_end[..] {
             [] => KeyRange::single(&self.key),
             [0] => KeyRange {
                 start: self.key.clone(),
-                end: UpperBound::Open,
+                end: KeyUpperBound::Open,
             },
             _ => KeyRange {
                 start: self.key.clone(),
-                end: UpperBound::Before(self.range_end.clone()),
+                end: KeyUpperBound::Before(self.range_end.clone()),
             },
         }
     }
 
-    /// Whether it names one key, which is then looked up instead of searched for.
+    /// Whether the range selects a single key, which allows a point lookup instead of a scan.
     pub fn is_single(&self) -> bool {
         self.range_end.is_empty()
     }
 
-    /// Whether `key` belongs to it.
+    /// Whether the range contains `key`.
     pub fn contains(&self, key: &[u8]) -> bool {
         match &self.range_end[..] {
             [] => key == &self.key[..],
@@ -102,14 +105,14 @@ impl RawRange {
         }
     }
 
-    /// Whether no key belongs to it.
+    /// Whether the range contains no key.
     pub fn is_empty(&self) -> bool {
         self.interval().is_empty()
     }
 
-    /// The interval that a grant of it gives; `None` for an empty key and for a range that holds no key, which etcd
-    /// refuses since 3.5.8.
-    pub(super) fn granted(&self) -> Option<KeyRange> {
+    /// Returns the interval of keys to which a permission on this range gives access. Returns `None` if the range's key
+    /// is empty or if the range contains no keys. etcd rejects such permissions since version 3.5.8.
+    pub(super) fn granted_interval(&self) -> Option<KeyRange> {
         let interval = self.interval();
         (!self.key.is_empty() && !interval.is_empty()).then_some(interval)
     }

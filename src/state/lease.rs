@@ -1,34 +1,34 @@
-//! Leases, and the keys attached to each. When a lease ends is not known here: the cluster says so in entries of its own.
+//! Leases and the keys attached to them. This module has no clock: a lease expires only when a log entry says so.
 
 use super::command::LeaseGrant;
-use super::effects::Effects;
-use super::outcome::{ApplyError, Write};
+use super::effects::ApplyEffects;
+use super::outcome::{ApplyError, StoreWrite};
 use super::record::LeaseRecord;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
-/// Longest time to live, seconds: etcd's figure (`server/lease/lessor.go`).
+/// Maximum lease TTL in seconds, as in etcd (`server/lease/lessor.go`).
 const TTL_MAX: i64 = 9_000_000_000;
 
-/// Every live lease. Clones share structure.
+/// The table of all live leases. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Leases {
+pub(super) struct LeaseTable {
     records: OrdMap<i64, LeaseRecord>,
-    /// Derived from the keys' newest versions.
+    /// Pairs of a lease id and a key attached to that lease, derived from the latest version of each key.
     attached: OrdSet<(i64, Bytes)>,
 }
 
-impl Leases {
-    /// Leases without keys; those follow with [`Leases::attach`].
-    pub(super) fn restore(records: BTreeMap<i64, LeaseRecord>) -> Leases {
-        Leases {
+impl LeaseTable {
+    /// Builds the lease table from stored records. The caller attaches the keys afterwards with [`LeaseTable::attach`].
+    pub(super) fn restore(records: BTreeMap<i64, LeaseRecord>) -> LeaseTable {
+        LeaseTable {
             records: records.into_iter().collect(),
             attached: OrdSet::new(),
         }
     }
 
-    /// The leases by id.
+    /// Returns all leases by id.
     pub(super) fn records(&self) -> BTreeMap<i64, LeaseRecord> {
         self.records
             .iter()
@@ -36,12 +36,12 @@ impl Leases {
             .collect()
     }
 
-    /// A live lease.
+    /// Returns the lease with this id, if it exists.
     pub(super) fn get(&self, id: i64) -> Option<LeaseRecord> {
         self.records.get(&id).copied()
     }
 
-    /// The keys attached to a lease, in order.
+    /// Returns the keys attached to a lease, in key order.
     pub(super) fn keys(&self, id: i64) -> impl Iterator<Item = &Bytes> {
         let attached = self.attached.range((id, Bytes::new())..);
         attached
@@ -49,7 +49,8 @@ impl Leases {
             .map(|(_, key)| key)
     }
 
-    /// Takes note that `key`, which was attached to lease `before`, is attached to lease `now`; 0 stands for none.
+    /// Detaches `key` from the lease with id `before` and attaches it to the lease with id `now`. An id of 0 means no
+    /// lease.
     pub(super) fn attach(&mut self, key: &Bytes, before: i64, now: i64) {
         if before == now {
             return;
@@ -62,15 +63,16 @@ impl Leases {
         }
     }
 
-    /// Creates a lease, by the entry at `index`.
+    /// Creates a lease. `index` is the log index at which the grant is applied.
     ///
     /// # Errors
-    /// [`ApplyError::LeaseNotFound`] for id 0, [`ApplyError::LeaseTtlTooLarge`], [`ApplyError::LeaseExists`].
+    /// Returns [`ApplyError::LeaseNotFound`] for id 0, [`ApplyError::LeaseTtlTooLarge`] if the TTL is above the
+    /// maximum, and [`ApplyError::LeaseExists`] if the id is in use.
     pub(super) fn grant(
         &mut self,
         index: u64,
         grant: LeaseGrant,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let LeaseGrant { id, ttl } = grant;
         if id == 0 {
@@ -91,8 +93,8 @@ impl Leases {
         Ok(())
     }
 
-    /// Gives a lease its full time again, by the entry at `index`. Gives that time, if there is such a lease.
-    pub(super) fn renew(&mut self, index: u64, id: i64, effects: &mut Effects) -> Option<i64> {
+    /// Renews a lease at log index `index`. Returns its full TTL, or `None` if the lease does not exist.
+    pub(super) fn renew(&mut self, index: u64, id: i64, effects: &mut ApplyEffects) -> Option<i64> {
         let lease = LeaseRecord {
             remaining_ttl: 0,
             renewed_index: index,
@@ -102,9 +104,9 @@ impl Leases {
         Some(lease.ttl)
     }
 
-    /// Notes what is left of leases; those that are gone stay gone.
-    pub(super) fn checkpoint(&mut self, left: &[(i64, i64)], effects: &mut Effects) {
-        for (id, remaining_ttl) in left {
+    /// Records the remaining TTL of each listed lease. Leases that no longer exist are ignored.
+    pub(super) fn checkpoint(&mut self, remaining: &[(i64, i64)], effects: &mut ApplyEffects) {
+        for (id, remaining_ttl) in remaining {
             if let Some(lease) = self.get(*id) {
                 let lease = LeaseRecord {
                     remaining_ttl: *remaining_ttl,
@@ -116,16 +118,19 @@ impl Leases {
     }
 
     /// Removes a lease whose keys have been deleted.
-    pub(super) fn remove(&mut self, id: i64, effects: &mut Effects) {
-        assert!(self.keys(id).next().is_none(), "a key outlives its lease");
+    pub(super) fn remove(&mut self, id: i64, effects: &mut ApplyEffects) {
+        assert!(
+            self.keys(id).next().is_none(),
+            "a lease's keys must be deleted before the lease"
+        );
         self.write(id, None, effects);
     }
 
-    fn write(&mut self, id: i64, lease: Option<LeaseRecord>, effects: &mut Effects) {
+    fn write(&mut self, id: i64, lease: Option<LeaseRecord>, effects: &mut ApplyEffects) {
         match lease {
             Some(lease) => self.records.insert(id, lease),
             None => self.records.remove(&id),
         };
-        effects.writes.push(Write::Lease(id, lease));
+        effects.writes.push(StoreWrite::Lease(id, lease));
     }
 }

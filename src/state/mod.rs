@@ -1,8 +1,9 @@
-//! The replicated state machine: auth store, permissions, key index, transactions. Pure: same state and same entry give
-//! the same result on every member, so nothing here knows a clock, randomness, I/O, threads or async.
+//! The replicated state machine: auth store, permissions, key index and transactions. It is deterministic: the same
+//! state and log entry give the same result on every member. This module therefore uses no clock, randomness, I/O,
+//! threads or async.
 //!
-//! [`State::apply`] is the only visible transition and [`State::restore`] the only constructor. A clone is cheap (the maps share
-//! structure), which is how a member publishes one consistent view to its readers.
+//! [`State::apply`] is the only observable state transition, and [`State::restore`] is the only constructor. Clones are
+//! cheap because the maps share structure, so a member gives its readers a consistent snapshot by cloning the state.
 
 #![deny(
     clippy::disallowed_methods,
@@ -14,11 +15,11 @@
 
 mod apply;
 mod auth;
+mod auth_requirement;
 mod command;
 mod digest;
 mod effects;
 mod fingerprint;
-mod gate;
 mod key_range;
 mod kv;
 mod lease;
@@ -34,28 +35,31 @@ mod version;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use auth::{role_row, whole_roles};
+pub(crate) use auth::{merge_role_rows, role_row};
+pub use auth_requirement::{AuthRequirement, CALLS, CallerClass};
 pub use command::*;
-pub use gate::{CALLS, Gate, Who};
-pub(crate) use kv::Sweep;
+pub(crate) use kv::CompactionSweep;
 pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
-pub use values::{ReadError, ValueError, Values};
-pub use version::{NotAVersion, Version};
+pub use values::{ReadError, ValueError, ValueSource};
+pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
-use auth::{Access, AuthStore};
+use auth::{AuthStore, KeyAccess};
 use bytes::Bytes;
-use fingerprint::Fingerprint;
+use fingerprint::StateHasher;
 use kv::KvIndex;
-use lease::Leases;
-use members::Members;
+use lease::LeaseTable;
+use members::MemberTable;
 use std::collections::BTreeMap;
-use v2::V2;
+use v2::V2State;
 
-/// Replicated state at one log index.
+pub use crate::deprecated::state::*;
+
+/// The complete state of the replicated state machine, as it is after the log has been applied up to one particular
+/// index.
 #[derive(Clone, Debug, PartialEq)]
 pub struct State {
     applied_index: u64,
@@ -64,25 +68,28 @@ pub struct State {
     version: Version,
     auth: AuthStore,
     kv: KvIndex,
-    members: Members,
-    v2: V2,
+    members: MemberTable,
+    v2: V2State,
 }
 
-/// What a login needs to know of a user.
+/// The part of a user's record that is needed to check a login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoginRecord {
-    /// What to compare the password with; empty: no password can match.
+    /// Hash of the user's password, against which the password of a login is checked. If the hash is empty, no password
+    /// matches.
     pub password: PasswordHash,
-    /// Whether the user can be named by certificates only.
+    /// Whether the user has no password and can authenticate only with a certificate.
     pub no_password: bool,
-    /// The epoch to carry in the `Authenticate` entry.
+    /// The user's credential epoch, which is the auth revision from which the user's credentials are valid. A login
+    /// copies the epoch into its `Authenticate` log entry. When that entry is applied, a different epoch reveals that
+    /// the password has changed since it was checked.
     pub epoch: u64,
 }
 
 impl State {
-    /// Builds the state from what is stored, with every derived structure.
-    pub fn restore(image: Image) -> State {
-        let Image {
+    /// Builds the in-memory state, including all indexes and caches, from the stored records in `image`.
+    pub fn restore(image: StateImage) -> State {
+        let StateImage {
             meta,
             users,
             roles,
@@ -101,38 +108,48 @@ impl State {
             kv: KvIndex::restore(
                 meta.kv_revision,
                 meta.compact_revision,
-                Leases::restore(leases),
+                LeaseTable::restore(leases),
                 history,
             ),
-            members: Members::restore(members),
-            v2: V2::restore(v2),
+            members: MemberTable::restore(members),
+            v2: V2State::restore(v2),
         }
     }
 
-    /// For a planted bug: whoever was known before keeps the rights of then.
-    pub(crate) fn keep_rights_of(&mut self, before: &State) {
-        self.auth.keep_rights_of(&before.auth);
+    /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the state. Each user who
+    /// also exists in `before` gets the cached permissions that the user had there.
+    pub(crate) fn planted_keep_stale_permissions(&mut self, before: &State) {
+        self.auth.planted_keep_stale_permissions(&before.auth);
     }
 
-    /// For a planted bug: nobody has any right.
-    pub(crate) fn forget_rights(&mut self) {
-        self.auth.forget_rights();
+    /// Implements a planted bug: clears the cached key permissions of every user. Users with the role `root` keep full
+    /// access.
+    pub(crate) fn planted_clear_permissions(&mut self) {
+        self.auth.planted_clear_permissions();
     }
 
-    /// Starts a pass that removes the versions which are obsolete now.
-    pub(crate) fn begin_sweep(&self) -> Sweep {
-        Sweep::new(&self.kv)
+    /// Starts an incremental scan (a sweep) that removes the key versions made obsolete by the latest compaction.
+    pub(crate) fn begin_sweep(&self) -> CompactionSweep {
+        CompactionSweep::new(&self.kv)
     }
 
-    /// Continues `sweep` for as long as the `budget` of versions lasts. Returns those that the store can remove, too; it must
-    /// remove the older versions of a key first. The state remains equal to what it was.
-    pub(crate) fn sweep(&mut self, sweep: &mut Sweep, budget: &mut usize) -> Vec<KvRevision> {
+    /// Runs one step of `sweep`, the incremental scan that removes compacted key versions. The step examines at most
+    /// `budget` versions. It does not change the result of any read.
+    ///
+    /// Returns the revisions of the removed versions, so that the store can delete them too. The versions of each key
+    /// are listed oldest first.
+    pub(crate) fn sweep(
+        &mut self,
+        sweep: &mut CompactionSweep,
+        budget: &mut usize,
+    ) -> Vec<KvRevision> {
         sweep.step(&mut self.kv, budget)
     }
 
-    /// The whole state as it would be stored: `restore(image()) == self`.
-    pub fn image(&self) -> Image {
-        Image {
+    /// Returns the whole state in the form of the records that the store persists. Passing the result to `restore`
+    /// gives a state that is equal to this one.
+    pub fn image(&self) -> StateImage {
+        StateImage {
             meta: self.meta(),
             users: self.auth.users(),
             roles: self.auth.roles(),
@@ -144,72 +161,75 @@ impl State {
         }
     }
 
-    /// Small things, to be stored with the writes of the same batch.
-    pub fn meta(&self) -> Meta {
-        let mut meta = Meta {
+    /// Returns the metadata of the state, which includes the applied index, the revisions and the running hash of the
+    /// applied entries. The metadata must be stored in the same transaction as the writes of those entries.
+    pub fn meta(&self) -> StateMeta {
+        let mut meta = StateMeta {
             applied_index: self.applied_index,
             applied_term: self.applied_term,
             kv_revision: self.kv.revision,
             compact_revision: self.kv.compact_revision,
             digest: self.digest,
             version: self.version,
-            ..Meta::default()
+            ..StateMeta::default()
         };
-        self.auth.describe(&mut meta);
+        self.auth.fill_meta(&mut meta);
         meta
     }
 
-    /// A range read with its permission check.
+    /// Checks the caller's permission and reads a range of keys.
     ///
     /// # Errors
-    /// The decision's, then [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+    /// Returns the errors of `permit_range` first, then [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for
+    /// an unavailable revision, and [`ReadError::Value`] if the store fails.
     pub fn range(
         &self,
         caller: &Caller,
         range: &Range,
-        values: &dyn Values,
-    ) -> Result<Found, ReadError> {
+        values: &dyn ValueSource,
+    ) -> Result<RangeResult, ReadError> {
         self.permit_range(caller, range)?;
         kv::read_range(&self.kv, range, values)
     }
 
-    /// A transaction that only reads (no put, no deletion, no nested transaction), with its permission check.
+    /// Checks the caller's permission and runs a read-only transaction (no put, no deletion, no nested transaction).
     ///
     /// # Errors
-    /// As [`State::range`].
+    /// Returns the same errors as [`State::range`].
     ///
     /// # Panics
-    /// When the transaction does not only read.
+    /// Panics if the transaction is not read-only.
     pub fn read_txn(
         &self,
         caller: &Caller,
         txn: &Txn,
-        values: &dyn Values,
+        values: &dyn ValueSource,
     ) -> Result<TxnResponse, ReadError> {
         self.permit_txn(caller, txn)?;
         kv::read_txn(&self.kv, txn, values)
     }
 
-    /// The permission check of [`State::range`] alone.
+    /// Runs only the permission check of [`State::range`].
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read the range.
     pub fn permit_range(&self, caller: &Caller, range: &Range) -> Result<(), ApplyError> {
         self.auth.access(caller)?.read(&range.range)
     }
 
-    /// The permission check of [`State::read_txn`] alone.
+    /// Runs only the permission check of [`State::read_txn`].
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller lacks a permission that the
+    /// transaction needs.
     pub fn permit_txn(&self, caller: &Caller, txn: &Txn) -> Result<(), ApplyError> {
         self.auth.access(caller)?.txn(txn, &self.kv.leases)
     }
 
-    /// Whether the caller may open a watch of a range.
+    /// Checks that the caller may create a watch on `range`.
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read the range.
     pub fn permit_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
         let access = self.auth.access(caller)?;
         if planted(Bug::WatchRangeRewritten) && *range.range_end == *b"\0" {
@@ -218,26 +238,29 @@ impl State {
         access.read(range)
     }
 
-    /// Whether the caller may keep a watch that it was once allowed to open.
+    /// Checks that the caller is still allowed to use an existing watch on `range`.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`] for nobody, [`ApplyError::InvalidAuthToken`] if the user's epoch has moved since,
-    /// [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] if the user's
+    /// credentials have been invalidated (for example by a password change) since the watch was opened, and
+    /// [`ApplyError::PermissionDenied`] if the caller may no longer read the range.
     pub fn permit_open_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
-        self.auth.lasting_access(caller)?.read(range)
+        self.auth.long_running_access(caller)?.read(range)
     }
 
-    /// Whether the caller, who has put `key` into `queue`, may still wait there for its turn.
+    /// Checks that a caller may keep waiting to acquire a lock or to win an election of etcd's Election service.
+    /// `queue` is the key range that holds one key for each waiting client, and `key` is the caller's own key in that
+    /// range. The caller needs permission to read `queue` and to write `key`.
     ///
     /// # Errors
-    /// As [`State::permit_open_watch`].
+    /// Returns the same errors as [`State::permit_open_watch`].
     pub fn permit_waiting(
         &self,
         caller: &Caller,
         queue: &RawRange,
         key: &Bytes,
     ) -> Result<(), ApplyError> {
-        let access = self.auth.lasting_access(caller)?;
+        let access = self.auth.long_running_access(caller)?;
         access.read(queue)?;
         if planted(Bug::LockOutlivesPermission) {
             return Ok(());
@@ -245,18 +268,23 @@ impl State {
         access.write(&RawRange::single(key))
     }
 
-    /// The caller of a request that has lasted for a while, as somebody who asks now.
+    /// Checks that the caller of a long-running request, such as a wait for a lock, is still authenticated.
+    ///
+    /// Returns a `Caller` for the same user, to be used for the further operations of that request. The current state
+    /// accepts the returned caller's credential even if the original token has expired.
     ///
     /// # Errors
-    /// As [`State::permit_open_watch`], but for rights to keys.
-    pub fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
-        self.auth.lasting_caller(caller)
+    /// Returns the same errors as [`State::permit_open_watch`], except that key permissions are not checked.
+    pub fn revalidate_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
+        self.auth.revalidate_caller(caller)
     }
 
-    /// A live lease, and the keys attached to it if `keys` asks for them: those only whoever may read all of them is told.
+    /// Returns the lease with this `id`, if it exists. If `keys` is true, the result also lists the keys that are
+    /// attached to the lease. The caller then needs permission to read all of those keys.
     ///
     /// # Errors
-    /// As [`State::check_identity`]; with keys, the decision's.
+    /// Returns the errors of [`State::check_identity`]. With `keys`, also fails if the caller may not read an attached
+    /// key.
     pub fn lease(
         &self,
         caller: &Caller,
@@ -273,10 +301,10 @@ impl State {
         }))
     }
 
-    /// The ids of all leases, for whoever may read every key that is attached to any.
+    /// Returns the ids of all leases. The caller needs permission to read every key that is attached to any lease.
     ///
     /// # Errors
-    /// The decision's.
+    /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read an attached key.
     pub fn lease_ids(&self, caller: &Caller) -> Result<Vec<i64>, ApplyError> {
         self.check_identity(caller)?;
         let ids: Vec<i64> = self.kv.leases.records().into_keys().collect();
@@ -286,27 +314,27 @@ impl State {
         Ok(ids)
     }
 
-    /// What every member understands.
+    /// Returns the cluster version: the version of Gatehouse that all members support.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// What the v2 API keeps.
-    pub fn v2(&self) -> &V2 {
+    /// Returns the state of the v2 API.
+    pub fn v2(&self) -> &V2State {
         &self.v2
     }
 
-    /// How many keys there are.
+    /// Returns the number of live keys.
     pub fn key_count(&self) -> usize {
         self.kv.key_count()
     }
 
-    /// Every live lease, for whoever keeps time.
+    /// Returns all live leases by id, without a permission check. Used to track lease expiry.
     pub fn leases(&self) -> BTreeMap<i64, LeaseRecord> {
         self.kv.leases.records()
     }
 
-    /// Who belongs to the cluster, by id.
+    /// Returns the current members of the cluster with their ids.
     pub fn members(&self) -> impl Iterator<Item = (u64, &MemberRecord)> {
         self.members.present()
     }
@@ -316,23 +344,26 @@ impl State {
         self.members.is_removed(id)
     }
 
-    /// Every alarm that sounds, with the id that it is about: a member's, or any other.
+    /// Returns all active alarms. Each alarm is paired with the id of the member for which it was raised. As in etcd,
+    /// that id does not have to belong to an existing member.
     pub fn alarms(&self) -> impl Iterator<Item = (u64, Alarm)> {
         self.members.alarms()
     }
 
-    /// A member of the cluster.
+    /// Returns the current member with this id, if there is one.
     pub fn member(&self, id: u64) -> Option<&MemberRecord> {
         self.members.get(id)
     }
 
-    /// Whether the caller may do `may` to every key attached to a lease. Without keys there is nothing to refuse, whatever
-    /// the caller's auth revision; nor for `root` (`server/etcdserver/v3_server.go`).
+    /// Runs the permission check `may` on every key that is attached to the lease `id`.
+    ///
+    /// The check passes at once if the caller has the role `root` or if the lease has no keys. In those two cases it
+    /// passes even if the caller's auth revision is stale. etcd does the same (`server/etcdserver/v3_server.go`).
     fn permit_attached(
         &self,
         caller: &Caller,
         id: i64,
-        may: fn(&Access<'_>, &RawRange) -> Result<(), ApplyError>,
+        may: fn(&KeyAccess<'_>, &RawRange) -> Result<(), ApplyError>,
     ) -> Result<(), ApplyError> {
         let mut keys = self.kv.leases.keys(id).peekable();
         if self.auth.is_unrestricted(caller)? || keys.peek().is_none() {
@@ -342,43 +373,45 @@ impl State {
         keys.try_for_each(|key| may(&access, &RawRange::single(key)))
     }
 
-    /// Auth off, or a live credential whose user holds role `root`.
+    /// Checks that the caller has a valid credential and the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::UserNotFound`],
-    /// [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential, [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::PermissionDenied`] if the user
+    /// lacks the role.
     pub fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.auth.check_admin(caller)
     }
 
-    /// Auth off, or a live credential.
+    /// Checks that the caller has a valid credential. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller and [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential.
     pub fn check_identity(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.auth.check_identity(caller)
     }
 
-    /// The roles of a user, for an admin or the user itself.
+    /// Returns the roles of `user`. The caller must be an admin or that user.
     ///
     /// # Errors
-    /// As [`State::check_admin`], then [`ApplyError::UserNotFound`].
+    /// Returns the errors of [`State::check_admin`] first, then [`ApplyError::UserNotFound`].
     pub fn user_get(&self, caller: &Caller, user: &UserName) -> Result<Vec<RoleName>, ApplyError> {
         self.auth.user_get(caller, user)
     }
 
-    /// Every user's name, for an admin.
+    /// Returns the names of all users. The caller must be an admin.
     ///
     /// # Errors
-    /// As [`State::check_admin`].
+    /// Returns the errors of [`State::check_admin`].
     pub fn user_list(&self, caller: &Caller) -> Result<Vec<UserName>, ApplyError> {
         self.auth.user_list(caller)
     }
 
-    /// A role's permissions, for an admin or a holder.
+    /// Returns the permissions of `role`. The caller must be an admin or hold the role.
     ///
     /// # Errors
-    /// As [`State::check_admin`], then [`ApplyError::RoleNotFound`].
+    /// Returns the errors of [`State::check_admin`] first, then [`ApplyError::RoleNotFound`].
     pub fn role_get(
         &self,
         caller: &Caller,
@@ -387,41 +420,46 @@ impl State {
         self.auth.role_get(caller, role)
     }
 
-    /// Every role's name, for an admin.
+    /// Returns the names of all roles. The caller must be an admin.
     ///
     /// # Errors
-    /// As [`State::check_admin`].
+    /// Returns the errors of [`State::check_admin`].
     pub fn role_list(&self, caller: &Caller) -> Result<Vec<RoleName>, ApplyError> {
         self.auth.role_list(caller)
     }
 
-    /// Whether auth is on.
+    /// Whether auth is enabled.
     pub fn auth_enabled(&self) -> bool {
         self.auth.enabled()
     }
 
-    /// Whether `caller` may do everything, or will be refused for what it is.
+    /// Whether permissions on individual keys cannot affect the outcome of a request from `caller`. This is true in two
+    /// cases. Either the caller may access all keys, or the caller is rejected in any case because its credential is
+    /// missing or invalid.
     pub(crate) fn is_unrestricted(&self, caller: &Caller) -> bool {
         self.auth.is_unrestricted(caller).unwrap_or(true)
     }
 
-    /// Etcd's auth revision.
+    /// Returns the current auth revision.
     pub fn auth_revision(&self) -> u64 {
         self.auth.revision()
     }
 
-    /// What a login needs; `None` for an unknown user.
+    /// Returns the data needed to check a login of `user`, including the password hash, or `None` for an unknown user.
     pub fn login_record(&self, user: &UserName) -> Option<LoginRecord> {
         self.auth.login_record(user)
     }
 
-    /// A live token.
+    /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
     pub fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.auth.token(key)
     }
 
-    /// The tokens whose last report of use, or login, stands at `index` of the log or before it, each with the number of
-    /// uses reported; those that were reported longest ago come first.
+    /// Returns the simple tokens whose last refresh was at or before log index `index`. These tokens are candidates for
+    /// expiry. For a token that has never been refreshed, its login counts as the last refresh.
+    ///
+    /// The least recently refreshed token comes first. Each item holds a token's id and the number of times that the
+    /// token has been refreshed.
     pub fn tokens_refreshed_until(
         &self,
         index: u64,
@@ -429,16 +467,19 @@ impl State {
         self.auth.tokens_refreshed_until(index)
     }
 
-    /// Hash over users, roles, tokens, flag and revisions. Linear in what it hashes.
+    /// Returns a hash of the auth store: users, roles, tokens, the enabled flag and revisions. Takes time linear in the
+    /// size of the auth store.
     pub fn auth_hash(&self) -> u64 {
         self.auth.hash(&self.meta())
     }
 
-    /// Hash over every version of every key up to `revision` (0: the newest), values included.
+    /// Returns a hash of the key-value history up to `revision`. The hash covers every version of every key, including
+    /// its value. A `revision` of 0 means the latest revision.
     ///
     /// # Errors
-    /// [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
-    pub fn kv_hash(&self, revision: i64, values: &dyn Values) -> Result<u32, ReadError> {
+    /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
+    /// [`ReadError::Value`] if the store fails.
+    pub fn kv_hash(&self, revision: i64, values: &dyn ValueSource) -> Result<u32, ReadError> {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());
         }
@@ -450,7 +491,7 @@ impl State {
         } else {
             self.kv.revision
         };
-        let mut fingerprint = Fingerprint::default();
+        let mut fingerprint = StateHasher::default();
         for (at, mut record) in self.kv.records() {
             if at.main > last {
                 break;
@@ -461,6 +502,6 @@ impl State {
             fingerprint.kv(at, &record);
         }
         let folded = fingerprint.finish() & u64::from(u32::MAX);
-        Ok(u32::try_from(folded).expect("the upper half was cut off"))
+        Ok(u32::try_from(folded).expect("the hash was masked to 32 bits"))
     }
 }

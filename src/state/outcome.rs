@@ -1,4 +1,4 @@
-//! What applying an entry gives: a result for the caller, writes for the store, events for watchers.
+//! The output of applying a log entry: a result for the caller, writes for the store and events for watchers.
 
 use super::command::{LeaseGrant, Permission, TokenKey};
 use super::name::{RoleName, UserName};
@@ -7,89 +7,93 @@ use super::v2;
 use super::version::Version;
 use bytes::Bytes;
 
-/// Everything that one applied entry did.
+/// Everything that applying one log entry produced: the result for the client, the writes for the store, and the events
+/// for watchers.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Applied {
+pub struct AppliedEntry {
     /// The entry's log index.
     pub index: u64,
-    /// Key-value revision after the entry, for the response header.
+    /// Key-value revision after the log entry was applied, for the response header.
     pub revision: i64,
-    /// The answer. A refusal is a result, not a failure to apply.
-    pub result: Result<Response, ApplyError>,
-    /// What the store must write, in order.
-    pub writes: Vec<Write>,
-    /// What watchers see, in order; auth changes stand among the key events at their position.
-    pub events: Vec<Event>,
+    /// Result for the caller. An error means that the request was rejected; the entry still counts as applied.
+    pub result: Result<ApplyResponse, ApplyError>,
+    /// Changes that the store must persist, in order.
+    pub writes: Vec<StoreWrite>,
+    /// Events for watchers, in the order in which they happened. The list contains both key changes and auth changes.
+    pub events: Vec<StateEvent>,
 }
 
-/// The answer to an accepted request.
+/// The response to a request that was applied successfully.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Response {
-    /// To [`super::command::Put`]: the previous pair, if asked for and present.
+pub enum ApplyResponse {
+    /// Response to [`super::command::Put`]: the previous key-value pair, if it was requested and exists.
     Put(Option<KeyValue>),
-    /// To [`super::command::DeleteRange`].
-    DeleteRange(Deleted),
-    /// To [`super::command::Txn`].
+    /// Response to [`super::command::DeleteRange`].
+    DeleteRange(DeleteResult),
+    /// Response to [`super::command::Txn`].
     Txn(TxnResponse),
-    /// To a login: the key under which the token is now known.
+    /// Response to a login that issued a simple token: the id under which the new token is stored.
     Authenticated(TokenKey),
-    /// The user's epoch moved since the password was compared: nothing was issued, compare again.
+    /// Response to a login that must be retried. No token was issued. The user's credentials were invalidated, for
+    /// example by a password change, after the password was checked but before the login's log entry was applied.
     AuthenticateAgain,
-    /// To everything else.
+    /// Response to any request that returns no data.
     Done,
-    /// To a login whose token will be signed: the auth revision that it may claim.
+    /// Response to a successful login when the server issues JWTs. The field is an auth revision. The member that
+    /// received the login must put this revision into the JWT that it signs.
     Admitted(u64),
-    /// To whatever concerns the members: who they are after it, by id.
+    /// Response to a membership or alarm change: the members after the change, with their ids.
     Members(Vec<(u64, MemberRecord)>),
-    /// To a new lease.
+    /// Response to a lease grant: the id and TTL of the new lease.
     LeaseGranted(LeaseGrant),
-    /// To a renewal: the lease's full time, seconds; `None` if there is no such lease.
+    /// Response to a lease renewal: the full TTL in seconds, or `None` if the lease does not exist.
     LeaseRenewed(Option<i64>),
-    /// To whatever concerns the v2 API, refusals too: they have texts of their own.
-    V2(Result<v2::Done, v2::Refusal>),
-    /// To what was said of the members' versions: the cluster's after it.
+    /// Response to a command of the v2 API. If the command failed, its error is in this variant and not in an
+    /// `ApplyError`, because the v2 API has its own error codes and texts.
+    V2(Result<v2::V2Response, v2::V2Rejection>),
+    /// Response to a cluster version change: the cluster version after the change was applied.
     ClusterVersion(Version),
 }
 
-/// What a deletion removed.
+/// Result of deleting a range of keys.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Deleted {
-    /// How many keys.
+pub struct DeleteResult {
+    /// Number of deleted keys.
     pub deleted: i64,
-    /// Which, if asked for.
+    /// The deleted key-value pairs, if they were requested.
     pub prev_kvs: Vec<KeyValue>,
 }
 
-/// What a range read found.
+/// Result of a range read.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
-    /// The pairs, sorted and limited as asked.
+pub struct RangeResult {
+    /// The key-value pairs, sorted and limited as requested.
     pub kvs: Vec<KeyValue>,
-    /// Whether the limit cut the answer.
+    /// Whether the limit cut off the result, so that the range has more key-value pairs than were returned.
     pub more: bool,
-    /// Keys in the range, whatever the limit.
+    /// Total number of keys in the range, regardless of the limit.
     pub count: i64,
 }
 
-/// What a transaction did.
+/// Result of a transaction.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TxnResponse {
-    /// Which branch ran.
+    /// Whether all comparisons held, so that the success branch ran.
     pub succeeded: bool,
-    /// One answer for each operation of the branch.
+    /// One response for each operation of the branch that ran.
     pub responses: Vec<TxnOpResponse>,
 }
 
-/// The answer to one operation of a transaction.
+/// The response to one operation of a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TxnOpResponse {
-    /// To a read.
-    Range(Found),
-    /// To a write.
+    /// Result of a range read.
+    Range(RangeResult),
+    /// Result of a put: the previous key-value pair, if it was requested and exists.
     Put(Option<KeyValue>),
-    /// To a deletion.
-    DeleteRange(Deleted),
-    /// To a nested transaction.
+    /// Result of a deletion.
+    DeleteRange(DeleteResult),
+    /// Result of a nested transaction.
     Txn(TxnResponse),
 }
 
@@ -98,152 +102,157 @@ pub enum TxnOpResponse {
 pub struct KeyValue {
     /// The key.
     pub key: Bytes,
-    /// The value; empty if values were left out.
+    /// The value; empty if the request asked for keys only.
     pub value: Bytes,
     /// Revision of the put that created the key.
     pub create_revision: i64,
     /// Revision of the last put.
     pub mod_revision: i64,
-    /// Puts since creation.
+    /// Number of puts since the key was created.
     pub version: i64,
-    /// Attached lease, 0 for none.
+    /// Id of the lease that the key is attached to, or 0 if the key has no lease.
     pub lease: i64,
 }
 
-/// One change of what the store holds. The store applies them in order, in the transaction that also holds the
-/// applied index.
+/// One change that an applied log entry makes to the on-disk store. The store makes these changes in order, in the same
+/// transaction that records the applied index.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Write {
-    /// A new version of a key, or its tombstone.
+pub enum StoreWrite {
+    /// Writes a new version of a key, or a tombstone.
     Kv(KvRevision, KvRecord),
-    /// A version of a key that a compaction takes away.
+    /// Deletes one version of a key, which a compaction has made obsolete.
     KvGone(KvRevision),
-    /// A user, or its removal.
+    /// Stores the record of the user with this name. If the record is `None`, the user is deleted from the store.
     User(UserName, Option<UserRecord>),
-    /// A row of a role's permissions, or its removal: small roles have one, of their own name.
+    /// Writes one database row of a role's permissions, or deletes the row (`None`). The first field is the row's name.
+    /// A small role has a single row, named after the role; a large role is split over several rows.
     Role(RoleName, Option<Vec<Permission>>),
-    /// A token, or its removal.
+    /// Stores the record of the simple token with this id. If the record is `None`, the token is deleted from the
+    /// store.
     Token(TokenKey, Option<TokenRecord>),
-    /// A lease, or its removal.
+    /// Stores the record of the lease with this id. If the record is `None`, the lease is deleted from the store.
     Lease(i64, Option<LeaseRecord>),
-    /// A member, also when it has been removed.
+    /// Writes a member record. Removed members keep a record too.
     Member(u64, MemberRecord),
-    /// Something of the v2 API.
-    V2(v2::Row),
+    /// Writes or deletes one database row of the v2 API's state.
+    V2(v2::V2Row),
 }
 
-/// One thing that a watcher may have to know.
+/// A change that watchers may need to see.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Event {
+pub enum StateEvent {
     /// A key was written.
     Put(KeyValue),
-    /// A key was deleted, at this revision.
+    /// A key was deleted. The fields are the key and the revision of the deletion.
     Delete(Bytes, i64),
-    /// Something about auth changed; the state after the change is the one to check open watches against.
+    /// The auth store changed. Open watches must be rechecked against the state after the change.
     AuthChanged,
 }
 
-/// Why an entry was refused, or a read. One variant for each reason that a caller can act on; `api/grpc/status.rs` gives
-/// each etcd's code and text.
+/// Reason why the state machine rejected a log entry or a read. There is one variant for each reason that a caller can
+/// act on. `api/grpc/status.rs` maps each to etcd's code and text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
-    /// No identity, or an empty name.
+    /// The caller is anonymous, or a user name is empty.
     #[error("user name is empty")]
     UserEmpty,
-    /// The credential has died since the request was resolved.
+    /// The caller's token is no longer valid. It expired or was revoked after the receiving member looked it up.
     #[error("invalid auth token")]
     InvalidAuthToken,
-    /// An auth change was applied since the caller was resolved.
+    /// The caller's JWT carries an outdated auth revision. Users, roles or permissions have changed since the JWT was
+    /// issued.
     #[error("revision of auth store is old")]
     AuthOldRevision,
-    /// The caller lacks the right.
+    /// The caller lacks a required permission.
     #[error("permission denied")]
     PermissionDenied,
-    /// AuthEnable without a user `root`.
+    /// AuthEnable was called, but the user `root` does not exist.
     #[error("root user does not exist")]
     RootUserNotExist,
-    /// AuthEnable while `root` lacks the role.
+    /// AuthEnable was called, but the user `root` lacks the role `root`.
     #[error("root user does not have root role")]
     RootRoleNotExist,
-    /// UserAdd of a known name.
+    /// UserAdd named a user that already exists.
     #[error("user name already exists")]
     UserAlreadyExist,
-    /// No such user.
+    /// The user does not exist.
     #[error("user name not found")]
     UserNotFound,
-    /// RoleAdd of a known name.
+    /// RoleAdd named a role that already exists.
     #[error("role name already exists")]
     RoleAlreadyExist,
-    /// No such role.
+    /// The role does not exist.
     #[error("role name not found")]
     RoleNotFound,
-    /// RoleAdd of an empty name.
+    /// RoleAdd was called with an empty name.
     #[error("role name is empty")]
     RoleEmpty,
-    /// Unknown user or wrong password, indistinguishably.
+    /// The user is unknown or the password is wrong. The two cases are deliberately indistinguishable.
     #[error("authentication failed, invalid user ID or password")]
     AuthFailed,
-    /// Login of a user that has no password.
+    /// A user without a password tried to log in.
     #[error("authentication failed, password was given for no password user")]
     NoPasswordUser,
-    /// Login while auth is off.
+    /// A login was attempted while auth is disabled.
     #[error("authentication is not enabled")]
     AuthNotEnabled,
-    /// Login while as many tokens live as there may be.
+    /// A login would exceed the limit on the total number of simple tokens.
     #[error("too many requests")]
     TooManyTokens,
-    /// A protected name, or a range that holds no key.
+    /// The request is one that etcd forbids. Either it would remove the `root` user or the `root` role while they are
+    /// protected, or it would grant a permission on an empty key range.
     #[error("invalid auth management")]
     InvalidAuthMgmt,
-    /// RoleGrantPermission without a permission.
+    /// RoleGrantPermission was called without a permission.
     #[error("permission not given")]
     PermissionNotGiven,
-    /// UserRevokeRole of a role that the user does not hold.
+    /// UserRevokeRole named a role that the user does not hold.
     #[error("role is not granted to the user")]
     RoleNotGranted,
-    /// RoleRevokePermission of a permission that the role does not hold.
+    /// RoleRevokePermission named a permission that the role does not have.
     #[error("permission is not granted to the role")]
     PermissionNotGranted,
-    /// `ignore_value` or `ignore_lease` on a key that does not exist.
+    /// A put used `ignore_value` or `ignore_lease` on a key that does not exist.
     #[error("key not found")]
     KeyNotFound,
-    /// A lease that does not exist.
+    /// The lease does not exist.
     #[error("requested lease not found")]
     LeaseNotFound,
-    /// LeaseGrant of a known id.
+    /// LeaseGrant used an id that already exists.
     #[error("lease already exists")]
     LeaseExists,
-    /// LeaseGrant for longer than etcd grants.
+    /// LeaseGrant requested a TTL above etcd's maximum.
     #[error("too large lease TTL")]
     LeaseTtlTooLarge,
-    /// A member that does not exist, or does no more.
+    /// The member does not exist or has been removed.
     #[error("member not found")]
     MemberNotFound,
-    /// MemberAdd of a known id.
+    /// MemberAdd used the id of a current or removed member.
     #[error("member ID already exist")]
     MemberExists,
-    /// A peer URL that another member has.
+    /// Another member already uses the peer URL.
     #[error("Peer URLs already exists")]
     PeerUrlExists,
-    /// MemberPromote of a voter.
+    /// MemberPromote named a member that is already a voter.
     #[error("can only promote a learner member")]
     NotALearner,
-    /// MemberAdd of one learner too many.
+    /// MemberAdd would exceed the maximum number of learners.
     #[error("too many learner members in cluster")]
     TooManyLearners,
-    /// After the change, those that have started would be no majority.
+    /// The membership change was rejected as unsafe. After the change, the voters that have ever started would be too
+    /// few to form a quorum.
     #[error("re-configuration failed due to not enough started members")]
     NotEnoughStarted,
-    /// A member's store has grown as far as it may.
+    /// A member's store has reached its size quota.
     #[error("mvcc: database space exceeded")]
     NoSpace,
-    /// A member's data is not that of the others.
+    /// A member's data differs from that of the other members.
     #[error("corrupt cluster")]
     Corrupt,
-    /// A read at a revision that has been compacted away.
+    /// The requested revision has been compacted.
     #[error("required revision has been compacted")]
     Compacted,
-    /// A read at a revision that does not exist yet.
+    /// The requested revision does not exist yet.
     #[error("required revision is a future revision")]
     FutureRevision,
 }

@@ -1,138 +1,143 @@
-//! Why the store cannot be used.
+//! Error type of the storage layer.
 
 use crate::platform::REPLACE;
 use crate::state::Version;
 use std::io;
 
-/// Why the store could not be opened, read or written.
+/// An error from opening, reading or writing the store.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The store was written by an earlier version, before the first release.
+    /// The store's format version is too old: it predates the first release.
     #[error(
-        "the store has format {found}, which only versions before the first release wrote; this version reads format \
+        "the store has format version {found}, which predates the first release; this server reads format version \
          {known}: {REPLACE}"
     )]
     OlderFormat {
-        /// The store's format.
+        /// Format version of the store.
         found: u32,
-        /// The format that this version reads.
+        /// The format version that this server reads.
         known: u32,
     },
-    /// The store was written by a later version.
-    #[error("the store has format {found}; this version reads formats up to {known}")]
-    NewerFormat {
-        /// The store's format.
-        found: u32,
-        /// The newest format that this version reads.
-        known: u32,
-    },
-    /// The store was written by a later version, which says so.
+    /// The store has a newer format than this version supports.
     #[error(
-        "the store has format {found}, and version {writer} of the server wrote it; this is version {}, which reads formats up to \
-         {known}: install that version, or a later one",
+        "the store has format version {found}, but this server only reads formats up to {known}"
+    )]
+    NewerFormat {
+        /// Format version of the store.
+        found: u32,
+        /// The newest format version that this server reads.
+        known: u32,
+    },
+    /// The store has a newer format than this server supports. The store also records the version of the server that
+    /// wrote it, so the error can name that version.
+    #[error(
+        "the store has format {found} and was written by server version {writer}; this is version {}, which reads \
+         formats up to {known}: install the version that wrote the store, or a later one",
         Version::CURRENT
     )]
     NewerVersion {
-        /// The store's format.
+        /// Format version of the store.
         found: u32,
-        /// The newest format that this version reads.
+        /// The newest format version that this server reads.
         known: u32,
-        /// Who wrote it.
+        /// The server version that wrote the store.
         writer: Version,
     },
-    /// The store is new, and nobody says whose it is to be.
-    #[error("the store is new, and has no owner yet")]
+    /// The store is new and cannot be initialised yet. Either the cluster id is unknown, or the peers have not yet
+    /// confirmed that this member has never run before.
+    #[error("the store is new and is not assigned to a cluster member yet")]
     Unclaimed,
     /// The store belongs to another cluster.
     #[error(
-        "the store belongs to cluster {found:016x}, not to {expected:016x}, and to a member with another --name and another \
-         --initial-advertise-peer-urls"
+        "the store belongs to cluster {found:016x}, not to cluster {expected:016x}. The stored member's name does \
+         not match --name, and its peer URLs do not match --initial-advertise-peer-urls"
     )]
     ForeignCluster {
-        /// The store's cluster.
+        /// Cluster id recorded in the store.
         found: u64,
-        /// The configured cluster.
+        /// Cluster id from the configuration.
         expected: u64,
     },
     /// The store belongs to another member.
     #[error(
-        "the store belongs to member {found:016x}, not to {expected:016x}, and that one has another --name and another \
-         --initial-advertise-peer-urls"
+        "the store belongs to member {found:016x}, not to member {expected:016x}. The stored member's name does \
+         not match --name, and its peer URLs do not match --initial-advertise-peer-urls"
     )]
     ForeignMember {
-        /// The store's member.
+        /// Member id recorded in the store.
         found: u64,
-        /// The configured member.
+        /// Member id from the configuration.
         expected: u64,
     },
-    /// Commits that were durable are not there any more.
+    /// The store has rolled back: it lacks transactions that the separate commit counter file records as durable.
     #[error(
-        "the store has lost {missing} commits: it holds {found}, and {noted} were durable. Its file or its journal is damaged, \
-         missing, or an older copy. What this member has promised is gone, so it must not serve with it: restore the newest files, \
-         or {REPLACE}"
+        "the store has lost {missing} commits: its latest commit is number {found}, but commit number {noted} had \
+         already been made durable. The store or its journal is damaged, missing, or an older copy. This member has \
+         lost acknowledged writes and must not serve: restore the newest files, or {REPLACE}"
     )]
     LostCommits {
-        /// Number of the store's newest commit.
+        /// Number of the store's latest commit.
         found: u64,
-        /// Number of the newest commit that was durable.
+        /// Number of the latest durable commit, according to the commit counter.
         noted: u64,
-        /// How many are missing.
+        /// Number of missing commits.
         missing: u64,
     },
-    /// There is no store where one was.
+    /// The store is missing, although the commit counter file shows that a store existed.
     #[error(
-        "the store is gone: {commits} commits of it were durable. What this member has promised is gone with it: restore \
-         it, or {REPLACE}"
+        "the store is missing, although {commits} commits were durable. This member has lost acknowledged writes: \
+         restore the store, or {REPLACE}"
     )]
     LostStore {
-        /// Number of the newest commit that was durable.
+        /// Number of the latest durable commit, according to the commit counter.
         commits: u64,
     },
-    /// Nothing says whether the store is complete.
+    /// The commit counter is missing or damaged, so the store cannot be checked for lost commits.
     #[error(
-        "the file that counts the store's commits is {what}, so nobody knows whether the store has them all: restore it, or \
-         {REPLACE}"
+        "the commit counter file, member.commits, is {what}, so the store cannot be checked for lost commits: \
+         restore it, or {REPLACE}"
     )]
     Uncounted {
-        /// How it is.
+        /// The problem with the commit counter file: either "missing" or "damaged".
         what: &'static str,
     },
-    /// The journal is not the one that the store was written beside.
+    /// The write-ahead log (journal) does not match the store: it is missing, older, newer or from another store.
     #[error(
-        "the journal, member.journal, {how} the store, member.redb: what this member has promised last may be in neither. Restore \
-         both files from the same moment, or {REPLACE}"
+        "the journal, member.journal, {how} the store, member.redb: the latest acknowledged writes may be in \
+         neither file. Restore both files from the same point in time, or {REPLACE}"
     )]
     OtherJournal {
-        /// How it relates to the store.
+        /// Words that the error message inserts between "the journal" and "the store", such as "is older than".
         how: &'static str,
     },
-    /// The file of large values is not the one that the store was written beside.
+    /// The blob file, which holds large values, is damaged or older than the store.
     #[error(
-        "the file of large values, member.blobs, is damaged or older than the store, member.redb: it lacks the last value that was \
-         written. Restore both files from the same moment, or {REPLACE}"
+        "the file of large values, member.blobs, is damaged or older than the store, member.redb: the last large \
+         value that was written is missing from member.blobs. Restore both files from the same point in time, or \
+         {REPLACE}"
     )]
     OtherBlobs,
-    /// The file that counts commits belongs to another store.
+    /// The commit counter file belongs to another store.
     #[error(
-        "the file that counts commits is that of store {found:016x}, the store is {expected:016x}: restore both from the \
-         same moment, or {REPLACE}"
+        "the commit counter file, member.commits, belongs to store {found:016x}, but this is store \
+         {expected:016x}: restore both from the same point in time, or {REPLACE}"
     )]
     ForeignCounter {
-        /// The store that it counts for.
+        /// Store id recorded in the counter file.
         found: u64,
-        /// The store.
+        /// Id of this store.
         expected: u64,
     },
-    /// The store contradicts itself, or holds what no version wrote.
+    /// The store is inconsistent, or contains data that no version of the server writes.
     #[error("the store is corrupt: {what}; restore it, or {REPLACE}")]
     Corrupt {
-        /// What is wrong.
+        /// Description of the corruption.
         what: String,
     },
-    /// What was to be staged is no row of any table.
-    #[error("what came with a snapshot is no row of any table")]
+    /// A row of a received snapshot has an invalid key, checksum or encoding.
+    #[error("the snapshot contains an invalid row")]
     NotARow,
-    /// The disk, or the database on it, failed.
+    /// The disk or redb reported an error.
     #[error("the store failed: {0}")]
     Failed(#[source] Box<redb::Error>),
 }
@@ -147,8 +152,8 @@ impl From<redb::Error> for StorageError {
     fn from(error: redb::Error) -> Self {
         match error {
             redb::Error::Corrupted(what) => StorageError::Corrupt { what },
-            // The disk answered, but not with what a database has.
-            redb::Error::Io(error) if is_about_content(&error) => {
+            // The read itself succeeded, but the data is not a valid database.
+            redb::Error::Io(error) if indicates_corruption(&error) => {
                 StorageError::corrupt(error.to_string())
             }
             other => StorageError::Failed(Box::new(other)),
@@ -156,14 +161,14 @@ impl From<redb::Error> for StorageError {
     }
 }
 
-fn is_about_content(error: &io::Error) -> bool {
+fn indicates_corruption(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
     )
 }
 
-/// redb has one error type for each kind of call; here they are one.
+/// Converts each of redb's per-operation error types into a `StorageError`.
 macro_rules! from_redb {
     ($($error:ident),*) => {
         $(impl From<redb::$error> for StorageError {

@@ -1,8 +1,9 @@
-//! Opening a store: whose it is, and what it says.
+//! Loads a store at startup: checks its owner and format, and reads and validates its contents.
 
 use super::blobs::{BlobRef, split};
 use super::entry::decode_entry_row;
-use super::sealed::{RowKey, SealedTable, unseal};
+use super::revision_gaps::check_history;
+use super::row_checksum::{ChecksummedTable, PrintableTableKey, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, KV_STAGED, LEASES, LOG, MEMBER_KEY, MEMBERS, META,
@@ -10,9 +11,9 @@ use super::tables::{
     VERSION_KEY,
 };
 use super::version::{decode_version, size_of_version};
-use super::{LogSize, StorageError, record};
+use super::{RaftLogSizeTracker, StorageError, record};
 use crate::state::{
-    Image, KvRecord, KvRevision, MemberRecord, Meta, RoleName, UserName, Version, v2,
+    KvRecord, KvRevision, MemberRecord, RoleName, StateImage, StateMeta, UserName, Version, v2,
 };
 use crate::wire::row_from_bytes;
 use bytes::Bytes;
@@ -23,116 +24,145 @@ use redb::{
 };
 use std::collections::BTreeMap;
 
-/// Whose store it is.
+/// The cluster and the member that a store is expected to belong to. It also holds the initial contents to write if the
+/// store is new.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Identity<'a> {
-    /// The cluster; 0 for a member that joined it, whose store alone knows.
+pub(crate) struct ExpectedStoreIdentity<'a> {
+    /// Id of the cluster that the store is expected to belong to. It is 0 if the member joined an existing cluster.
+    /// Such a member reads the cluster id from its store.
     pub(crate) cluster_id: u64,
-    /// The member.
+    /// Member id.
     pub(crate) member_id: u64,
-    /// Every member that the cluster is created with, by id; used when the store is created, and stored from then on.
+    /// The cluster's initial members, by id. They are written to a new store. An existing store uses its stored
+    /// membership instead.
     pub(crate) members: &'a [(u64, MemberRecord)],
-    /// What the cluster's version is at first, likewise.
+    /// The initial cluster version, written to a new store.
     pub(crate) version: Version,
-    /// Whether a new store may be created: not before others were asked whether this member has run before.
-    pub(crate) may_begin: bool,
-    /// What the store is called if it is created now. No two stores may share it.
+    /// Whether a new store may be created. This is false until the peers have confirmed that this member has never run
+    /// before. That confirmation rules out that the member had a store earlier and lost it.
+    pub(crate) may_create: bool,
+    /// Store id to use if the store is created. It must be unique among all stores.
     pub(crate) new_store_id: u64,
 }
 
-/// What a store says when it is opened.
+/// The state that is read from a store when it is opened.
 #[derive(Debug)]
-pub(crate) struct Loaded {
-    /// Whose it is.
+pub(crate) struct LoadedStore {
+    /// Id of the cluster that owns the store.
     pub(crate) cluster_id: u64,
-    /// Which member's.
+    /// Id of the member that owns the store.
     pub(crate) member_id: u64,
-    /// The replicated state, without values.
-    pub(crate) image: Image,
+    /// The replicated state. The values of the keys are not included.
+    pub(crate) image: StateImage,
     /// Term, vote and commit index.
     pub(crate) hard_state: HardState,
-    /// Who votes and who learns.
+    /// The voters and learners.
     pub(crate) conf_state: ConfState,
     /// First index of the log.
     pub(crate) first_index: u64,
-    /// Last index of the log; `first_index - 1` if it is empty.
+    /// Last index of the log, or `first_index - 1` if the log is empty.
     pub(crate) last_index: u64,
-    /// Where each term begins in the log, in order. If the log has been truncated, the entry before its first comes
-    /// first, as if its term began there.
+    /// The index at which each term of the raft log starts, as `(first log index, term)` pairs in log order.
+    ///
+    /// If the start of the log has been truncated, the first pair holds the index and term of the last removed entry.
+    /// That index is `first_index - 1`, even if the term really started earlier.
     pub(crate) terms: Vec<(u64, u64)>,
-    /// Bytes of its entries.
-    pub(crate) log_size: LogSize,
-    /// Which store it is.
+    /// Approximate total size in bytes of the raft log's entries.
+    pub(crate) log_size: RaftLogSizeTracker,
+    /// Unique id of the store.
     pub(crate) store_id: u64,
-    /// Number of its newest transaction.
+    /// Sequence number of the store's latest database transaction. This is not raft's commit index.
     pub(crate) commit: u64,
-    /// Number of the newest transaction that store and journal still had when they were opened; opening makes one more.
-    pub(crate) found: u64,
-    /// Whether a journal was there before the store was.
-    pub(crate) orphaned: bool,
-    /// Whether it has been created just now.
+    /// Sequence number of the latest database transaction that was found at startup, either in the store or in its
+    /// write-ahead log (journal). Opening the store commits one more transaction, which this number does not count.
+    pub(crate) recovered_commit: u64,
+    /// Whether a write-ahead log (journal) with earlier writes was found without its store, so that a new store had to
+    /// be created. This means that the previous store file was lost.
+    pub(crate) has_orphaned_journal: bool,
+    /// Whether the store did not exist and was created while opening.
     pub(crate) created: bool,
-    /// Bytes of all versions of keys.
-    pub(super) kept: u64,
+    /// Total size in bytes of all stored versions of all keys.
+    pub(super) kv_bytes: u64,
 }
 
-/// What tells which journal belongs to a store, and what of it.
+/// A store's record of how far it has committed and synced its database transactions. The record is used for two
+/// decisions when the store is opened: whether a write-ahead log (journal) belongs to this store, and which records of
+/// that journal must be replayed.
 #[derive(Clone, Copy)]
-pub(super) struct Newest {
+pub(super) struct StoreCommitProgress {
     pub(super) store_id: u64,
-    /// Number of the newest transaction; 0 if nothing has been stored yet.
+    /// Sequence number of the store's latest database transaction, or 0 for a new store.
     pub(super) commit: u64,
-    /// Number of the newest one after which the store was synced.
+    /// Sequence number of the database transaction at which the store was last synced to disk. Every such sync starts a
+    /// new run of records in the write-ahead log. That run is called a generation, and this number identifies it.
     pub(super) generation: u64,
-    /// Number of the newest one that the journal must know of; 0 if the store does not say.
+    /// Sequence number of a database transaction that the write-ahead log (journal) is known to have reached. A journal
+    /// that ends before this transaction is an outdated copy. The value is 0 if the store does not record this number.
     pub(super) journaled: u64,
-    /// What the file of large values must have.
-    pub(super) witness: Option<BlobRef>,
+    /// Location of the last large value (blob) that was written before the store was last synced. Large values are kept
+    /// in a separate file. If that file lacks this value, the file is an outdated copy.
+    pub(super) last_synced_blob: Option<BlobRef>,
 }
 
-impl Newest {
-    /// Whether the store says what the files beside it must have. Versions that do not know of it leave older numbers there.
-    fn knows_others(self) -> bool {
+impl StoreCommitProgress {
+    /// Returns whether the store has up-to-date information about its two side files: the write-ahead log (journal) and
+    /// the file of large values. That information says what each file must at least contain.
+    ///
+    /// Returns `false` if the store was last synced by an older server version, because older versions do not update
+    /// `journaled`.
+    fn tracks_side_files(self) -> bool {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Whether the journal that knows of transaction `newest` can be the store's. `is_known` says whether it has anything of the
-    /// store's generation.
-    pub(super) fn allows(self, is_known: bool, newest: u64) -> bool {
-        !self.knows_others() || is_known && newest >= self.journaled
+    /// Returns whether a write-ahead log (journal) can belong to this store.
+    ///
+    /// `newest` is the sequence number of the latest transaction in the journal. `has_generation` says whether the
+    /// journal contains a record or marker of the store's current generation. A generation is the run of journal
+    /// records that begins when the store is synced.
+    pub(super) fn accepts_journal(self, has_generation: bool, newest: u64) -> bool {
+        !self.tracks_side_files() || has_generation && newest >= self.journaled
     }
 }
 
-/// How far the store has come.
-pub(super) fn newest(database: &Database, identity: &Identity<'_>) -> Result<Newest, StorageError> {
+/// Reads how far the store has committed and synced its database transactions. First checks that the store has a
+/// supported format and belongs to this member.
+pub(super) fn read_position(
+    database: &Database,
+    identity: &ExpectedStoreIdentity<'_>,
+) -> Result<StoreCommitProgress, StorageError> {
     let store = database.begin_read()?;
     let meta = match store.open_table(META) {
         Ok(meta) if meta.get(FORMAT_KEY)?.is_some() => MetaTable(meta),
         Ok(_) | Err(TableError::TableDoesNotExist(_)) => {
-            return Ok(Newest {
+            return Ok(StoreCommitProgress {
                 store_id: identity.new_store_id,
                 commit: 0,
                 generation: 0,
                 journaled: 0,
-                witness: None,
+                last_synced_blob: None,
             });
         }
         Err(other) => return Err(other.into()),
     };
-    // Nothing may be put into somebody else's store.
+    // Check the owner first, so that nothing is written to another member's store.
     check_identity(&store, &meta, identity)?;
-    let newest = Newest {
+    let position = StoreCommitProgress {
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
         generation: meta.number(GENERATION_KEY)?,
-        journaled: meta.number_if_any(JOURNALED_KEY)?,
-        witness: meta.witness()?,
+        journaled: meta.number_or_zero(JOURNALED_KEY)?,
+        last_synced_blob: meta.last_synced_blob()?,
     };
-    let witness = newest.witness.filter(|_| newest.knows_others());
-    Ok(Newest { witness, ..newest })
+    let witness = position
+        .last_synced_blob
+        .filter(|_| position.tracks_side_files());
+    Ok(StoreCommitProgress {
+        last_synced_blob: witness,
+        ..position
+    })
 }
 
-/// Index of the last entry of the log.
+/// Returns the index of the last log entry.
 pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
     let store = database.begin_read()?;
     match store.open_table(LOG)?.last()? {
@@ -143,27 +173,30 @@ pub(super) fn last_index(database: &Database) -> Result<u64, StorageError> {
     }
 }
 
-/// Reads everything, and checks that it fits together. Values and log entries are not kept. Gives the blobs that rows refer to as
-/// well, none of which is read.
+/// Reads the whole store and checks its consistency. The values of keys and the raft log entries are not kept in
+/// memory.
+///
+/// Returns the loaded state, and the locations of all large values (blobs) that the store refers to. The large values
+/// themselves are not read.
 pub(super) fn load(
     database: &Database,
-    found: u64,
+    recovered_commit: u64,
     created: bool,
-) -> Result<(Loaded, Vec<BlobRef>), StorageError> {
+) -> Result<(LoadedStore, Vec<BlobRef>), StorageError> {
     let store = database.begin_read()?;
     let meta = MetaTable::open(&store)?;
     let first_index = meta.number(FIRST_INDEX_KEY)?;
     if first_index == 0 {
-        return Err(StorageError::corrupt("the log begins at 0"));
+        return Err(StorageError::corrupt("the first log index is 0"));
     }
     let before = (first_index > 1)
         .then(|| Ok::<_, StorageError>((first_index - 1, meta.number(PREVIOUS_TERM_KEY)?)))
         .transpose()?;
     let mut used = staged_blobs(&store)?;
-    used.extend(meta.witness()?);
+    used.extend(meta.last_synced_blob()?);
     let (last_index, terms, log_size) = scan_log(&store, first_index, before, &mut used)?;
-    let (image, kept) = stored_image(&store, &mut used)?;
-    let loaded = Loaded {
+    let (image, kv_bytes) = stored_image(&store, &mut used)?;
+    let loaded = LoadedStore {
         cluster_id: meta.number(CLUSTER_KEY)?,
         member_id: meta.number(MEMBER_KEY)?,
         conf_state: record::conf_state(&image.members),
@@ -175,118 +208,63 @@ pub(super) fn load(
         log_size,
         store_id: meta.number(STORE_ID_KEY)?,
         commit: meta.number(COMMIT_KEY)?,
-        found,
-        orphaned: false,
+        recovered_commit,
+        has_orphaned_journal: false,
         created,
-        kept,
+        kv_bytes,
     };
     check_indices(&loaded)?;
     check_history(&loaded.image)?;
     Ok((loaded, used))
 }
 
-/// What the state says it has applied must be in the log, or before it.
-fn check_indices(loaded: &Loaded) -> Result<(), StorageError> {
+/// Checks that the stored applied index and applied term are consistent with raft's commit index and with the raft log.
+fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
     let (first, last) = (loaded.first_index, loaded.last_index);
     let commit = loaded.hard_state.commit;
-    let Meta {
+    let StateMeta {
         applied_index: applied,
         applied_term,
         ..
     } = loaded.image.meta;
     if applied > commit {
         return Err(StorageError::corrupt(format!(
-            "applied up to {applied}, committed up to {commit}"
+            "applied index {applied} is above commit index {commit}"
         )));
     }
     if commit > last {
         return Err(StorageError::corrupt(format!(
-            "committed up to {commit}, the log ends at {last}"
+            "commit index {commit} is above the last log index {last}"
         )));
     }
     if applied + 1 < first {
         return Err(StorageError::corrupt(format!(
-            "applied up to {applied}, the log begins at {first}"
+            "the applied index is {applied}, but the log begins at {first}, so entries that must still be applied \
+             are missing"
         )));
     }
-    let begun = loaded.terms.iter().rev();
-    let in_log = begun.clone().find(|(start, _)| *start <= applied);
+    let term_starts = loaded.terms.iter().rev();
+    let in_log = term_starts.clone().find(|(start, _)| *start <= applied);
     match in_log {
         Some((_, term)) if *term != applied_term => Err(StorageError::corrupt(format!(
-            "entry {applied} was applied with term {applied_term} and has term {term} in the log"
+            "log entry {applied} was applied with term {applied_term}, but has term {term} in the log"
         ))),
         Some(_) | None => Ok(()),
     }
 }
 
-/// Every revision that has not been compacted has its changes, counted from 0, and there is none beyond the newest.
-fn check_history(image: &Image) -> Result<(), StorageError> {
-    let mut revisions = Revisions::after(image.meta.compact_revision);
-    let kept = image.history.keys();
-    for at in kept.filter(|at| at.main > image.meta.compact_revision.max(1)) {
-        revisions.follow(*at)?;
-    }
-    let (newest, last) = (image.meta.kv_revision, revisions.newest());
-    if last != newest {
-        return Err(StorageError::corrupt(format!(
-            "the newest revision is {newest}, changes go up to {last}"
-        )));
-    }
-    Ok(())
-}
-
-/// Revisions that follow one another without a gap.
-pub(super) struct Revisions {
-    expected: KvRevision,
-}
-
-impl Revisions {
-    /// Those above the compacted one.
-    pub(super) fn after(compacted: i64) -> Revisions {
-        // Revision 1 is that of the empty store.
-        let main = compacted.max(1) + 1;
-        Revisions {
-            expected: KvRevision { main, sub: 0 },
-        }
-    }
-
-    /// Takes note of the next change.
-    ///
-    /// # Errors
-    /// [`StorageError::Corrupt`] if it leaves one out.
-    pub(super) fn follow(&mut self, at: KvRevision) -> Result<(), StorageError> {
-        let expected = self.expected;
-        let next = KvRevision {
-            main: expected.main + 1,
-            sub: 0,
-        };
-        if at != expected && (at != next || expected.sub == 0) {
-            return Err(StorageError::corrupt(format!(
-                "revision {}.{} follows where {}.{} belongs",
-                at.main, at.sub, expected.main, expected.sub
-            )));
-        }
-        self.expected = KvRevision {
-            sub: at.sub + 1,
-            ..at
-        };
-        Ok(())
-    }
-
-    /// The newest so far.
-    pub(super) fn newest(&self) -> i64 {
-        self.expected.main - i64::from(self.expected.sub == 0)
-    }
-}
-
-/// Refuses a store of another format, or of somebody else. The ids that flags give are those of a cluster that begins: once it has
-/// grown, or its members have moved, the same member is known by its name or its peer URL.
+/// Rejects a store that has an unsupported format or belongs to another cluster or member.
+///
+/// The expected cluster id and member id are computed from the command-line flags, in the same way as for a new
+/// cluster. An operator may update those flags after members have been added or moved. The computed ids then no longer
+/// match the stored ids. In that case, the store is still accepted if the member recorded in it has the configured name
+/// or one of the configured peer URLs.
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
-    identity: &Identity<'_>,
+    identity: &ExpectedStoreIdentity<'_>,
 ) -> Result<(), StorageError> {
-    // The format first: of a newer one, nothing else can be relied upon.
+    // Check the format first, because no other row of a newer format can be relied on.
     let (found, known) = (meta.format()?, FORMAT);
     if found > known {
         return Err(match meta.fixed(VERSION_KEY) {
@@ -310,10 +288,10 @@ fn check_identity(
         return Ok(());
     }
     let mut members = identity.members.iter();
-    let asked = members.find(|(id, _)| *id == identity.member_id);
+    let configured = members.find(|(id, _)| *id == identity.member_id);
     let stored = self::members(store)?.remove(&member.0);
-    if let (Some((_, asked)), Some(stored)) = (asked, &stored)
-        && asked.shares_name_or_url(stored)
+    if let (Some((_, configured)), Some(stored)) = (configured, &stored)
+        && configured.shares_name_or_url(stored)
     {
         return Ok(());
     }
@@ -325,26 +303,27 @@ fn check_identity(
     Err(StorageError::ForeignMember { found, expected })
 }
 
-/// Where each term begins.
-type Terms = Vec<(u64, u64)>;
+/// The first log index of each term, as `(index, term)` pairs.
+type TermStarts = Vec<(u64, u64)>;
 
-/// Finds the log's end and size and where each term begins, so that raft's questions about terms never need the disk.
+/// Scans the raft log. Returns the last index, the index at which each term starts, and the size of the log. The term
+/// starts are kept in memory, so that raft can look up the term of an entry without reading the disk.
 fn scan_log(
     store: &ReadTransaction,
     first_index: u64,
     before: Option<(u64, u64)>,
     used: &mut Vec<BlobRef>,
-) -> Result<(u64, Terms, LogSize), StorageError> {
+) -> Result<(u64, TermStarts, RaftLogSizeTracker), StorageError> {
     let mut last_index = first_index - 1;
-    let mut size = LogSize::default();
-    let mut terms: Terms = before.into_iter().collect();
+    let mut size = RaftLogSizeTracker::default();
+    let mut terms: TermStarts = before.into_iter().collect();
     for row in store.open_table(LOG)?.iter()? {
         let (index, value) = row?;
         let index = index.value();
-        let (entry, blob) = decode_entry_row(index, unseal(LOG, &index, value.value())?)?;
+        let (entry, blob) = decode_entry_row(index, verify_checksum(LOG, &index, value.value())?)?;
         if entry.index != last_index + 1 {
             return Err(StorageError::corrupt(format!(
-                "log entry {} follows {last_index}",
+                "the log has a gap: entry {} follows entry {last_index}",
                 entry.index
             )));
         }
@@ -352,7 +331,7 @@ fn scan_log(
             Some((_, term)) if *term == entry.term => {}
             Some((_, term)) if *term > entry.term => {
                 return Err(StorageError::corrupt(format!(
-                    "the term falls at log entry {}",
+                    "the term decreases at log entry {}",
                     entry.index
                 )));
             }
@@ -368,7 +347,8 @@ fn scan_log(
     Ok((last_index, terms, size))
 }
 
-/// What staged rows refer to.
+/// Returns the locations of the large values (blobs) of a staged snapshot. A staged snapshot is one that the member is
+/// receiving and has not installed yet.
 fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     match store.open_table(KV_STAGED) {
         Err(TableError::TableDoesNotExist(_)) => Ok(Vec::new()),
@@ -376,38 +356,39 @@ fn staged_blobs(store: &ReadTransaction) -> Result<Vec<BlobRef>, StorageError> {
     }
 }
 
-/// What the rows of a table refer to. Those that are damaged refer to nothing.
-pub(super) fn blobs_in<K: RowKey>(
+/// Returns the locations of the large values (blobs) that the rows of `table` refer to. Damaged rows are skipped.
+pub(super) fn blobs_in<K: PrintableTableKey>(
     table: &impl ReadableTable<K, &'static [u8]>,
-    sealed_as: SealedTable<K>,
+    checksum_table: ChecksummedTable<K>,
 ) -> Result<Vec<BlobRef>, StorageError> {
     let mut blobs = Vec::new();
     for row in table.iter()? {
         let (key, row) = row?;
-        let row = unseal(sealed_as, &key.value(), row.value()).and_then(split);
+        let row = verify_checksum(checksum_table, &key.value(), row.value()).and_then(split);
         blobs.extend(row.ok().and_then(|(blob, _)| blob));
     }
     Ok(blobs)
 }
 
-/// The replicated state of a store, and how many bytes its versions of keys take. The blobs among those go into `used`.
+/// Reads the replicated state from `store`. Returns the state, and the total size in bytes of all stored key versions.
+/// Large values (blobs) are kept in a separate file; the location of each one is appended to `used`.
 pub(super) fn stored_image(
     store: &ReadTransaction,
     used: &mut Vec<BlobRef>,
-) -> Result<(Image, u64), StorageError> {
+) -> Result<(StateImage, u64), StorageError> {
     let state = MetaTable::open(store)?.row(STATE_KEY)?;
     load_image(store, record::decode_meta(&state)?, used)
 }
 
-/// A transaction in which tables can be read.
-pub(super) trait Opens {
+/// A read or write transaction from which tables can be opened for reading.
+pub(super) trait ReadableTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
     ) -> Result<impl ReadableTable<K, &'static [u8]>, TableError>;
 }
 
-impl Opens for ReadTransaction {
+impl ReadableTransaction for ReadTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
@@ -416,7 +397,7 @@ impl Opens for ReadTransaction {
     }
 }
 
-impl Opens for WriteTransaction {
+impl ReadableTransaction for WriteTransaction {
     fn open<K: redb::Key + 'static>(
         &self,
         table: TableDefinition<'_, K, &'static [u8]>,
@@ -425,11 +406,15 @@ impl Opens for WriteTransaction {
     }
 }
 
-/// The replicated state whose small things are `meta`, without its versions of keys.
-pub(super) fn load_without_versions(store: &impl Opens, meta: Meta) -> Result<Image, StorageError> {
-    let mut image = Image {
+/// Reads the replicated state from `store`, but leaves out the versions of the keys. The state's metadata is not read
+/// from the store either: the result contains the given `meta`.
+pub(super) fn load_without_versions(
+    store: &impl ReadableTransaction,
+    meta: StateMeta,
+) -> Result<StateImage, StorageError> {
+    let mut image = StateImage {
         meta,
-        ..Image::default()
+        ..StateImage::default()
     };
     each_row(store, USERS, |name, row| {
         let user = record::decode_user(row)?;
@@ -455,34 +440,37 @@ pub(super) fn load_without_versions(store: &impl Opens, meta: Meta) -> Result<Im
     Ok(image)
 }
 
-/// The replicated state whose small things are `meta`, and the rest as [`stored_image`].
+/// Reads the replicated state in the same way as [`stored_image`], except for the state's metadata. The metadata is not
+/// read from the store: the result contains the given `meta`.
 pub(super) fn load_image(
-    store: &impl Opens,
-    meta: Meta,
+    store: &impl ReadableTransaction,
+    meta: StateMeta,
     used: &mut Vec<BlobRef>,
-) -> Result<(Image, u64), StorageError> {
-    let (mut kept, mut versions) = (0, Vec::new());
+) -> Result<(StateImage, u64), StorageError> {
+    let (mut kv_bytes, mut versions) = (0, Vec::new());
     let mut image = load_without_versions(store, meta)?;
     each_row(store, KV, |(main, sub), row| {
         let (main, sub) = (*main, *sub);
-        // Decoded from a borrowed row, key and value are copies of their own: the value's can be given back at once.
+        // Decoding from a borrowed row copies key and value separately, so the value's memory can be freed immediately.
         let (version, blob) = decode_version(row)?;
         let version = KvRecord {
             value: Bytes::new(),
             ..version
         };
-        kept += size_of_version(row, blob);
+        kv_bytes += size_of_version(row, blob);
         used.extend(blob);
         versions.push((KvRevision { main, sub }, version));
         Ok(())
     })?;
-    // They are in order, so the map is built without a search for each.
+    // The versions are sorted, so the map is built without a search per version.
     image.history = versions.into_iter().collect();
-    Ok((image, kept))
+    Ok((image, kv_bytes))
 }
 
-/// Members by id, and who has been one.
-pub(super) fn members(store: &impl Opens) -> Result<BTreeMap<u64, MemberRecord>, StorageError> {
+/// Reads the current and removed members, by id.
+pub(super) fn members(
+    store: &impl ReadableTransaction,
+) -> Result<BTreeMap<u64, MemberRecord>, StorageError> {
     let mut members = BTreeMap::new();
     each_row(store, MEMBERS, |id, row| {
         members.insert(*id, record::decode_member(row)?);
@@ -491,30 +479,31 @@ pub(super) fn members(store: &impl Opens) -> Result<BTreeMap<u64, MemberRecord>,
     Ok(members)
 }
 
-/// What the v2 API keeps; nothing where there is no such table.
-fn v2_image(store: &impl Opens) -> Result<v2::Image, StorageError> {
-    let mut image = v2::Image::default();
+/// Reads the stored state of the v2 API. Returns an empty state if the store has no v2 table.
+fn v2_image(store: &impl ReadableTransaction) -> Result<v2::V2StateImage, StorageError> {
+    let mut image = v2::V2StateImage::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
         return Ok(image);
     }
     each_row(store, V2, |key, row| {
         let row = row_from_bytes(key, row);
-        let row = row.ok_or_else(|| StorageError::corrupt("a row of `v2` cannot be decoded"))?;
+        let row =
+            row.ok_or_else(|| StorageError::corrupt("a row of table `v2` cannot be decoded"))?;
         image.put(row);
         Ok(())
     })?;
     Ok(image)
 }
 
-fn each_row<K: RowKey>(
-    store: &impl Opens,
-    table: SealedTable<K>,
+fn each_row<K: PrintableTableKey>(
+    store: &impl ReadableTransaction,
+    table: ChecksummedTable<K>,
     mut take: impl FnMut(&K::SelfType<'_>, &[u8]) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
     for row in store.open(table)?.iter()? {
         let (key, stored) = row?;
         let key = key.value();
-        take(&key, unseal(table, &key, stored.value())?)?;
+        take(&key, verify_checksum(table, &key, stored.value())?)?;
     }
     Ok(())
 }
@@ -527,18 +516,20 @@ impl MetaTable {
     }
 
     pub(super) fn row(&self, key: &str) -> Result<Vec<u8>, StorageError> {
-        Ok(unseal(META, &key, &self.stored(key)?)?.to_vec())
+        Ok(verify_checksum(META, &key, &self.raw_row(key)?)?.to_vec())
     }
 
-    fn stored(&self, key: &str) -> Result<Vec<u8>, StorageError> {
+    fn raw_row(&self, key: &str) -> Result<Vec<u8>, StorageError> {
         let row = self.0.get(key)?;
-        let row = row.ok_or_else(|| StorageError::corrupt(format!("the store has no `{key}`")))?;
+        let row = row.ok_or_else(|| {
+            StorageError::corrupt(format!("row `{key}` is missing from table `meta`"))
+        })?;
         Ok(row.value().to_vec())
     }
 
     fn format(&self) -> Result<u32, StorageError> {
-        match self.stored(FORMAT_KEY)?.as_slice() {
-            // Before there were checksums.
+        match self.raw_row(FORMAT_KEY)?.as_slice() {
+            // Format 1 has no row checksums.
             [0, 0, 0, 1] => Ok(1),
             _ => Ok(u32::from_be_bytes(self.fixed(FORMAT_KEY)?)),
         }
@@ -548,7 +539,9 @@ impl MetaTable {
         let row = self.row(key)?;
         let length = row.len();
         row.try_into().map_err(|_| {
-            StorageError::corrupt(format!("`{key}` has {length} bytes instead of {N}"))
+            StorageError::corrupt(format!(
+                "row `{key}` of table `meta` has {length} bytes instead of {N}"
+            ))
         })
     }
 
@@ -556,16 +549,17 @@ impl MetaTable {
         Ok(u64::from_be_bytes(self.fixed(key)?))
     }
 
-    /// What the file of large values must have.
-    fn witness(&self) -> Result<Option<BlobRef>, StorageError> {
+    /// Reads the location of the last large value (blob) that was written before the store was last synced. Large
+    /// values are kept in a separate file. If that file lacks this value, the file is an outdated copy.
+    fn last_synced_blob(&self) -> Result<Option<BlobRef>, StorageError> {
         match self.0.get(BLOBS_KEY)? {
             Some(_) => Ok(split(&self.row(BLOBS_KEY)?)?.0),
             None => Ok(None),
         }
     }
 
-    /// 0 if nobody has written it.
-    fn number_if_any(&self, key: &str) -> Result<u64, StorageError> {
+    /// Reads the number stored under `key`, or returns 0 if the row does not exist.
+    fn number_or_zero(&self, key: &str) -> Result<u64, StorageError> {
         match self.0.get(key)? {
             Some(_) => self.number(key),
             None => Ok(0),
@@ -574,6 +568,6 @@ impl MetaTable {
 
     pub(super) fn raft<M: protobuf::Message>(&self, key: &str) -> Result<M, StorageError> {
         M::parse_from_bytes(&self.row(key)?)
-            .map_err(|e| record::unreadable(&format!("`{key}`"), &e))
+            .map_err(|e| record::decode_error(&format!("`{key}`"), &e))
     }
 }

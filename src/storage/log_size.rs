@@ -1,58 +1,75 @@
-//! How many bytes the entries of a log take: to within a megabyte, so that a few numbers say it of any log.
+//! Tracks the size of the raft log to within about a megabyte. It keeps one sample per megabyte instead of the size of
+//! every entry, so it needs little memory.
 
 use std::collections::VecDeque;
 
-/// Bytes from one mark to the next.
-const STEP: u64 = 1 << 20;
+/// Number of bytes by which the raft log must grow before `RaftLogSizeTracker` records another sample of the log's cumulative
+/// size.
+const SAMPLE_BYTES: u64 = 1 << 20;
 
-/// See the module's description.
+/// Tracks the approximate size of the raft log in bytes. Instead of the size of every entry, it records the log's
+/// cumulative size about once per megabyte.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LogSize {
-    /// Of all entries that were ever counted.
+pub(crate) struct RaftLogSizeTracker {
+    /// Total size in bytes of all log entries that have been added so far. It includes the entries that have since been
+    /// truncated.
     total: u64,
-    /// Of those that are gone.
-    gone: u64,
-    /// Indices, and what the entries up to there took with all before them.
-    marks: VecDeque<(u64, u64)>,
+    /// Total size in bytes of the entries that have been removed from the start of the raft log.
+    truncated: u64,
+    /// Samples of the raft log's cumulative size. Each sample holds a log index, and the total size in bytes of all
+    /// entries up to and including that index.
+    samples: VecDeque<(u64, u64)>,
 }
 
-impl LogSize {
-    /// Bytes of the entries that are left.
+impl RaftLogSizeTracker {
+    /// Returns the approximate size in bytes of the entries in the log.
     pub(crate) fn bytes(&self) -> u64 {
-        self.total - self.gone
+        self.total - self.truncated
     }
 
-    /// Takes note of an entry. It takes the place of those from its index on.
+    /// Adds a new log entry to the tracked size. The entry is at `index` and is `bytes` bytes long. If the log already
+    /// has entries at or after `index`, they are treated as overwritten.
     pub(crate) fn add(&mut self, index: u64, bytes: usize) {
-        while self.marks.pop_back_if(|(mark, _)| *mark >= index).is_some() {
-            self.total = self.marked();
+        while self
+            .samples
+            .pop_back_if(|(sample, _)| *sample >= index)
+            .is_some()
+        {
+            self.total = self.last_sample_bytes();
         }
         self.total += bytes as u64;
-        if self.total - self.marked() >= STEP {
-            self.marks.push_back((index, self.total));
+        if self.total - self.last_sample_bytes() >= SAMPLE_BYTES {
+            self.samples.push_back((index, self.total));
         }
     }
 
-    /// What the entries up to the last mark took.
-    fn marked(&self) -> u64 {
-        self.marks.back().map_or(self.gone, |(_, bytes)| *bytes)
+    /// Returns the cumulative size of the raft log, in bytes, that the most recent sample recorded. If there is no
+    /// sample, returns the size of the truncated entries.
+    fn last_sample_bytes(&self) -> u64 {
+        self.samples
+            .back()
+            .map_or(self.truncated, |(_, bytes)| *bytes)
     }
 
-    /// Takes note that the entries before `first` are gone.
-    pub(crate) fn forget_before(&mut self, first: u64) {
-        while let Some((_, bytes)) = self.marks.pop_front_if(|(index, _)| *index < first) {
-            self.gone = bytes;
+    /// Records that the entries before `first` have been truncated.
+    pub(crate) fn truncate_before(&mut self, first: u64) {
+        while let Some((_, bytes)) = self.samples.pop_front_if(|(index, _)| *index < first) {
+            self.truncated = bytes;
         }
     }
 
-    /// The first entry that stays if at most `bytes` are to stay.
+    /// Returns the index at which to truncate the raft log so that at most `bytes` bytes of entries remain. The entry
+    /// at that index is the first one to keep.
+    ///
+    /// Returns 0 if the log is already small enough. Also returns 0 if none of the recorded size samples gives a
+    /// suitable index.
     pub(crate) fn first_within(&self, bytes: u64) -> u64 {
         if self.bytes() <= bytes {
             return 0;
         }
         let enough = self.total - bytes;
-        let mark = self.marks.iter().find(|(_, before)| *before >= enough);
-        mark.map_or(0, |(index, _)| index + 1)
+        let sample = self.samples.iter().find(|(_, before)| *before >= enough);
+        sample.map_or(0, |(index, _)| index + 1)
     }
 }
 
@@ -61,15 +78,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_says_what_stays() {
-        let mut size = LogSize::default();
+    fn log_size_estimate_is_updated_by_appends_truncations_and_overwrites() {
+        let mut size = RaftLogSizeTracker::default();
         (1..=100).for_each(|index| size.add(index, 500_000));
         assert_eq!(size.bytes(), 50_000_000);
         let first = size.first_within(10_000_000);
         assert!((81..=84).contains(&first), "{first}");
-        size.forget_before(first);
+        size.truncate_before(first);
         assert!((8_000_000..=10_000_000).contains(&size.bytes()));
-        // The last ten again, half as long.
+        // Overwrite the last ten entries with entries of half the size.
         (91..=100).for_each(|index| size.add(index, 250_000));
         assert!((6_000_000..=8_000_000).contains(&size.bytes()), "{size:?}");
         assert_eq!(size.first_within(u64::MAX), 0);

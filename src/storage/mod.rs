@@ -1,24 +1,26 @@
-//! The on-disk format: redb tables for the raft log, the replicated state and the values, in one file, so that one
-//! transaction can hold everything that belongs together: new entries, hard state, what the committed entries wrote and
-//! the applied index. A journal beside it holds what must be durable at once, and a third file large values.
+//! The on-disk format. One redb file holds the tables for the raft log, the replicated state and the values, so that a
+//! single transaction can cover new entries, the hard state, the effects of committed entries and the applied index. A
+//! write-ahead log (the journal) holds what must be durable immediately, and a third file (the blob file) holds large
+//! values.
 //!
-//! Nothing here knows raft's rules, time or the network, and nothing waits: whoever commits durably awaits the disk's
-//! barrier before anyone is told.
+//! This module knows nothing of raft's rules, time or the network, and never waits for the disk. After committing a
+//! transaction that must be durable, the caller must await the disk sync (`barrier`) before it acknowledges anything.
 
 mod blobs;
-mod commits;
+mod commit_counter;
+mod defragment;
 mod error;
-mod guarded;
 mod journal;
 mod load;
 mod log_size;
-mod measured;
-mod opened;
+mod panic_guard;
 mod reader;
-mod rebuilt;
+mod revision_gaps;
 mod rows;
 mod snapshot;
+mod store_file;
 mod tables;
+mod tracked_backend;
 mod transaction;
 mod truncate;
 
@@ -26,66 +28,75 @@ mod truncate;
 mod tests;
 
 pub use error::StorageError;
-pub use reader::Reader;
-pub use snapshot::backup::{Backup, BackupError, BackupFile, BackupStatus};
+pub use reader::KvValueReader;
+pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};
 pub use snapshot::restore::RestoreError;
 
-pub(crate) use commits::Commits;
-pub(crate) use load::{Identity, Loaded};
-pub(crate) use log_size::LogSize;
-pub(crate) use rebuilt::Rebuilt;
+pub(crate) use commit_counter::CommitCounter;
+pub(crate) use defragment::DefragmentedStore;
+pub(crate) use load::{ExpectedStoreIdentity, LoadedStore};
+pub(crate) use log_size::RaftLogSizeTracker;
 pub(crate) use record::conf_state;
-pub(crate) use snapshot::{Place, Snapshot, part};
-pub(crate) use transaction::{Durability, Tables, Transaction};
+pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
+pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
-use crate::state::Image;
-use blobs::{Blobs, Closing};
-use guarded::Health;
+use crate::state::StateImage;
+use blobs::{BlobFile, BlobFileSyncGuard};
 use journal::Journal;
-use opened::Opened;
+use panic_guard::StoreHealth;
 use protobuf::Message as _;
 use raft::eraftpb::Entry;
 use redb::ReadableDatabase as _;
-use rows::{entry, in_order, record, sealed, version};
-use sealed::unseal;
+use row_checksum::verify_checksum;
+use rows::{bulk_insert, entry, record, row_checksum, version};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use transaction::Shared;
+use store_file::StoreFile;
+use transaction::SharedTransactionState;
 
-/// The open store; clones share it.
+pub use crate::deprecated::storage::*;
+
+/// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {
-    /// The first field, so that it is dropped first.
-    _closing: Arc<Closing>,
-    /// Changes when the store is built anew.
-    opened: Arc<Mutex<Arc<Opened>>>,
-    /// For redb's cache.
+    /// Guard that syncs the blob file, which holds the large values, when the guard is dropped. The guard is the first
+    /// field of the struct, so that it is dropped before the database.
+    _close_guard: Arc<BlobFileSyncGuard>,
+    /// The open database file. Defragmentation replaces it.
+    store_file: Arc<Mutex<Arc<StoreFile>>>,
+    /// Size of redb's cache in bytes.
     cache_bytes: usize,
-    shared: Shared,
-    health: Health,
+    shared: SharedTransactionState,
+    health: StoreHealth,
 }
 
 impl Storage {
-    /// Opens the store, puts back what only its journal has, and reads everything in it, keeping what is small. A new store
-    /// is marked with `identity`. What opening wrote is durable once the disk's next barrier has been awaited.
+    /// Opens the store, replays its write-ahead log (`journal`) and loads the replicated state. The values of the keys
+    /// are not loaded. If the store is new, it is initialised from `identity`. The writes that this function makes
+    /// become durable only with the next disk sync.
     ///
-    /// Every page and every row is checked, so this takes as long as it takes to read the file.
+    /// Every page and row is verified, so this takes as long as reading the whole file.
     ///
     /// # Errors
-    /// [`StorageError::OlderFormat`], [`StorageError::NewerFormat`], [`StorageError::ForeignCluster`] and
-    /// [`StorageError::ForeignMember`] for a store that is somebody else's, [`StorageError::Unclaimed`] for a new one that is to
-    /// say itself whose it is or may not be created yet, [`StorageError::OtherJournal`] and [`StorageError::OtherBlobs`] for one
-    /// whose files are not of the same moment, [`StorageError::Corrupt`] for one that contradicts itself, [`StorageError::Failed`] when the disk fails.
+    /// - [`StorageError::OlderFormat`] or [`StorageError::NewerFormat`] if the format is not supported.
+    /// - [`StorageError::ForeignCluster`] or [`StorageError::ForeignMember`] if the store belongs to another cluster or
+    ///   member.
+    /// - [`StorageError::Unclaimed`] if the store is new but cannot be initialised. This happens if `identity` has no
+    ///   cluster id, or if `identity` does not allow creating a store yet.
+    /// - [`StorageError::OtherJournal`] or [`StorageError::OtherBlobs`] if the journal or the file of large values is
+    ///   from a different point in time than the store.
+    /// - [`StorageError::Corrupt`] if the store is inconsistent.
+    /// - [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
         backend: impl redb::StorageBackend,
         journal: impl redb::StorageBackend,
         blobs: impl redb::StorageBackend,
-        identity: &Identity<'_>,
+        identity: &ExpectedStoreIdentity<'_>,
         cache_bytes: usize,
-    ) -> Result<(Storage, Loaded), StorageError> {
-        let health = Health::default();
+    ) -> Result<(Storage, LoadedStore), StorageError> {
+        let health = StoreHealth::default();
         let journal = Box::new(journal);
-        let blobs = Blobs::open(Box::new(blobs)).map_err(redb::Error::Io)?;
+        let blobs = BlobFile::open(Box::new(blobs)).map_err(redb::Error::Io)?;
         health.guard(|| {
             Storage::open_checked(backend, journal, blobs, identity, cache_bytes, &health)
         })
@@ -94,73 +105,87 @@ impl Storage {
     fn open_checked(
         backend: impl redb::StorageBackend,
         journal: Box<dyn redb::StorageBackend>,
-        blobs: Blobs,
-        identity: &Identity<'_>,
+        blobs: BlobFile,
+        identity: &ExpectedStoreIdentity<'_>,
         cache_bytes: usize,
-        health: &Health,
-    ) -> Result<(Storage, Loaded), StorageError> {
-        let opened = Arc::new(Opened::new(backend, cache_bytes, health)?);
-        let newest = load::newest(&opened.database, identity)?;
-        let created = newest.commit == 0;
-        if created && (identity.cluster_id == 0 || !identity.may_begin) {
+        health: &StoreHealth,
+    ) -> Result<(Storage, LoadedStore), StorageError> {
+        let store_file = Arc::new(StoreFile::new(backend, cache_bytes, health)?);
+        let position = load::read_position(&store_file.database, identity)?;
+        let created = position.commit == 0;
+        if created && (identity.cluster_id == 0 || !identity.may_create) {
             return Err(StorageError::Unclaimed);
         }
-        let (journal, records) = Journal::open(journal, newest)?;
-        blobs.recognise(newest.witness)?;
+        let (journal, records) = Journal::open(journal, position)?;
+        blobs.verify_witness(position.last_synced_blob)?;
         let orphaned = created && !journal.is_blank();
         let storage = Storage {
-            _closing: Arc::new(Closing {
+            _close_guard: Arc::new(BlobFileSyncGuard {
                 blobs: blobs.clone(),
                 health: health.clone(),
             }),
-            opened: Arc::new(Mutex::new(Arc::clone(&opened))),
+            store_file: Arc::new(Mutex::new(Arc::clone(&store_file))),
             cache_bytes,
-            shared: Shared {
-                newest: Arc::new(AtomicU64::new(newest.commit)),
-                kept: Arc::default(),
+            shared: SharedTransactionState {
+                last_commit: Arc::new(AtomicU64::new(position.commit)),
+                kv_bytes: Arc::default(),
                 journal: Arc::new(Mutex::new(journal)),
-                ahead: Arc::default(),
+                write_buffer: Arc::default(),
                 blobs,
             },
             health: health.clone(),
         };
-        let found = records.last().map_or(newest.commit, |last| last.commit);
+        let recovered_commit = records.last().map_or(position.commit, |last| last.commit);
         if created {
-            let transaction = storage.begin(Durability::Synced)?;
+            let transaction = storage.begin(CommitDurability::Synced)?;
             transaction.tables().create(identity)?;
             transaction.commit()?;
         } else {
-            storage.replay(&records, newest.witness.is_some())?;
+            storage.replay(&records, position.last_synced_blob.is_some())?;
         }
-        let (loaded, used) = load::load(&opened.database, found, created)?;
-        let loaded = Loaded { orphaned, ..loaded };
-        storage.shared.blobs.begin(&used)?;
-        storage.shared.kept.store(loaded.kept, Ordering::Relaxed);
+        let (loaded, used) = load::load(&store_file.database, recovered_commit, created)?;
+        let loaded = LoadedStore {
+            has_orphaned_journal: orphaned,
+            ..loaded
+        };
+        storage.shared.blobs.init_allocator(&used)?;
+        storage
+            .shared
+            .kv_bytes
+            .store(loaded.kv_bytes, Ordering::Relaxed);
         storage.clear_staging()?;
         Ok((storage, loaded))
     }
 
-    /// The database as it is now.
-    fn opened(&self) -> Arc<Opened> {
-        let opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-        Arc::clone(&opened)
+    /// Returns the current database file.
+    fn store_file(&self) -> Arc<StoreFile> {
+        let store_file = self
+            .store_file
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(&store_file)
     }
 
-    /// Begins the one write transaction that may be open at a time.
+    /// Begins a write transaction. Only one may be open at a time.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
-    pub(crate) fn begin(&self, durability: Durability) -> Result<Transaction, StorageError> {
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn begin(
+        &self,
+        durability: CommitDurability,
+    ) -> Result<StoreTransaction, StorageError> {
         self.health.guard(|| {
             let (shared, health) = (self.shared.clone(), self.health.clone());
-            Transaction::begin(&self.opened().database, durability, shared, health)
+            StoreTransaction::begin(&self.store_file().database, durability, shared, health)
         })
     }
 
-    /// Entries of `[low, high)` in order: as many as fit into `max_bytes`, and at least one.
+    /// Reads the raft log entries with indices in `[low, high)`, in order. Returns as many entries as fit in
+    /// `max_bytes`, but always at least one.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when an entry is missing or unreadable, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] if an entry is missing or unreadable, and [`StorageError::Failed`] on a disk
+    /// error.
     pub(crate) fn entries(
         &self,
         low: u64,
@@ -177,18 +202,18 @@ impl Storage {
         high: u64,
         max_bytes: u64,
     ) -> Result<Vec<Entry>, StorageError> {
-        let (opened, blobs) = (self.opened(), self.shared.blobs.reader());
-        let table = opened.database.begin_read()?.open_table(tables::LOG)?;
+        let (store_file, blobs) = (self.store_file(), self.shared.blobs.reader());
+        let table = store_file.database.begin_read()?.open_table(tables::LOG)?;
         let mut entries = Vec::new();
         let mut bytes = 0;
         for row in table.range(low..high)? {
             let (index, value) = row?;
             let index = index.value();
-            let row = unseal(tables::LOG, &index, value.value())?;
+            let row = verify_checksum(tables::LOG, &index, value.value())?;
             let entry = entry::read_entry(index, row, &blobs)?;
             if entry.index != low + entries.len() as u64 {
                 return Err(StorageError::corrupt(format!(
-                    "the log has no entry before {}",
+                    "the log has a gap before entry {}",
                     entry.index
                 )));
             }
@@ -207,35 +232,38 @@ impl Storage {
         Ok(entries)
     }
 
-    /// Resolves once a [`Reader`] has met a failure, which [`Storage::take_failure`] then gives.
+    /// Waits until a [`KvValueReader`] reports that it failed to read the store. [`Storage::take_failure`] then returns that
+    /// error.
     pub(crate) async fn failed(&self) {
         self.health.failed().await;
     }
 
-    /// What a [`Reader`] has met since the last call: the member must stop, since it would meet it again.
+    /// Returns and clears the read error that a [`KvValueReader`] has reported since the last call, if any. After such an
+    /// error the member must stop, because the error would recur.
     pub(crate) fn take_failure(&self) -> Option<StorageError> {
         self.health.take_failure()
     }
 
-    /// The replicated state as it is stored now: without what waits for a transaction.
+    /// Reads the replicated state from the database file. Changes that are still in the in-memory write buffer are not
+    /// included.
     ///
     /// # Errors
-    /// [`StorageError`].
-    pub(crate) fn image(&self) -> Result<Image, StorageError> {
+    /// Returns a [`StorageError`] if the store cannot be read.
+    pub(crate) fn image(&self) -> Result<StateImage, StorageError> {
         let read = || {
-            let store = self.opened().database.begin_read()?;
+            let store = self.store_file().database.begin_read()?;
             Ok(load::stored_image(&store, &mut Vec::new())?.0)
         };
         self.health.guard(read)
     }
 
-    /// Bytes that all versions of keys take, or a little less.
-    pub(crate) fn kept_bytes(&self) -> u64 {
-        self.shared.kept.load(Ordering::Relaxed)
+    /// Returns the total size in bytes of all stored versions of all keys. It may be a slight underestimate.
+    pub(crate) fn kv_bytes(&self) -> u64 {
+        self.shared.kv_bytes.load(Ordering::Relaxed)
     }
 
-    /// Size of the store with its large values, bytes.
+    /// Returns the combined size in bytes of the database file and the file of large values (the blob file).
     pub(crate) fn size_bytes(&self) -> u64 {
-        self.opened().size_bytes() + self.shared.blobs.size_bytes()
+        self.store_file().size_bytes() + self.shared.blobs.size_bytes()
     }
 }

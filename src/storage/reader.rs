@@ -1,72 +1,86 @@
-//! Values for readers and for apply.
+//! Point-in-time access to the values of key versions, for client reads and for applying log entries.
 
 use super::blobs::BlobReader;
-use super::guarded::{Guarded, Health};
-use super::sealed::unseal;
+use super::panic_guard::{PanicGuard, StoreHealth};
+use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
-use super::{Opened, StorageError};
-use crate::state::{KvRecord, KvRevision, ValueError, Values};
+use super::{StorageError, StoreFile};
+use crate::state::{KvRecord, KvRevision, ValueError, ValueSource};
 use bytes::Bytes;
 use imbl::OrdMap;
 use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
 use std::fmt;
 use std::sync::Arc;
 
-/// The table of values as of one transaction.
-pub(super) struct Table {
-    rows: Guarded<ReadOnlyTable<(i64, i64), &'static [u8]>>,
+/// Read-only snapshot of the `kv` table, backed by one redb read transaction. It also gives access to the large values
+/// that the table's rows keep in the blob file.
+pub(super) struct KvTableSnapshot {
+    rows: PanicGuard<ReadOnlyTable<(i64, i64), &'static [u8]>>,
     blobs: BlobReader,
-    /// Closing it would end the transaction; dropped after that.
-    _opened: Arc<Opened>,
+    /// Keeps the redb database open, because closing the database would end this snapshot's read transaction. Rust
+    /// drops fields in the order of their declaration, so this field must be the last one.
+    _store_file: Arc<StoreFile>,
 }
 
-impl Table {
-    /// As of now; `blobs` were asked for before.
-    pub(super) fn open(opened: Arc<Opened>, blobs: BlobReader) -> Result<Table, StorageError> {
-        let rows = opened.database.begin_read()?.open_table(KV)?;
-        Ok(Table {
-            rows: Guarded::new(rows),
+impl KvTableSnapshot {
+    /// Opens a read-only snapshot of the `kv` table, as the latest store transaction left it.
+    ///
+    /// Create the reader `blobs` before calling this function. The table refers to large values in the blob file, and
+    /// that reader keeps them from being overwritten.
+    pub(super) fn open(
+        store_file: Arc<StoreFile>,
+        blobs: BlobReader,
+    ) -> Result<KvTableSnapshot, StorageError> {
+        let rows = store_file.database.begin_read()?.open_table(KV)?;
+        Ok(KvTableSnapshot {
+            rows: PanicGuard::new(rows),
             blobs,
-            _opened: opened,
+            _store_file: store_file,
         })
     }
 }
 
-/// Values as of one applied index, whatever is applied later.
-pub struct Reader {
-    stored: Arc<Table>,
-    /// What has been applied since the transaction of `stored`.
-    later: OrdMap<KvRevision, KvRecord>,
-    health: Health,
+/// Reads the values of keys as they were at one applied index. The reader does not see the effects of log entries that
+/// are applied after that index.
+pub struct KvValueReader {
+    stored: Arc<KvTableSnapshot>,
+    /// Key versions that are still in the in-memory write buffer. They are newer than the snapshot of the `kv` table in
+    /// the field `stored`.
+    buffered: OrdMap<KvRevision, KvRecord>,
+    health: StoreHealth,
 }
 
-impl Reader {
+impl KvValueReader {
     pub(super) fn new(
-        stored: Arc<Table>,
-        later: OrdMap<KvRevision, KvRecord>,
-        health: Health,
-    ) -> Reader {
-        Reader {
+        stored: Arc<KvTableSnapshot>,
+        buffered: OrdMap<KvRevision, KvRecord>,
+        health: StoreHealth,
+    ) -> KvValueReader {
+        KvValueReader {
             stored,
-            later,
+            buffered,
             health,
         }
     }
 }
 
-/// Rows looked at in one read of changes; it ends with the revision in which it gets there.
+/// Soft limit on the number of rows that one call of `KvValueReader::changes` scans. If the scan reaches the limit in
+/// the middle of a revision, it continues to the end of that revision.
 const ROWS_SOFT_MAX: usize = 1000;
 
-/// Bytes of changes in one read, likewise.
+/// Soft limit on the total size in bytes of the keys and values that one call of `KvValueReader::changes` returns.
 const BYTES_SOFT_MAX: usize = 1 << 20;
 
-impl Reader {
-    /// The changes of revisions `from` to `last`, both included, to keys that are `wanted`: not all of them if they are many.
-    /// Gives the revision to go on from as well.
+impl KvValueReader {
+    /// Returns the key changes made in the revisions `from..=last`. Only changes to keys for which `wanted` returns
+    /// true are included.
+    ///
+    /// If there are many changes, the result stops early, but always at the end of a revision. The second return value
+    /// is the first revision that was not read. Pass it as `from` to continue.
     ///
     /// # Errors
-    /// As [`Values::value`].
+    /// Fails in the same cases as [`ValueSource::value`].
     pub fn changes(
         &self,
         from: i64,
@@ -74,12 +88,12 @@ impl Reader {
         wanted: impl Fn(&[u8]) -> bool,
     ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), ValueError> {
         let read = || {
-            let mut batch = Batch::new(from, wanted);
+            let mut batch = KvChangeBatch::new(from, wanted);
             for row in self.stored.rows.range((from, 0)..=(last, i64::MAX))? {
                 let (key, row) = row?;
                 let (main, sub) = key.value();
                 let record = |wanted: &dyn Fn(&[u8]) -> bool| {
-                    let row = unseal(KV, &(main, sub), row.value())?;
+                    let row = verify_checksum(KV, &(main, sub), row.value())?;
                     let (mut record, blob) = decode_version(row)?;
                     if !wanted(&record.key) {
                         return Ok(None);
@@ -89,19 +103,19 @@ impl Reader {
                     }
                     Ok(Some(record))
                 };
-                if !batch.take(KvRevision { main, sub }, record)? {
+                if !batch.try_add(KvRevision { main, sub }, record)? {
                     return Ok((batch.changes, main));
                 }
             }
             let first = KvRevision { main: from, sub: 0 };
-            for (at, record) in self.later.range(first..) {
+            for (at, record) in self.buffered.range(first..) {
                 if at.main > last {
                     break;
                 }
                 let record = |wanted: &dyn Fn(&[u8]) -> bool| {
                     Ok(wanted(&record.key).then(|| record.clone()))
                 };
-                if !batch.take(*at, record)? {
+                if !batch.try_add(*at, record)? {
                     return Ok((batch.changes, at.main));
                 }
             }
@@ -109,31 +123,32 @@ impl Reader {
         };
         self.health.guard(read).map_err(|failure| {
             let at = KvRevision { main: from, sub: 0 };
-            self.failed(at, failure)
+            self.report_failure(at, failure)
         })
     }
 
-    /// The caller gets its error. That the member must stop is for others to know.
-    fn failed(&self, at: KvRevision, failure: StorageError) -> ValueError {
+    /// Reports the read error `failure` to the member, which then stops. Returns the same failure as a `ValueError` for
+    /// revision `at`, which the caller can pass on.
+    fn report_failure(&self, at: KvRevision, failure: StorageError) -> ValueError {
         let error = unreadable(at, &failure);
         self.health.report(failure);
         error
     }
 }
 
-/// Changes that are read together.
-struct Batch<F> {
+/// The key changes (puts and deletions) that one call of `KvValueReader::changes` collects.
+struct KvChangeBatch<F> {
     changes: Vec<(KvRevision, KvRecord)>,
     wanted: F,
     rows: usize,
     bytes: usize,
-    /// Revision of the last one.
+    /// Revision of the last change that was scanned. Only the main revision is kept, not the sub revision.
     current: i64,
 }
 
-impl<F: Fn(&[u8]) -> bool> Batch<F> {
-    fn new(from: i64, wanted: F) -> Batch<F> {
-        Batch {
+impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
+    fn new(from: i64, wanted: F) -> KvChangeBatch<F> {
+        KvChangeBatch {
             changes: Vec::new(),
             wanted,
             rows: 0,
@@ -142,8 +157,12 @@ impl<F: Fn(&[u8]) -> bool> Batch<F> {
         }
     }
 
-    /// Takes a change if `record` finds it wanted. `false` if there are enough without it, and it begins a revision.
-    fn take(
+    /// Adds the key change at revision `at` to the batch, if its key passes the batch's key filter. The closure
+    /// `record` loads the change. It receives the filter, and returns `None` if the filter rejects the key.
+    ///
+    /// Returns `false` if the caller should stop, because the batch is full and `at` is the first change of a new
+    /// revision. Nothing is added in that case.
+    fn try_add(
         &mut self,
         at: KvRevision,
         record: impl FnOnce(&dyn Fn(&[u8]) -> bool) -> Result<Option<KvRecord>, StorageError>,
@@ -162,24 +181,24 @@ impl<F: Fn(&[u8]) -> bool> Batch<F> {
     }
 }
 
-impl Values for Reader {
+impl ValueSource for KvValueReader {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
-        if let Some(record) = self.later.get(&at) {
+        if let Some(record) = self.buffered.get(&at) {
             return Ok(record.value.clone());
         }
         self.health
             .guard(|| value_in(&*self.stored.rows, &self.stored.blobs, at))
-            .map_err(|failure| self.failed(at, failure))
+            .map_err(|failure| self.report_failure(at, failure))
     }
 }
 
-impl fmt::Debug for Reader {
+impl fmt::Debug for KvValueReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Reader")
     }
 }
 
-/// The value that `table` holds for `at`. Whoever asks knows that it is there.
+/// Reads the value that was written at revision `at`. The table must have a row for that revision.
 fn value_in(
     table: &impl ReadableTable<(i64, i64), &'static [u8]>,
     blobs: &BlobReader,
@@ -188,8 +207,8 @@ fn value_in(
     let key = (at.main, at.sub);
     let row = table
         .get(key)?
-        .ok_or_else(|| StorageError::corrupt("the store has no such record"))?;
-    Ok(read_version(unseal(KV, &key, row.value())?, blobs)?.value)
+        .ok_or_else(|| StorageError::corrupt("the key version is missing from table `kv`"))?;
+    Ok(read_version(verify_checksum(KV, &key, row.value())?, blobs)?.value)
 }
 
 fn unreadable(at: KvRevision, failure: &StorageError) -> ValueError {

@@ -1,4 +1,4 @@
-//! Names, keys and values of the tables.
+//! Definitions of the store's tables, and the keys of the `meta` table.
 //!
 //! | table | key | value |
 //! |---|---|---|
@@ -6,72 +6,97 @@
 //! | `log` | log index | raft's `eraftpb.Entry` |
 //! | `users` | name | `gatehousepb.UserRecord` |
 //! | `roles` | name | `gatehousepb.RoleRecord` |
-//! | `tokens` | login index big-endian, then the prefix hash | `gatehousepb.TokenRecord` |
+//! | `tokens` | log index of the login (big-endian), then the hash of the token's prefix | `gatehousepb.TokenRecord` |
 //! | `leases` | id | `gatehousepb.LeaseRecord` |
 //! | `members` | id | `gatehousepb.MemberRecord` |
-//! | `v2` | what it is about and which, see `wire/v2/row.rs` | one of `gatehousepb.V2…` |
+//! | `v2` | record type and name, see `wire/v2/row.rs` | one of `gatehousepb.V2…` |
 //! | `kv` | revision, number of the change within it | `gatehousepb.KvRecord` |
 //!
-//! Every value is followed by its checksum, see `rows/sealed.rs`. Rows of `log` and `kv` may say where the rest of them lies, see
-//! `blobs/reference.rs`.
+//! Every value is followed by its checksum, see `rows/row_checksum.rs`. A row of `log` or `kv` may refer to data in the
+//! blob file, see `blobs/reference.rs`.
 //!
-//! Invariants: `log` has no gap from `first_index` on; `applied_index` of `state` ≤ `commit` of `hard_state` ≤ last index
-//! of `log`; every row of the other tables is what the entries up to `applied_index` left there.
+//! Invariants:
+//! - `log` has no gap from `first_index` on.
+//! - `applied_index` of `state` ≤ `commit` of `hard_state` ≤ last index of `log`.
+//! - The other tables hold exactly the result of applying the entries up to `applied_index`.
 
-use super::sealed::SealedTable;
+use super::row_checksum::ChecksummedTable;
 use redb::TableDefinition;
 
-/// Format of everything in the store; newer ones are refused.
+/// Format version of the store that this server writes. Newer formats are rejected.
 pub(super) const FORMAT: u32 = 7;
 
-/// The oldest format that is read. Stores of format 6 have all values in their rows. Format 1 had no checksums, format 2 no leases,
-/// format 3 no journal, format 4 no members, format 5 no alarms; none was released.
+/// Oldest store format that this server reads. Format 6 has no blob file and keeps all values in their rows.
+///
+/// Formats 1 to 5 were never released. Format 1 lacks checksums, format 2 lacks leases, format 3 lacks the write-ahead
+/// log (journal), format 4 lacks the members table, and format 5 lacks alarms.
 pub(super) const OLDEST_FORMAT: u32 = 6;
 
-/// Format of the rows that a backup holds: each with its value.
+/// Format version of the rows in a backup. In this format, each row contains its whole value and never refers to the
+/// blob file.
 pub(super) const BACKUP_FORMAT: u32 = 6;
 
-pub(super) const META: SealedTable<&'static str> = TableDefinition::new("meta");
-pub(super) const LOG: SealedTable<u64> = TableDefinition::new("log");
-pub(super) const USERS: SealedTable<&'static str> = TableDefinition::new("users");
-pub(super) const ROLES: SealedTable<&'static str> = TableDefinition::new("roles");
-pub(super) const TOKENS: SealedTable<&'static [u8]> = TableDefinition::new("tokens");
-pub(super) const LEASES: SealedTable<i64> = TableDefinition::new("leases");
-pub(super) const MEMBERS: SealedTable<u64> = TableDefinition::new("members");
-/// Comes with its first row: stores without one, and those of versions that did not know it, have no such table.
-pub(super) const V2: SealedTable<&'static [u8]> = TableDefinition::new("v2");
-pub(super) const KV: SealedTable<(i64, i64)> = TableDefinition::new("kv");
+pub(super) const META: ChecksummedTable<&'static str> = TableDefinition::new("meta");
+pub(super) const LOG: ChecksummedTable<u64> = TableDefinition::new("log");
+pub(super) const USERS: ChecksummedTable<&'static str> = TableDefinition::new("users");
+pub(super) const ROLES: ChecksummedTable<&'static str> = TableDefinition::new("roles");
+pub(super) const TOKENS: ChecksummedTable<&'static [u8]> = TableDefinition::new("tokens");
+pub(super) const LEASES: ChecksummedTable<i64> = TableDefinition::new("leases");
+pub(super) const MEMBERS: ChecksummedTable<u64> = TableDefinition::new("members");
+/// Table for the data of etcd's v2 API. The table is created when its first row is written. It is therefore absent from
+/// a store that has no v2 data or was written by a server version without the v2 API.
+pub(super) const V2: ChecksummedTable<&'static [u8]> = TableDefinition::new("v2");
+pub(super) const KV: ChecksummedTable<(i64, i64)> = TableDefinition::new("kv");
 
-/// Versions of keys that a snapshot brings, before they take the place of those in [`KV`]. Sealed as those.
-pub(super) const KV_STAGED: SealedTable<(i64, i64)> = TableDefinition::new("staged_kv");
+/// Temporary table that collects the key versions of an incoming snapshot. It replaces [`KV`] when the snapshot is
+/// installed. A row's checksum depends on the table name, so the checksums in this table are computed with the name of
+/// [`KV`].
+pub(super) const KV_STAGED: ChecksummedTable<(i64, i64)> = TableDefinition::new("staged_kv");
 
-/// Format of the store, 4 bytes. Its presence says that the store has been created completely. Whatever else a later format
-/// changes, this row stays as it is, so that every version can say what it has found.
+/// Key of the `meta` row that holds the store's format version (4 bytes). If this row exists, the creation of the store
+/// was completed. The row's encoding must never change, so that any Gatehouse version can read the format of any store
+/// and report it.
 pub(super) const FORMAT_KEY: &str = "format";
-/// Version of the server that last opened the store, 4 bytes. It stays as it is, too.
+/// Key of the `meta` row that records which Gatehouse version last opened the store (4 bytes). The row's encoding must
+/// never change.
 pub(super) const VERSION_KEY: &str = "version";
-/// The cluster, 8 bytes.
+/// Key of the `meta` row that holds the cluster id (8 bytes).
 pub(super) const CLUSTER_KEY: &str = "cluster_id";
-/// The member, 8 bytes.
+/// Key of the `meta` row that holds the member id (8 bytes).
 pub(super) const MEMBER_KEY: &str = "member_id";
-/// Which store it is, 8 bytes: drawn when it was created, to tell it from all others of this member.
+/// Key of the `meta` row that holds the store id (8 bytes). The id is a random number chosen when the store is created.
+/// It distinguishes this store from any other store that the same member has had.
 pub(super) const STORE_ID_KEY: &str = "store_id";
-/// Number of the newest transaction, 8 bytes: 1 for the one that created the store, and one more for each.
+/// Key of the `meta` row that holds the number of the latest store transaction (8 bytes). The transaction that creates
+/// the store has number 1, and each later transaction has the next number. Despite the row's name, this is not raft's
+/// commit index.
 pub(super) const COMMIT_KEY: &str = "commit";
-/// Number of the newest transaction after which the store was synced, 8 bytes: the journal's generation.
+/// Key of the `meta` row that holds the journal's current generation number (8 bytes).
+///
+/// The write-ahead log (journal) restarts each time a transaction syncs the store to disk. The records written between
+/// two such syncs are called a generation. The generation number is the number of the transaction that made the latest
+/// sync.
 pub(super) const GENERATION_KEY: &str = "generation";
-/// Number of the newest transaction that the journal knows of, 8 bytes. Absent, or below the generation, if an earlier version synced
-/// the store last, whose journals have no marks.
+/// Key of the `meta` row that records how far the write-ahead log (journal) must reach. The row holds a transaction
+/// number (8 bytes). If the journal ends before that transaction, the journal file is an outdated copy.
+///
+/// Older Gatehouse versions do not update this row. If such a version was the last to sync the store, the row is either
+/// absent or holds a lower number than the `GENERATION_KEY` row.
 pub(super) const JOURNALED_KEY: &str = "journaled";
-/// What the file of large values must have, as a row refers to it: the last one that was written before the store was synced. Absent or
-/// empty until there is one, and worth nothing if an earlier version synced the store last.
+/// Key of the `meta` row that holds a reference to the witness blob. The witness blob is the last blob that was written
+/// before the store was synced. If the blob file lacks that blob, the file is an outdated copy.
+///
+/// The row is absent or empty until the first blob has been written. Older Gatehouse versions do not update the row, so
+/// it is ignored if such a version was the last to sync the store.
 pub(super) const BLOBS_KEY: &str = "blobs";
 
-/// `eraftpb.HardState`: term, vote, commit index.
+/// Key of the `meta` row that holds raft's `eraftpb.HardState`: term, vote and commit index.
 pub(super) const HARD_STATE_KEY: &str = "hard_state";
-/// Index of the log's first entry, 8 bytes; 1 until the log has been truncated.
+/// Key of the `meta` row that holds the first index of the raft log (8 bytes). The index is 1 until the log is
+/// truncated.
 pub(super) const FIRST_INDEX_KEY: &str = "first_index";
-/// Term of the entry before the first, 8 bytes; absent until the log has been truncated.
+/// Key of the `meta` row that holds the term of the last entry truncated from the start of the raft log (8 bytes). The
+/// row is absent until the log is truncated.
 pub(super) const PREVIOUS_TERM_KEY: &str = "previous_term";
-/// `gatehousepb.Meta`.
+/// Key of the `meta` row that holds the state machine's metadata, a `gatehousepb.Meta`.
 pub(super) const STATE_KEY: &str = "state";

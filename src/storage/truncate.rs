@@ -1,31 +1,33 @@
-//! The beginning of the log goes once every member can do without it, or can get the state in its place.
+//! Log truncation. Old entries are removed once every member either has them or can get a snapshot instead.
 
 use super::tables::{FIRST_INDEX_KEY, LOG, PREVIOUS_TERM_KEY};
-use super::transaction::{let_go_of_entry, opened};
-use super::{StorageError, Tables};
+use super::transaction::{get_or_open, release_entry_blob};
+use super::{StorageError, TransactionTables};
 use std::ops::Range;
 
-impl Tables<'_> {
-    /// Removes the log's first entries, those of `gone`; the last of them was of `term`, which is kept: raft compares it
-    /// with what a leader says of the entry before the first.
+impl TransactionTables<'_> {
+    /// Removes the entries in `indices` from the start of the raft log. `term` is the term of the last removed entry.
+    /// The store keeps that term, because raft still needs it to check that this member's log matches the leader's log.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
-    pub(crate) fn truncate(&mut self, gone: Range<u64>, term: u64) -> Result<(), StorageError> {
-        let first_index = gone.end;
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn truncate(&mut self, indices: Range<u64>, term: u64) -> Result<(), StorageError> {
+        let first_index = indices.end;
         self.health.guard(|| {
-            let log = opened(&mut self.log, LOG, self.transaction)?;
-            for index in gone {
+            let log = get_or_open(&mut self.log, LOG, self.transaction)?;
+            for index in indices {
                 let removed = log.remove(index)?;
-                let removed = removed.expect("the log has no gap");
-                let_go_of_entry(self.blobs, index, removed.value());
+                let removed =
+                    removed.expect("the raft log has no missing entries in the truncated range");
+                release_entry_blob(self.blobs, index, removed.value());
             }
             Ok(())
         })?;
         self.put_log_start(first_index, term)
     }
 
-    /// Stores where the log begins, and the term of the entry before that.
+    /// Records where the raft log starts. `first_index` is the index of the log's first entry, and `term` is the term
+    /// of the entry just before that one.
     pub(super) fn put_log_start(
         &mut self,
         first_index: u64,

@@ -1,13 +1,14 @@
-//! The log entry: one byte for the format version, then a `gatehousepb.InternalRaftRequest`.
+//! Encoding of a log entry: one byte for the format version, then a `gatehousepb.InternalRaftRequest`.
 //!
-//! Every member decodes every committed entry. One that cannot must stop instead of skipping it, because a skipped entry
-//! forks the replicas; so nothing is appended to the log that has not been encoded here, or decoded here first.
+//! Every member decodes every committed entry. A member that cannot must stop, because skipping an entry would make the
+//! replicas diverge. An entry is therefore appended to the log only if it was encoded here or has been decoded
+//! successfully.
 
 use super::member::{member_from_pb, member_to_pb};
 use super::permission::{permission_from_pb, permission_to_pb};
 use super::request::{
-    Malformed, delete_range_from_pb, delete_range_to_pb, put_from_pb, put_to_pb, txn_from_pb,
-    txn_to_pb,
+    MalformedRequest, delete_range_from_pb, delete_range_to_pb, put_from_pb, put_to_pb,
+    txn_from_pb, txn_to_pb,
 };
 use super::v2::entry::{command_from_pb, command_to_pb};
 use crate::pb::authpb;
@@ -16,54 +17,54 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_raft_request::Op as PbOp;
 use crate::pb::gatehousepb::request_header::Credential as PbCredential;
 use crate::state::{
-    Authenticate, Caller, Command, Credential, Identity, LeaseGrant, Op, PasswordHash, RawRange,
-    RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
+    Authenticate, Caller, CallerIdentity, Command, Credential, LeaseGrant, Op, PasswordHash,
+    RawRange, RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 
-/// The newest entry format, and the one that is written.
+/// Latest version of the log entry format. This build writes all log entries in that version.
 const VERSION: u8 = 1;
 
-/// Why an entry cannot be decoded.
+/// Reason why a log entry cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EntryError {
-    /// A later version wrote it.
+pub enum EntryDecodeError {
+    /// The log entry was written in a format that is too new for this Gatehouse version.
     #[error(
-        "the entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
+        "the log entry has format {found}; this version reads formats up to {VERSION}: upgrade this member"
     )]
     NewerVersion {
-        /// The entry's format.
+        /// Format version of the entry.
         found: u8,
     },
-    /// It says nothing that this version understands.
-    #[error("the entry is malformed: {what}")]
+    /// The log entry is invalid, or it contains an operation that this Gatehouse version does not know.
+    #[error("the log entry is malformed: {what}")]
     Malformed {
-        /// What is wrong with it; never its contents, which may be secret.
+        /// Description of the problem. It never includes the entry's contents, which may be secret.
         what: String,
     },
 }
 
-fn malformed(what: &str) -> EntryError {
-    EntryError::Malformed {
+fn malformed(what: &str) -> EntryDecodeError {
+    EntryDecodeError::Malformed {
         what: what.to_owned(),
     }
 }
 
-impl EntryError {
-    /// What is said of an operation that came later.
-    pub(crate) fn unknown() -> EntryError {
-        malformed("it has no known operation")
+impl EntryDecodeError {
+    /// Returns the error for a log entry whose operation this Gatehouse version does not know.
+    pub(crate) fn unknown() -> EntryDecodeError {
+        malformed("the entry contains no operation that is known to this version of Gatehouse")
     }
 }
 
-impl From<Malformed> for EntryError {
-    fn from(cause: Malformed) -> Self {
+impl From<MalformedRequest> for EntryDecodeError {
+    fn from(cause: MalformedRequest) -> Self {
         malformed(&cause.to_string())
     }
 }
 
-/// The entry's bytes.
+/// Encodes a command as a log entry.
 pub(crate) fn encode(command: &Command) -> Bytes {
     let request = pb::InternalRaftRequest {
         header: Some(header_to_pb(command.request_id, &command.caller)),
@@ -77,23 +78,28 @@ pub(crate) fn encode(command: &Command) -> Bytes {
     bytes.freeze()
 }
 
-/// The command that `entry` holds; values are slices of it.
+/// Decodes the data of a raft log entry into a command. The keys and values in the command are slices of `entry`, so
+/// they are not copied.
 ///
 /// # Errors
-/// [`EntryError`].
-pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryError> {
+/// Returns an [`EntryDecodeError`] if the entry is malformed or has a newer format.
+pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     match entry.first() {
         None => return Err(malformed("it is empty")),
         Some(&VERSION) => {}
-        Some(0) => return Err(malformed("format 0 does not exist")),
-        Some(&found) => return Err(EntryError::NewerVersion { found }),
+        Some(0) => {
+            return Err(malformed(
+                "the entry's format version is 0, which does not exist",
+            ));
+        }
+        Some(&found) => return Err(EntryDecodeError::NewerVersion { found }),
     }
     let request = pb::InternalRaftRequest::decode(entry.slice(1..))
         .map_err(|cause| malformed(&cause.to_string()))?;
     let header = request
         .header
-        .ok_or_else(|| malformed("it has no header"))?;
-    let op = request.op.ok_or_else(EntryError::unknown)?;
+        .ok_or_else(|| malformed("the entry has no request header"))?;
+    let op = request.op.ok_or_else(EntryDecodeError::unknown)?;
     Ok(Command {
         request_id: header.id,
         caller: caller_from_pb(header)?,
@@ -103,9 +109,11 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryError> {
 
 fn header_to_pb(request_id: u64, caller: &Caller) -> pb::RequestHeader {
     let (username, credential) = match &caller.identity {
-        Identity::Anonymous => (String::new(), None),
-        Identity::Internal => (String::new(), Some(PbCredential::Internal(true))),
-        Identity::User(name, credential) => (name.0.clone(), Some(credential_to_pb(credential))),
+        CallerIdentity::Anonymous => (String::new(), None),
+        CallerIdentity::Internal => (String::new(), Some(PbCredential::Internal(true))),
+        CallerIdentity::User(name, credential) => {
+            (name.0.clone(), Some(credential_to_pb(credential)))
+        }
     };
     pb::RequestHeader {
         id: request_id,
@@ -127,21 +135,21 @@ fn credential_to_pb(credential: &Credential) -> PbCredential {
     }
 }
 
-fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryError> {
+fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryDecodeError> {
     let user = UserName(header.username);
     let identity = match header.credential {
-        None => Identity::Anonymous,
-        Some(PbCredential::Internal(_)) => Identity::Internal,
+        None => CallerIdentity::Anonymous,
+        Some(PbCredential::Internal(_)) => CallerIdentity::Internal,
         Some(PbCredential::SimpleToken(token)) => {
             let prefix_hash = hash_from_pb(&token.prefix_hash)?;
             let key = TokenKey {
                 index: token.index,
                 prefix_hash,
             };
-            Identity::User(user, Credential::SimpleToken(key, token.epoch))
+            CallerIdentity::User(user, Credential::SimpleToken(key, token.epoch))
         }
-        Some(PbCredential::JwtEpoch(epoch)) => Identity::User(user, Credential::Jwt(epoch)),
-        Some(PbCredential::Certificate(_)) => Identity::User(user, Credential::Certificate),
+        Some(PbCredential::JwtEpoch(epoch)) => CallerIdentity::User(user, Credential::Jwt(epoch)),
+        Some(PbCredential::Certificate(_)) => CallerIdentity::User(user, Credential::Certificate),
     };
     Ok(Caller {
         identity,
@@ -149,9 +157,9 @@ fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryError> {
     })
 }
 
-fn hash_from_pb(hash: &[u8]) -> Result<[u8; 32], EntryError> {
+fn hash_from_pb(hash: &[u8]) -> Result<[u8; 32], EntryDecodeError> {
     hash.try_into()
-        .map_err(|_| malformed("a prefix hash does not have 32 bytes"))
+        .map_err(|_| malformed("the entry's SHA-256 hash of an auth token is not 32 bytes long"))
 }
 
 fn op_to_pb(op: &Op) -> PbOp {
@@ -172,7 +180,7 @@ fn op_to_pb(op: &Op) -> PbOp {
             id: *id,
             renewed_index: *renewed_index,
         }),
-        Op::LeaseCheckpoint(left) => PbOp::LeaseCheckpoint(checkpoint_to_pb(left)),
+        Op::LeaseCheckpoint(remaining) => PbOp::LeaseCheckpoint(checkpoint_to_pb(remaining)),
         Op::Member(op) => PbOp::Member(member_to_pb(op)),
         Op::AuthEnable => PbOp::AuthEnable(rpc::AuthEnableRequest {}),
         Op::AuthDisable => PbOp::AuthDisable(rpc::AuthDisableRequest {}),
@@ -230,7 +238,7 @@ fn op_to_pb(op: &Op) -> PbOp {
     }
 }
 
-fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
+fn op_from_pb(op: PbOp) -> Result<Op, EntryDecodeError> {
     Ok(match op {
         PbOp::Put(put) => Op::Put(put_from_pb(put)),
         PbOp::DeleteRange(delete) => Op::DeleteRange(delete_range_from_pb(delete)),
@@ -244,12 +252,18 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
         PbOp::LeaseRenew(renew) => Op::LeaseRenew(renew.id),
         PbOp::LeaseExpire(expire) => Op::LeaseExpire(expire.id, expire.renewed_index),
         PbOp::LeaseCheckpoint(checkpoint) => {
-            let left = checkpoint.checkpoints.into_iter();
-            Op::LeaseCheckpoint(left.map(|left| (left.id, left.remaining_ttl)).collect())
+            let remaining = checkpoint.checkpoints.into_iter();
+            Op::LeaseCheckpoint(
+                remaining
+                    .map(|remaining| (remaining.id, remaining.remaining_ttl))
+                    .collect(),
+            )
         }
         PbOp::Member(request) => {
             let op = member_from_pb(request);
-            Op::Member(op.ok_or_else(|| malformed("it says something unknown of the members"))?)
+            Op::Member(op.ok_or_else(|| {
+                malformed("the entry has an unknown or invalid membership operation")
+            })?)
         }
         PbOp::AuthEnable(_) => Op::AuthEnable,
         PbOp::AuthDisable(_) => Op::AuthDisable,
@@ -291,25 +305,26 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryError> {
         }
         PbOp::V2(request) => {
             let command = command_from_pb(request);
-            let unknown = || malformed("it says something unknown of the v2 API");
+            let unknown =
+                || malformed("the entry has an unknown or invalid operation of the v2 API");
             Op::V2(Box::new(command.ok_or_else(unknown)?))
         }
         PbOp::ClusterVersionSet(set) => {
             let version = set.ver.parse();
             Op::ClusterVersion(
-                version.map_err(|_| malformed("it names no version of the cluster"))?,
+                version.map_err(|_| malformed("the entry sets an invalid cluster version"))?,
             )
         }
     })
 }
 
-fn checkpoint_to_pb(left: &[(i64, i64)]) -> pb::InternalLeaseCheckpointRequest {
+fn checkpoint_to_pb(remaining: &[(i64, i64)]) -> pb::InternalLeaseCheckpointRequest {
     let checkpoint = |(id, remaining_ttl): &(i64, i64)| pb::LeaseCheckpoint {
         id: *id,
         remaining_ttl: *remaining_ttl,
     };
     pb::InternalLeaseCheckpointRequest {
-        checkpoints: left.iter().map(checkpoint).collect(),
+        checkpoints: remaining.iter().map(checkpoint).collect(),
     }
 }
 
@@ -331,7 +346,7 @@ fn token_key_to_pb(key: &TokenKey) -> pb::TokenKey {
     }
 }
 
-fn token_key_from_pb(key: pb::TokenKey) -> Result<TokenKey, EntryError> {
+fn token_key_from_pb(key: pb::TokenKey) -> Result<TokenKey, EntryDecodeError> {
     Ok(TokenKey {
         index: key.index,
         prefix_hash: hash_from_pb(&key.prefix_hash)?,
@@ -345,10 +360,10 @@ fn due_token_to_pb((key, refresh_count): &(TokenKey, u64)) -> pb::DueToken {
     }
 }
 
-fn due_token_from_pb(due: pb::DueToken) -> Result<(TokenKey, u64), EntryError> {
-    let key = due
-        .key
-        .ok_or_else(|| malformed("a token to expire has no key"))?;
+fn due_token_from_pb(due: pb::DueToken) -> Result<(TokenKey, u64), EntryDecodeError> {
+    let key = due.key.ok_or_else(|| {
+        malformed("a request to expire an auth token does not identify the token")
+    })?;
     Ok((token_key_from_pb(key)?, due.refresh_count))
 }
 
@@ -369,11 +384,15 @@ fn authenticate_to_pb(login: &Authenticate) -> pb::InternalAuthenticateRequest {
 
 fn authenticate_from_pb(
     login: pb::InternalAuthenticateRequest,
-) -> Result<Authenticate, EntryError> {
+) -> Result<Authenticate, EntryDecodeError> {
     let kind = match pb::TokenKind::try_from(login.kind) {
         Ok(pb::TokenKind::Simple) => TokenKind::Simple,
         Ok(pb::TokenKind::Jwt) => TokenKind::Jwt,
-        Err(_) => return Err(malformed("an unknown kind of token")),
+        Err(_) => {
+            return Err(malformed(
+                "a login request has an unknown kind of auth token",
+            ));
+        }
     };
     Ok(Authenticate {
         prefix_hash: hash_from_pb(&login.prefix_hash)?,
@@ -389,7 +408,7 @@ fn authenticate_from_pb(
 
 fn hash_to_text(hash: &PasswordHash) -> String {
     String::from_utf8(hash.0.to_vec())
-        .expect("a hash is bcrypt's ASCII text, or came as a protobuf string")
+        .expect("a password hash is always valid UTF-8, because it comes from bcrypt or from a protobuf string field")
 }
 
 fn text_to_hash(text: String) -> PasswordHash {

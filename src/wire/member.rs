@@ -1,4 +1,5 @@
-//! What an entry says about the members, in both directions, and a member as clients and other members are shown it.
+//! Protobuf conversions for membership operations in log entries, for alarms, and for the member descriptions sent to
+//! clients and peers.
 
 use crate::pb::etcdserverpb as rpc;
 use crate::pb::gatehousepb as pb;
@@ -9,10 +10,10 @@ use crate::state::{
 
 pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
     let op = match op {
-        MemberOp::Publish(said) => PbOp::Publish(pb::MemberPublish {
-            id: said.id,
-            name: said.name.clone(),
-            client_urls: said.client_urls.clone(),
+        MemberOp::Publish(attributes) => PbOp::Publish(pb::MemberPublish {
+            id: attributes.id,
+            name: attributes.name.clone(),
+            client_urls: attributes.client_urls.clone(),
         }),
         MemberOp::Add(add) => PbOp::Add(pb::MemberAdd {
             id: add.id,
@@ -34,13 +35,13 @@ pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
     pb::InternalMemberRequest { op: Some(op) }
 }
 
-/// `None` for what this version does not know.
+/// Converts a membership operation from protobuf. Returns `None` if this Gatehouse version does not know the operation.
 pub(super) fn member_from_pb(request: pb::InternalMemberRequest) -> Option<MemberOp> {
     Some(match request.op? {
-        PbOp::Publish(said) => MemberOp::Publish(MemberPublish {
-            id: said.id,
-            name: said.name,
-            client_urls: said.client_urls,
+        PbOp::Publish(attributes) => MemberOp::Publish(MemberPublish {
+            id: attributes.id,
+            name: attributes.name,
+            client_urls: attributes.client_urls,
         }),
         PbOp::Add(add) => MemberOp::Add(MemberAdd {
             id: add.id,
@@ -65,7 +66,8 @@ pub(crate) fn alarm_to_pb(alarm: Alarm) -> rpc::AlarmType {
     }
 }
 
-/// `None` for none, and for what this version does not know.
+/// Converts an alarm type from protobuf. Returns `None` for the type `NONE`, and for a type that this Gatehouse version
+/// does not know.
 pub(crate) fn alarm_from_pb(alarm: i32) -> Option<Alarm> {
     match rpc::AlarmType::try_from(alarm).ok()? {
         rpc::AlarmType::None => None,
@@ -74,8 +76,8 @@ pub(crate) fn alarm_from_pb(alarm: i32) -> Option<Alarm> {
     }
 }
 
-/// A member as it is shown.
-pub(crate) fn shown_member(id: u64, record: &MemberRecord) -> rpc::Member {
+/// Converts a member record to the `Member` message that clients and peers see.
+pub(crate) fn member_record_to_pb(id: u64, record: &MemberRecord) -> rpc::Member {
     rpc::Member {
         id,
         name: record.name.clone(),

@@ -1,30 +1,30 @@
-//! Requests about keys, in both directions: the log entry codec needs them, and `api` for what clients send.
+//! Protobuf conversions for key-value requests, used by the log entry codec and by `api`.
 
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use crate::pb::etcdserverpb::range_request::{SortOrder as PbOrder, SortTarget as PbTarget};
 use crate::pb::etcdserverpb::request_op::Request as PbOp;
 use crate::state::{
-    Compare, DeleteRange, Operand, Put, Range, RawRange, Relation, SortOrder, SortTarget, Txn,
-    TxnOp,
+    Compare, CompareOperand, CompareOperator, DeleteRange, Put, Range, RawRange, SortOrder,
+    SortTarget, Txn, TxnOp,
 };
 use bytes::Bytes;
 
-/// A field holds a number that means nothing.
+/// Error for a request with an unknown value in an enum field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Malformed {
-    /// An unknown sort order or target.
+pub(crate) enum MalformedRequest {
+    /// The sort order or sort target is unknown.
     #[error("unknown sort option")]
     SortOption,
-    /// An unknown relation of a comparison.
-    #[error("unknown relation {0} of a comparison")]
+    /// The operator (`result` field) of a transaction's `Compare` is unknown.
+    #[error("a compare in the transaction has the unknown operator {0}")]
     CompareResult(i32),
-    /// An unknown field to compare.
-    #[error("unknown target {0} of a comparison")]
+    /// The `target` field of a transaction's `Compare` is unknown.
+    #[error("a compare in the transaction has the unknown target {0}")]
     CompareTarget(i32),
 }
 
-/// A put as the state machine takes it.
+/// Converts a put request from protobuf.
 pub(crate) fn put_from_pb(put: pb::PutRequest) -> Put {
     Put {
         // The key index outlives the request. A slice would keep the whole message, and so the value, in memory.
@@ -37,7 +37,7 @@ pub(crate) fn put_from_pb(put: pb::PutRequest) -> Put {
     }
 }
 
-/// The inverse of [`put_from_pb`].
+/// Converts a put request to protobuf; the inverse of [`put_from_pb`].
 pub(crate) fn put_to_pb(put: &Put) -> pb::PutRequest {
     pb::PutRequest {
         key: put.key.clone(),
@@ -49,7 +49,7 @@ pub(crate) fn put_to_pb(put: &Put) -> pb::PutRequest {
     }
 }
 
-/// A deletion as the state machine takes it.
+/// Converts a delete request from protobuf.
 pub(crate) fn delete_range_from_pb(delete: pb::DeleteRangeRequest) -> DeleteRange {
     DeleteRange {
         range: RawRange {
@@ -60,7 +60,7 @@ pub(crate) fn delete_range_from_pb(delete: pb::DeleteRangeRequest) -> DeleteRang
     }
 }
 
-/// The inverse of [`delete_range_from_pb`].
+/// Converts a delete request to protobuf; the inverse of [`delete_range_from_pb`].
 pub(crate) fn delete_range_to_pb(delete: &DeleteRange) -> pb::DeleteRangeRequest {
     pb::DeleteRangeRequest {
         key: delete.range.key.clone(),
@@ -69,11 +69,12 @@ pub(crate) fn delete_range_to_pb(delete: &DeleteRange) -> pb::DeleteRangeRequest
     }
 }
 
-/// A read as the state machine takes it; whether it is serializable is not the state machine's concern.
+/// Converts a range request from protobuf. The `serializable` flag is dropped, because the state machine does not use
+/// it.
 ///
 /// # Errors
-/// [`Malformed::SortOption`].
-pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, Malformed> {
+/// Returns [`MalformedRequest::SortOption`] for an unknown sort order or target.
+pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, MalformedRequest> {
     Ok(Range {
         sort: sort_from_pb(range.sort_target, range.sort_order)?,
         range: RawRange {
@@ -89,7 +90,7 @@ pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, Malformed>
     })
 }
 
-/// The inverse of [`range_from_pb`].
+/// Converts a range request to protobuf; the inverse of [`range_from_pb`].
 pub(crate) fn range_to_pb(range: &Range) -> pb::RangeRequest {
     let (sort_target, sort_order) = sort_to_pb(range.sort);
     pb::RangeRequest {
@@ -109,10 +110,14 @@ pub(crate) fn range_to_pb(range: &Range) -> pb::RangeRequest {
     }
 }
 
-/// Sorting by anything but the key without saying which way means upwards (etcd's `server/etcdserver/txn/range.go`).
-fn sort_from_pb(target: i32, order: i32) -> Result<Option<(SortTarget, SortOrder)>, Malformed> {
-    let target = PbTarget::try_from(target).map_err(|_| Malformed::SortOption)?;
-    let order = PbOrder::try_from(order).map_err(|_| Malformed::SortOption)?;
+/// Converts the sort target and sort order of a range request from protobuf. If the target is not the key and no order
+/// is given, the order is ascending. etcd does the same in `server/etcdserver/txn/range.go`.
+fn sort_from_pb(
+    target: i32,
+    order: i32,
+) -> Result<Option<(SortTarget, SortOrder)>, MalformedRequest> {
+    let target = PbTarget::try_from(target).map_err(|_| MalformedRequest::SortOption)?;
+    let order = PbOrder::try_from(order).map_err(|_| MalformedRequest::SortOption)?;
     let target = match target {
         PbTarget::Key => SortTarget::Key,
         PbTarget::Version => SortTarget::Version,
@@ -145,11 +150,12 @@ fn sort_to_pb(sort: Option<(SortTarget, SortOrder)>) -> (PbTarget, PbOrder) {
     (target, order)
 }
 
-/// A transaction as the state machine takes it. An operation without a body is skipped, as etcd does.
+/// Converts a transaction from protobuf. A `RequestOp` that contains no request is skipped, as in etcd.
 ///
 /// # Errors
-/// [`Malformed`], for the first field that means nothing, at any depth.
-pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, Malformed> {
+/// Returns [`MalformedRequest`] if an enum field has an unknown value, even inside a nested transaction. Only the first
+/// such field is reported.
+pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, MalformedRequest> {
     Ok(Txn {
         compares: txn
             .compare
@@ -161,7 +167,7 @@ pub(crate) fn txn_from_pb(txn: pb::TxnRequest) -> Result<Txn, Malformed> {
     })
 }
 
-/// The inverse of [`txn_from_pb`].
+/// Converts a transaction to protobuf; the inverse of [`txn_from_pb`].
 pub(crate) fn txn_to_pb(txn: &Txn) -> pb::TxnRequest {
     pb::TxnRequest {
         compare: txn.compares.iter().map(compare_to_pb).collect(),
@@ -170,14 +176,14 @@ pub(crate) fn txn_to_pb(txn: &Txn) -> pb::TxnRequest {
     }
 }
 
-fn ops_from_pb(ops: Vec<pb::RequestOp>) -> Result<Vec<TxnOp>, Malformed> {
+fn ops_from_pb(ops: Vec<pb::RequestOp>) -> Result<Vec<TxnOp>, MalformedRequest> {
     ops.into_iter()
         .filter_map(|op| op.request)
         .map(op_from_pb)
         .collect()
 }
 
-fn op_from_pb(op: PbOp) -> Result<TxnOp, Malformed> {
+fn op_from_pb(op: PbOp) -> Result<TxnOp, MalformedRequest> {
     Ok(match op {
         PbOp::RequestRange(range) => TxnOp::Range(range_from_pb(range)?),
         PbOp::RequestPut(put) => TxnOp::Put(put_from_pb(put)),
@@ -198,26 +204,33 @@ fn op_to_pb(op: &TxnOp) -> pb::RequestOp {
     }
 }
 
-/// The target says which field is compared; an operand that is absent, or of another field, counts as zero or empty
-/// (etcd's `server/etcdserver/txn/txn.go`, `applyCompare`).
-fn compare_from_pb(compare: pb::Compare) -> Result<Compare, Malformed> {
+/// Converts a transaction's `Compare` from protobuf.
+///
+/// The `target` field selects which property of the key is compared, such as its version or its value. The request
+/// should supply an operand for that same property. If it does not, the operand is taken to be zero or empty. etcd does
+/// the same in `applyCompare` in `server/etcdserver/txn/txn.go`.
+fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
     let target = CompareTarget::try_from(compare.target)
-        .map_err(|_| Malformed::CompareTarget(compare.target))?;
+        .map_err(|_| MalformedRequest::CompareTarget(compare.target))?;
     let relation = CompareResult::try_from(compare.result)
-        .map_err(|_| Malformed::CompareResult(compare.result))?;
+        .map_err(|_| MalformedRequest::CompareResult(compare.result))?;
     let operand = match (target, compare.target_union) {
-        (CompareTarget::Version, Some(TargetUnion::Version(version))) => Operand::Version(version),
-        (CompareTarget::Version, _) => Operand::Version(0),
-        (CompareTarget::Create, Some(TargetUnion::CreateRevision(create))) => {
-            Operand::Create(create)
+        (CompareTarget::Version, Some(TargetUnion::Version(version))) => {
+            CompareOperand::Version(version)
         }
-        (CompareTarget::Create, _) => Operand::Create(0),
-        (CompareTarget::Mod, Some(TargetUnion::ModRevision(modified))) => Operand::Mod(modified),
-        (CompareTarget::Mod, _) => Operand::Mod(0),
-        (CompareTarget::Value, Some(TargetUnion::Value(value))) => Operand::Value(value),
-        (CompareTarget::Value, _) => Operand::Value(Bytes::new()),
-        (CompareTarget::Lease, Some(TargetUnion::Lease(lease))) => Operand::Lease(lease),
-        (CompareTarget::Lease, _) => Operand::Lease(0),
+        (CompareTarget::Version, _) => CompareOperand::Version(0),
+        (CompareTarget::Create, Some(TargetUnion::CreateRevision(create))) => {
+            CompareOperand::Create(create)
+        }
+        (CompareTarget::Create, _) => CompareOperand::Create(0),
+        (CompareTarget::Mod, Some(TargetUnion::ModRevision(modified))) => {
+            CompareOperand::Mod(modified)
+        }
+        (CompareTarget::Mod, _) => CompareOperand::Mod(0),
+        (CompareTarget::Value, Some(TargetUnion::Value(value))) => CompareOperand::Value(value),
+        (CompareTarget::Value, _) => CompareOperand::Value(Bytes::new()),
+        (CompareTarget::Lease, Some(TargetUnion::Lease(lease))) => CompareOperand::Lease(lease),
+        (CompareTarget::Lease, _) => CompareOperand::Lease(0),
     };
     Ok(Compare {
         range: RawRange {
@@ -225,10 +238,10 @@ fn compare_from_pb(compare: pb::Compare) -> Result<Compare, Malformed> {
             range_end: compare.range_end,
         },
         relation: match relation {
-            CompareResult::Equal => Relation::Equal,
-            CompareResult::Greater => Relation::Greater,
-            CompareResult::Less => Relation::Less,
-            CompareResult::NotEqual => Relation::NotEqual,
+            CompareResult::Equal => CompareOperator::Equal,
+            CompareResult::Greater => CompareOperator::Greater,
+            CompareResult::Less => CompareOperator::Less,
+            CompareResult::NotEqual => CompareOperator::NotEqual,
         },
         operand,
     })
@@ -236,17 +249,21 @@ fn compare_from_pb(compare: pb::Compare) -> Result<Compare, Malformed> {
 
 fn compare_to_pb(compare: &Compare) -> pb::Compare {
     let result = match compare.relation {
-        Relation::Equal => CompareResult::Equal,
-        Relation::Greater => CompareResult::Greater,
-        Relation::Less => CompareResult::Less,
-        Relation::NotEqual => CompareResult::NotEqual,
+        CompareOperator::Equal => CompareResult::Equal,
+        CompareOperator::Greater => CompareResult::Greater,
+        CompareOperator::Less => CompareResult::Less,
+        CompareOperator::NotEqual => CompareResult::NotEqual,
     };
     let (target, operand) = match &compare.operand {
-        Operand::Version(version) => (CompareTarget::Version, TargetUnion::Version(*version)),
-        Operand::Create(create) => (CompareTarget::Create, TargetUnion::CreateRevision(*create)),
-        Operand::Mod(modified) => (CompareTarget::Mod, TargetUnion::ModRevision(*modified)),
-        Operand::Value(value) => (CompareTarget::Value, TargetUnion::Value(value.clone())),
-        Operand::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
+        CompareOperand::Version(version) => {
+            (CompareTarget::Version, TargetUnion::Version(*version))
+        }
+        CompareOperand::Create(create) => {
+            (CompareTarget::Create, TargetUnion::CreateRevision(*create))
+        }
+        CompareOperand::Mod(modified) => (CompareTarget::Mod, TargetUnion::ModRevision(*modified)),
+        CompareOperand::Value(value) => (CompareTarget::Value, TargetUnion::Value(value.clone())),
+        CompareOperand::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
     };
     pb::Compare {
         result: result as i32,

@@ -1,30 +1,30 @@
-//! Every command survives its way into the log and out of it, and nothing else is taken for one.
+//! Tests that every command round-trips through the log entry codec, and that invalid entries are rejected.
 
 use crate::state::{
-    Authenticate, Caller, Command, Compare, Credential, DeleteRange, Identity, MemberAdd, MemberOp,
-    MemberPublish, Op, Operand, PasswordHash, Permission, PermissionKind, Put, Range, RawRange,
-    Relation, RoleName, SortOrder, SortTarget, TokenKey, TokenKind, TokenLimits, Txn, TxnOp,
-    UserAdd, UserName, Version,
+    Authenticate, Caller, CallerIdentity, Command, Compare, CompareOperand, CompareOperator,
+    Credential, DeleteRange, MemberAdd, MemberOp, MemberPublish, Op, PasswordHash, Permission,
+    PermissionKind, Put, Range, RawRange, RoleName, SortOrder, SortTarget, TokenKey, TokenKind,
+    TokenLimits, Txn, TxnOp, UserAdd, UserName, Version,
 };
-use crate::wire::entry::{EntryError, decode, encode};
+use crate::wire::entry::{EntryDecodeError, decode, encode};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 proptest! {
     #[test]
-    fn a_decoded_entry_is_the_encoded_command(command in command()) {
+    fn command_round_trips_through_a_log_entry(command in command()) {
         prop_assert_eq!(decode(&encode(&command)), Ok(command));
     }
 
     #[test]
-    fn any_bytes_are_decoded_or_refused(bytes in vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_never_panics(bytes in vec(any::<u8>(), 0..200)) {
         let _ = decode(&Bytes::from([&[1], &bytes[..]].concat()));
         let _ = decode(&Bytes::from(bytes));
     }
 
     #[test]
-    fn a_cut_entry_is_not_taken_for_another(command in command(), cut in any::<prop::sample::Index>()) {
+    fn truncated_entry_does_not_decode_to_the_original_command(command in command(), cut in any::<prop::sample::Index>()) {
         let entry = encode(&command);
         let cut = entry.slice(..cut.index(entry.len()));
         prop_assert_ne!(decode(&cut), Ok(command));
@@ -32,14 +32,14 @@ proptest! {
 }
 
 #[test]
-fn a_newer_format_is_named() {
-    let refused = decode(&Bytes::from_static(&[2, 0]));
-    assert_eq!(refused, Err(EntryError::NewerVersion { found: 2 }));
+fn log_entry_in_a_newer_format_is_rejected_and_error_names_the_format() {
+    let result = decode(&Bytes::from_static(&[2, 0]));
+    assert_eq!(result, Err(EntryDecodeError::NewerVersion { found: 2 }));
 }
 
 #[test]
-fn a_login_written_before_there_were_limits_has_none() {
-    // Header with request id 7; a login of `a` with its hash and epoch 2, and no field beyond.
+fn login_entry_that_lacks_token_limits_is_decoded_as_having_no_limits() {
+    // A header with request id 7, and a login of `a` with its prefix hash and epoch 2 but no further fields.
     let hash = [1_u8; 32];
     let fields = [&[0x0a, 1, b'a', 0x52, 32][..], &hash, &[0x58, 2]].concat();
     let entry = [&[1, 0xa2, 0x06, 2, 8, 7, 0xa2, 0x3f, 39][..], &fields].concat();
@@ -59,14 +59,14 @@ fn a_login_written_before_there_were_limits_has_none() {
 }
 
 #[test]
-fn an_empty_entry_is_malformed() {
+fn empty_log_entry_is_rejected_as_malformed() {
     assert!(matches!(
         decode(&Bytes::new()),
-        Err(EntryError::Malformed { .. })
+        Err(EntryDecodeError::Malformed { .. })
     ));
     assert!(matches!(
         decode(&Bytes::from_static(&[1])),
-        Err(EntryError::Malformed { .. })
+        Err(EntryDecodeError::Malformed { .. })
     ));
 }
 
@@ -85,9 +85,9 @@ fn caller() -> impl Strategy<Value = Caller> {
         Just(Credential::Certificate),
     ];
     let identity = prop_oneof![
-        Just(Identity::Anonymous),
-        Just(Identity::Internal),
-        (user(), credential).prop_map(|(user, credential)| Identity::User(user, credential)),
+        Just(CallerIdentity::Anonymous),
+        Just(CallerIdentity::Internal),
+        (user(), credential).prop_map(|(user, credential)| CallerIdentity::User(user, credential)),
     ];
     (identity, any::<u64>()).prop_map(|(identity, auth_revision)| Caller {
         identity,
@@ -239,17 +239,17 @@ fn range() -> impl Strategy<Value = Range> {
 
 fn compare() -> impl Strategy<Value = Compare> {
     let relation = prop_oneof![
-        Just(Relation::Equal),
-        Just(Relation::Greater),
-        Just(Relation::Less),
-        Just(Relation::NotEqual),
+        Just(CompareOperator::Equal),
+        Just(CompareOperator::Greater),
+        Just(CompareOperator::Less),
+        Just(CompareOperator::NotEqual),
     ];
     let operand = prop_oneof![
-        any::<i64>().prop_map(Operand::Version),
-        any::<i64>().prop_map(Operand::Create),
-        any::<i64>().prop_map(Operand::Mod),
-        bytes().prop_map(Operand::Value),
-        any::<i64>().prop_map(Operand::Lease),
+        any::<i64>().prop_map(CompareOperand::Version),
+        any::<i64>().prop_map(CompareOperand::Create),
+        any::<i64>().prop_map(CompareOperand::Mod),
+        bytes().prop_map(CompareOperand::Value),
+        any::<i64>().prop_map(CompareOperand::Lease),
     ];
     (raw_range(), relation, operand).prop_map(|(range, relation, operand)| Compare {
         range,

@@ -1,4 +1,4 @@
-//! A raw gRPC client: what it sends is what the test says, nothing is repeated and nothing is added.
+//! Raw gRPC client that sends exactly what a test specifies, without retries or automatic logins.
 
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use gatehouse::platform::{Channel, ChannelOptions, with_deadline};
@@ -14,45 +14,45 @@ use tonic::{Request, Status};
 use v3electionpb::election_client::ElectionClient;
 use v3lockpb::lock_client::LockClient;
 
-/// How long one call may take.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Timeout for a single call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One member, as one caller sees it.
+/// gRPC connection to one member, with an optional credential.
 #[derive(Clone)]
-pub(crate) struct Client {
+pub(crate) struct GrpcTestClient {
     channel: Channel,
-    /// Metadata key and value of the credential.
+    /// The auth token to send, if any. The first element is the gRPC metadata key, and the second element is the token.
     token: Option<(&'static str, String)>,
 }
 
-/// Runs a story on a runtime of its own.
-pub(crate) fn block_on<T>(story: impl Future<Output = T>) -> T {
+/// Runs a future to completion on a new single-threaded runtime.
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .unwrap()
-        .block_on(story)
+        .block_on(future)
 }
 
-/// A refusal as code number and text.
-pub(crate) fn refusal<T>(answer: Result<T, Status>) -> Option<(i32, String)> {
-    answer
+/// Returns the numeric gRPC code and the message of an error, or `None` on success.
+pub(crate) fn grpc_error<T>(response: Result<T, Status>) -> Option<(i32, String)> {
+    response
         .err()
         .map(|status| (i32::from(status.code()), status.message().to_owned()))
 }
 
 macro_rules! calls {
     ($pb:ident; $($(#[$doc:meta])* $name:ident: $client:ident, $request:ident => $response:ident;)*) => {
-        impl Client {
+        impl GrpcTestClient {
             $(
                 $(#[$doc])*
                 pub(crate) async fn $name(&self, message: $pb::$request) -> Result<$pb::$response, Status> {
                     let mut client = $client::new(self.channel.clone());
                     let call = async |mut request: Request<$pb::$request>| {
-                        self.sign(&mut request);
+                        self.attach_token(&mut request);
                         client.$name(request).await
                     };
-                    Ok(with_deadline(LIMIT, message, call).await?.into_inner())
+                    Ok(with_deadline(CALL_TIMEOUT, message, call).await?.into_inner())
                 }
             )*
         }
@@ -112,35 +112,35 @@ calls! { pb;
     member_promote: ClusterClient, MemberPromoteRequest => MemberPromoteResponse;
 }
 
-impl Client {
-    /// Without a credential.
-    pub(crate) fn anonymous(address: &str) -> Client {
-        Client::over(Channel::new(address, ChannelOptions::default()))
+impl GrpcTestClient {
+    /// Creates a client for `address` that sends no credential.
+    pub(crate) fn anonymous(address: &str) -> GrpcTestClient {
+        GrpcTestClient::from_channel(Channel::new(address, ChannelOptions::default()))
     }
 
-    /// Without a credential, over a given channel.
-    pub(crate) fn over(channel: Channel) -> Client {
-        Client {
+    /// Creates a client that uses an existing channel and sends no credential.
+    pub(crate) fn from_channel(channel: Channel) -> GrpcTestClient {
+        GrpcTestClient {
             channel,
             token: None,
         }
     }
 
-    /// The same connection, with `token` under `key`.
-    pub(crate) fn presenting(&self, key: &'static str, token: &str) -> Client {
-        Client {
+    /// Returns a client on the same connection that sends `token` under the metadata key `key`.
+    pub(crate) fn with_token(&self, key: &'static str, token: &str) -> GrpcTestClient {
+        GrpcTestClient {
             token: Some((key, token.to_owned())),
             ..self.clone()
         }
     }
 
-    /// The same connection, with the token of a login.
-    pub(crate) async fn logged_in(&self, name: &str, password: &str) -> Client {
+    /// Logs in and returns a client on the same connection that sends the resulting token.
+    pub(crate) async fn logged_in(&self, name: &str, password: &str) -> GrpcTestClient {
         let token = self.login(name, password).await.unwrap();
-        self.presenting("token", &token)
+        self.with_token("token", &token)
     }
 
-    /// A login's token.
+    /// Calls Authenticate and returns the token.
     pub(crate) async fn login(&self, name: &str, password: &str) -> Result<String, Status> {
         let request = pb::AuthenticateRequest {
             name: name.to_owned(),
@@ -170,31 +170,32 @@ impl Client {
         Ok(found.map(|kv| String::from_utf8(kv.value.to_vec()).unwrap()))
     }
 
-    /// The first part of a range.
+    /// Calls the RangeStream RPC and waits for the first response on its stream.
     pub(crate) async fn range_stream(&self, range: pb::RangeRequest) -> Result<(), Status> {
         let mut client = KvClient::new(self.channel.clone());
-        let answers = client.range_stream(self.request(range)).await?;
-        first(answers.into_inner()).await.map(drop)
+        let responses = client.range_stream(self.request(range)).await?;
+        first_message(responses.into_inner()).await.map(drop)
     }
 
-    /// Who leads, and who comes after.
+    /// Calls the Observe RPC of etcd's Election service for the election `name`. The returned stream reports the
+    /// current leader of that election, and then each later leader.
     pub(crate) async fn observe(
         &self,
         name: &str,
     ) -> Result<tonic::Streaming<v3electionpb::LeaderResponse>, Status> {
         let name = name.to_owned().into();
         let mut client = ElectionClient::new(self.channel.clone());
-        let question = self.request(v3electionpb::LeaderRequest { name });
-        Ok(client.observe(question).await?.into_inner())
+        let request = self.request(v3electionpb::LeaderRequest { name });
+        Ok(client.observe(request).await?.into_inner())
     }
 
-    /// The first piece of a backup.
+    /// Calls the Snapshot RPC and waits for the first chunk of the response.
     pub(crate) async fn snapshot(&self) -> Result<(), Status> {
         let mut client = MaintenanceClient::new(self.channel.clone());
-        let pieces = client
+        let chunks = client
             .snapshot(self.request(pb::SnapshotRequest {}))
             .await?;
-        first(pieces.into_inner()).await.map(drop)
+        first_message(chunks.into_inner()).await.map(drop)
     }
 
     /// Renews a lease once.
@@ -202,10 +203,10 @@ impl Client {
         &self,
         id: i64,
     ) -> Result<pb::LeaseKeepAliveResponse, Status> {
-        first(self.keep_alive_stream(vec![id]).await?).await
+        first_message(self.keep_alive_stream(vec![id]).await?).await
     }
 
-    /// Sends renewals of all these leases on one stream.
+    /// Sends one keep-alive request for each lease in `ids` on a single stream, and returns the response stream.
     pub(crate) async fn keep_alive_stream(
         &self,
         ids: Vec<i64>,
@@ -219,18 +220,18 @@ impl Client {
             .into_inner())
     }
 
-    /// Opens a watch; gives the first answer, and leaves.
+    /// Creates a watch, returns the first response and closes the stream.
     pub(crate) async fn watch(
         &self,
         create: pb::WatchCreateRequest,
     ) -> Result<pb::WatchResponse, Status> {
         let create = pb::watch_request::RequestUnion::CreateRequest(create);
-        let mut answers = self.ask_on_one_stream(vec![create], 1).await?;
-        Ok(answers.remove(0))
+        let mut responses = self.watch_responses(vec![create], 1).await?;
+        Ok(responses.remove(0))
     }
 
-    /// The first `count` answers to messages on one stream of watches.
-    pub(crate) async fn ask_on_one_stream(
+    /// Sends `messages` on one watch stream and returns the first `count` responses.
+    pub(crate) async fn watch_responses(
         &self,
         messages: Vec<pb::watch_request::RequestUnion>,
         count: usize,
@@ -241,29 +242,29 @@ impl Client {
         let mut client = WatchClient::new(self.channel.clone());
         let request = self.request(tokio_stream::iter(messages.collect::<Vec<_>>()));
         let mut stream = client.watch(request).await?.into_inner();
-        let mut answers = Vec::new();
-        while answers.len() < count {
-            let answer = timeout(LIMIT, stream.message()).await;
-            let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))??;
-            answers.push(answer.ok_or_else(|| Status::aborted("the stream has ended"))?);
+        let mut responses = Vec::new();
+        while responses.len() < count {
+            let response = timeout(CALL_TIMEOUT, stream.message()).await;
+            let response = response.map_err(|_| Status::deadline_exceeded("no answer"))??;
+            responses.push(response.ok_or_else(|| Status::aborted("the stream has ended"))?);
         }
-        Ok(answers)
+        Ok(responses)
     }
 
     fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
-        self.sign(&mut request);
+        self.attach_token(&mut request);
         request
     }
 
-    fn sign<M>(&self, request: &mut Request<M>) {
+    fn attach_token<M>(&self, request: &mut Request<M>) {
         if let Some((key, token)) = &self.token {
             request.metadata_mut().insert(*key, token.parse().unwrap());
         }
     }
 }
 
-async fn first<M>(mut answers: tonic::Streaming<M>) -> Result<M, Status> {
-    let answer = answers.message().await?;
-    answer.ok_or_else(|| Status::unavailable("the stream has no answer"))
+async fn first_message<M>(mut responses: tonic::Streaming<M>) -> Result<M, Status> {
+    let response = responses.message().await?;
+    response.ok_or_else(|| Status::unavailable("the stream has no answer"))
 }

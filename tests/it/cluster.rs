@@ -1,48 +1,54 @@
-//! Three members: crashes lose nothing, and members agree.
+//! Tests of a three-member cluster: acknowledged writes survive crashes, and members stay consistent.
 
-use crate::client::{Client, block_on, refusal};
-use crate::etcdctl::guard;
-use crate::harness::{Cluster, PATIENCE};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
+use crate::etcdctl::set_up_auth;
+use crate::harness::{GatehouseCluster, WAIT_TIMEOUT};
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Asks until the answer is a success; a cluster between two leaders refuses for a while.
-pub(crate) async fn persistent<T, E: std::fmt::Display>(
+/// Retries an operation until it succeeds, because requests fail for a while during a leader election.
+///
+/// # Panics
+/// Panics with `what` and the last error if the operation still fails after `WAIT_TIMEOUT`.
+pub(crate) async fn retry<T, E: std::fmt::Display>(
     what: &str,
-    mut ask: impl AsyncFnMut() -> Result<T, E>,
+    mut operation: impl AsyncFnMut() -> Result<T, E>,
 ) -> T {
     let start = Instant::now();
     loop {
-        match ask().await {
-            Ok(answer) => return answer,
-            Err(error) => assert!(start.elapsed() < PATIENCE, "{what}: {error}"),
+        match operation().await {
+            Ok(value) => return value,
+            Err(error) => assert!(start.elapsed() < WAIT_TIMEOUT, "{what}: {error}"),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// The position of the member that leads.
-pub(crate) async fn leader(clients: &[Client]) -> usize {
-    persistent("a leader", async || {
+/// Waits for a leader and returns its index in `clients`.
+pub(crate) async fn find_leader(clients: &[GrpcTestClient]) -> usize {
+    retry("a leader", async || {
         for (at, client) in clients.iter().enumerate() {
             let status = client.status(pb::StatusRequest {}).await;
             let Ok(status) = status else { continue };
-            let own = status.header.expect("answers carry a header").member_id;
+            let own = status
+                .header
+                .expect("every response has a header")
+                .member_id;
             if status.leader == own {
                 return Ok(at);
             }
         }
-        Err("no member says that it leads")
+        Err("no member reports itself as the leader")
     })
     .await
 }
 
-/// Writes numbered keys through one member until told to stop; remembers what was acknowledged.
+/// Writes numbered keys through one member until `stop` is set, and records each acknowledged write.
 pub(crate) async fn write_until(
-    client: Client,
+    client: GrpcTestClient,
     name: String,
     stop: Arc<AtomicBool>,
     acknowledged: Arc<Mutex<BTreeMap<String, String>>>,
@@ -56,30 +62,30 @@ pub(crate) async fn write_until(
             Ok(_) => {
                 acknowledged.lock().unwrap().insert(key, value);
             }
-            // Perhaps written, perhaps not: nothing to hold the cluster to.
+            // The outcome is unknown, so the test asserts nothing about this key.
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
 }
 
 #[test]
-fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    guard(&cluster.addresses());
+fn acknowledged_writes_survive_leader_kill_and_members_converge() {
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
+    set_up_auth(&cluster.addresses());
     block_on(async {
-        let anonymous: Vec<Client> = cluster
+        let anonymous: Vec<GrpcTestClient> = cluster
             .members
             .iter()
-            .map(|member| Client::anonymous(&member.address()))
+            .map(|member| GrpcTestClient::anonymous(&member.address()))
             .collect();
-        // One login; its token must be good at every member.
-        let token = persistent("a login", async || {
+        // The token from a single login must be valid on every member.
+        let token = retry("a login", async || {
             anonymous[0].login("root", "rootpw").await
         })
         .await;
-        let clients: Vec<Client> = anonymous
+        let clients: Vec<GrpcTestClient> = anonymous
             .iter()
-            .map(|client| client.presenting("token", &token))
+            .map(|client| client.with_token("token", &token))
             .collect();
 
         let stop = Arc::new(AtomicBool::new(false));
@@ -98,9 +104,9 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
             })
             .collect();
         let count = || acknowledged.lock().unwrap().len();
-        let more = async |wanted: usize| {
+        let wait_for_writes = async |wanted: usize| {
             let target = count() + wanted;
-            persistent("more writes", async || {
+            retry("more writes", async || {
                 if count() >= target {
                     Ok(())
                 } else {
@@ -110,15 +116,18 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
             .await;
         };
 
-        more(100).await;
-        let killed = leader(&clients).await;
+        wait_for_writes(100).await;
+        let killed = find_leader(&clients).await;
         cluster.members[killed].kill();
-        more(100).await;
-        let next = leader(&clients).await;
-        assert_ne!(next, killed, "the killed member answers");
+        wait_for_writes(100).await;
+        let next = find_leader(&clients).await;
+        assert_ne!(
+            next, killed,
+            "the killed member is still reported as the leader"
+        );
         cluster.members[killed].start();
-        cluster.members[killed].serves(2);
-        more(50).await;
+        cluster.members[killed].wait_until_ready(2);
+        wait_for_writes(50).await;
         stop.store(true, Ordering::Relaxed);
         for writer in writers {
             writer.await.unwrap();
@@ -126,20 +135,23 @@ fn a_killed_leader_loses_no_acknowledged_write_and_members_agree_again() {
 
         let acknowledged = acknowledged.lock().unwrap().clone();
         for client in &clients {
-            holds(client, &acknowledged).await;
+            assert_has_writes(client, &acknowledged).await;
         }
-        agree(&clients).await;
+        assert_members_agree(&clients).await;
     });
 }
 
-/// Claims that a member has everything that was acknowledged.
-pub(crate) async fn holds(client: &Client, acknowledged: &BTreeMap<String, String>) {
+/// Asserts that the member behind `client` has every acknowledged write.
+pub(crate) async fn assert_has_writes(
+    client: &GrpcTestClient,
+    acknowledged: &BTreeMap<String, String>,
+) {
     let everything = pb::RangeRequest {
         key: "foo/".into(),
         range_end: "foo0".into(),
         ..Default::default()
     };
-    let found = persistent("a read", async || client.range(everything.clone()).await).await;
+    let found = retry("a read", async || client.range(everything.clone()).await).await;
     let found: BTreeMap<&[u8], &[u8]> = found
         .kvs
         .iter()
@@ -150,50 +162,54 @@ pub(crate) async fn holds(client: &Client, acknowledged: &BTreeMap<String, Strin
     }
 }
 
-/// Claims that all members have the same data, the same auth state and the same history of decisions.
-pub(crate) async fn agree(clients: &[Client]) {
-    persistent("members at one index", async || {
-        let mut hashes = Vec::new();
-        for client in clients {
-            let hash = client
-                .hash_kv(pb::HashKvRequest::default())
-                .await
-                .map_err(|status| status.to_string())?;
-            hashes.push((
-                hash.applied_index,
-                hash.hash_revision,
-                hash.hash,
-                hash.auth_hash,
-                hash.digest,
-            ));
-        }
-        // An election in between moves the index; then they are compared again.
-        if hashes.iter().any(|hash| hash.0 != hashes[0].0) {
-            return Err(format!("different indexes: {hashes:?}"));
-        }
-        assert!(
-            hashes.iter().all(|hash| *hash == hashes[0]),
-            "members differ: {hashes:?}"
-        );
-        Ok(())
-    })
+/// Waits until all members have the same applied index, and asserts that they report the same three hashes. The hashes
+/// cover the keys, the auth state, and the results of all applied log entries.
+pub(crate) async fn assert_members_agree(clients: &[GrpcTestClient]) {
+    retry(
+        "waiting for all members to reach the same applied index",
+        async || {
+            let mut hashes = Vec::new();
+            for client in clients {
+                let hash = client
+                    .hash_kv(pb::HashKvRequest::default())
+                    .await
+                    .map_err(|status| status.to_string())?;
+                hashes.push((
+                    hash.applied_index,
+                    hash.hash_revision,
+                    hash.hash,
+                    hash.auth_hash,
+                    hash.digest,
+                ));
+            }
+            // An election between two calls advances the applied index. In that case the comparison is retried.
+            if hashes.iter().any(|hash| hash.0 != hashes[0].0) {
+                return Err(format!("different indexes: {hashes:?}"));
+            }
+            assert!(
+                hashes.iter().all(|hash| *hash == hashes[0]),
+                "members differ: {hashes:?}"
+            );
+            Ok(())
+        },
+    )
     .await;
 }
 
 #[test]
-fn a_token_is_good_at_every_member_at_once() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    guard(&cluster.addresses());
+fn new_token_is_immediately_valid_on_every_member() {
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
+    set_up_auth(&cluster.addresses());
     block_on(async {
-        let clients: Vec<Client> = cluster
+        let clients: Vec<GrpcTestClient> = cluster
             .members
             .iter()
-            .map(|member| Client::anonymous(&member.address()))
+            .map(|member| GrpcTestClient::anonymous(&member.address()))
             .collect();
         for round in 0..10 {
             let token = clients[round % 3].login("root", "rootpw").await.unwrap();
             for (at, client) in clients.iter().enumerate() {
-                let bearer = client.presenting("token", &token);
+                let bearer = client.with_token("token", &token);
                 bearer.set("foo", &format!("{round}.{at}")).await.unwrap();
                 let serializable = pb::RangeRequest {
                     key: "foo".into(),
@@ -207,8 +223,8 @@ fn a_token_is_good_at_every_member_at_once() {
 }
 
 #[test]
-fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
-    let mut cluster = Cluster::start(
+fn member_without_quorum_serves_only_status_and_serializable_reads() {
+    let mut cluster = GatehouseCluster::start(
         3,
         &[
             "--bcrypt-cost=4",
@@ -217,11 +233,11 @@ fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
         ],
     );
     block_on(async {
-        let client = Client::anonymous(&cluster.members[0].address());
+        let client = GrpcTestClient::anonymous(&cluster.members[0].address());
         client.set("foo", "bar").await.unwrap();
         cluster.members[1].kill();
         cluster.members[2].kill();
-        let lonely = persistent("no leader", async || {
+        let leaderless = retry("waiting for the member to report no leader", async || {
             let status = client
                 .status(pb::StatusRequest {})
                 .await
@@ -229,24 +245,27 @@ fn a_member_without_a_quorum_answers_status_and_serializable_reads_only() {
             if status.leader == 0 {
                 Ok(status)
             } else {
-                Err("still a leader".to_owned())
+                Err("the member still reports a leader".to_owned())
             }
         });
-        assert_eq!(lonely.await.errors, ["etcdserver: no leader"]);
+        assert_eq!(leaderless.await.errors, ["etcdserver: no leader"]);
         let serializable = pb::RangeRequest {
             key: "foo".into(),
             serializable: true,
             ..Default::default()
         };
-        let old = client.range(serializable.clone()).await;
-        assert_eq!(old.unwrap().count, 1);
-        // Unless its client wants nothing that may be old.
-        let led = client.presenting("hasleader", "true");
+        let stale = client.range(serializable.clone()).await;
+        assert_eq!(stale.unwrap().count, 1);
+        // Even a serializable read fails if the client requires a leader.
+        let require_leader = client.with_token("hasleader", "true");
         let no_leader = (14, "etcdserver: no leader".to_owned());
-        assert_eq!(refusal(led.range(serializable).await), Some(no_leader));
-        let refused = client.get("foo").await.unwrap_err();
-        assert_eq!(i32::from(refused.code()), 14, "{refused}");
-        let refused = client.set("foo", "lost").await.unwrap_err();
-        assert_eq!(i32::from(refused.code()), 14, "{refused}");
+        assert_eq!(
+            grpc_error(require_leader.range(serializable).await),
+            Some(no_leader)
+        );
+        let error = client.get("foo").await.unwrap_err();
+        assert_eq!(i32::from(error.code()), 14, "{error}");
+        let error = client.set("foo", "lost").await.unwrap_err();
+        assert_eq!(i32::from(error.code()), 14, "{error}");
     });
 }

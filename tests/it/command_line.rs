@@ -1,6 +1,6 @@
-//! What the program accepts and refuses to start with.
+//! Tests of command-line validation, startup errors and exit codes.
 
-use crate::harness::{Cluster, gatehouse, run_to_end};
+use crate::harness::{GatehouseCluster, gatehouse, run_to_exit};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Output;
@@ -10,13 +10,13 @@ fn stderr(output: &Output) -> String {
 }
 
 #[track_caller]
-fn says(output: &Output, expected: &str) {
-    let said = stderr(output);
-    assert!(said.contains(expected), "{said}");
+fn assert_stderr_contains(output: &Output, expected: &str) {
+    let text = stderr(output);
+    assert!(text.contains(expected), "{text}");
 }
 
 #[test]
-fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
+fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
     for (flags, expected) in [
         (
             &["--initial-cluster-state=old"][..],
@@ -24,7 +24,7 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
         ),
         (
             &["--election-timeout", "100"],
-            "invalid value '100' for '--election-timeout': must be at least five times --heartbeat-interval, 100 ms",
+            "invalid value '100' for '--election-timeout': must be at least five times --heartbeat-interval, which is 100 ms",
         ),
         (
             &["--listen-peer-urls=unix://localhost:1"],
@@ -32,7 +32,7 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
         ),
         (
             &["--auto-compaction-retention=5x"],
-            "invalid value '5x' for '--auto-compaction-retention': must be a time, as 1h30m, 1.5h or 300ms",
+            "invalid value '5x' for '--auto-compaction-retention': must be a duration such as 1h30m, 1.5h or 300ms",
         ),
         (
             &["--auto-compaction-mode=hourly"],
@@ -40,7 +40,7 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
         ),
         (
             &["--discovery=x"],
-            "error: '--discovery' is not supported: name the members with --initial-cluster\n",
+            "error: '--discovery' is not supported: list the members in --initial-cluster\n",
         ),
         (
             &["--log-outputs=/nowhere/etcd.log"],
@@ -49,7 +49,7 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
     ] {
         let mut command = gatehouse();
         command.args(flags);
-        let output = run_to_end(command);
+        let output = run_to_exit(command);
         assert_eq!(output.status.code(), Some(2), "{flags:?}");
         assert!(
             stderr(&output).contains(expected),
@@ -61,20 +61,20 @@ fn wrong_flags_end_with_code_2_and_name_flag_and_value() {
 }
 
 #[test]
-fn variables_stand_in_for_flags_and_flags_win() {
+fn environment_variables_set_flags_and_command_line_overrides_them() {
     let mut command = gatehouse();
     command.env("ETCD_BCRYPT_COST", "99");
-    let output = run_to_end(command);
+    let output = run_to_exit(command);
     assert_eq!(output.status.code(), Some(2));
-    says(&output, "invalid value '99' for '--bcrypt-cost");
+    assert_stderr_contains(&output, "invalid value '99' for '--bcrypt-cost");
 
     let mut command = gatehouse();
     command
         .env("ETCD_AUTO_COMPACTION_MODE", "revision")
         .env("ETCD_AUTO_COMPACTION_RETENTION", "1h");
-    let output = run_to_end(command);
+    let output = run_to_exit(command);
     assert_eq!(output.status.code(), Some(2));
-    says(
+    assert_stderr_contains(
         &output,
         "invalid value '1h' for '--auto-compaction-retention'",
     );
@@ -83,13 +83,13 @@ fn variables_stand_in_for_flags_and_flags_win() {
     command
         .env("ETCD_BCRYPT_COST", "99")
         .args(["--bcrypt-cost=4", "--election-timeout=100"]);
-    let output = run_to_end(command);
-    says(&output, "--election-timeout");
+    let output = run_to_exit(command);
+    assert_stderr_contains(&output, "--election-timeout");
 }
 
 #[test]
-fn a_port_in_use_is_named() {
-    let cluster = Cluster::prepare(1, &[]);
+fn error_for_a_port_already_in_use_includes_the_address() {
+    let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     let port: u16 = member
         .address()
@@ -99,15 +99,15 @@ fn a_port_in_use_is_named() {
         .parse()
         .unwrap();
     let _taken = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
-    let output = run_to_end(member.command());
+    let output = run_to_exit(member.command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    says(&output, &member.address());
-    says(&output, "in use");
+    assert_stderr_contains(&output, &member.address());
+    assert_stderr_contains(&output, "in use");
 }
 
 #[test]
-fn a_data_directory_serves_one_process_and_only_its_owner_may_look() {
-    let cluster = Cluster::start(1, &[]);
+fn data_directory_is_locked_and_accessible_only_to_its_owner() {
+    let cluster = GatehouseCluster::start(1, &[]);
     let member = &cluster.members[0];
     let mode = std::fs::metadata(&member.data_dir)
         .unwrap()
@@ -115,24 +115,24 @@ fn a_data_directory_serves_one_process_and_only_its_owner_may_look() {
         .mode();
     assert_eq!(mode & 0o777, 0o700);
 
-    // Other ports and the same cluster, so that it is the directory that stands in the way.
-    let mut other = Cluster::prepare(1, &[]);
+    // The second member has its own ports, so only the shared data directory can make it fail.
+    let mut other = GatehouseCluster::prepare(1, &[]);
     other.members[0].data_dir = member.data_dir.clone();
-    let output = run_to_end(other.members[0].command());
+    let output = run_to_exit(other.members[0].command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    says(&output, "another process");
+    assert_stderr_contains(&output, "another process");
 }
 
 #[test]
-fn a_member_that_is_told_to_stop_ends_with_code_0() {
-    let mut cluster = Cluster::start(1, &[]);
+fn member_exits_with_code_0_on_sigterm() {
+    let mut cluster = GatehouseCluster::start(1, &[]);
     let status = cluster.members[0].terminate();
     assert_eq!(status.code(), Some(0), "{}", cluster.members[0].log());
 }
 
 #[test]
-fn an_empty_variable_says_nothing() {
-    let cluster = Cluster::prepare(1, &["--election-timeout=100"]);
+fn empty_environment_variable_is_ignored() {
+    let cluster = GatehouseCluster::prepare(1, &["--election-timeout=100"]);
     let mut command = cluster.members[0].command();
     for name in [
         "AUTO_TLS",
@@ -143,28 +143,28 @@ fn an_empty_variable_says_nothing() {
     ] {
         command.env(format!("ETCD_{name}"), "");
     }
-    let output = run_to_end(command);
-    // Only the flag is wrong.
-    says(&output, "--election-timeout");
+    let output = run_to_exit(command);
+    // The error is about the invalid flag, not about an empty variable.
+    assert_stderr_contains(&output, "--election-timeout");
 }
 
 #[test]
-fn the_data_of_an_etcd_member_is_no_place_for_a_new_store() {
-    let cluster = Cluster::prepare(1, &[]);
+fn member_refuses_to_start_on_a_data_directory_written_by_etcd() {
+    let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     std::fs::create_dir_all(member.data_dir.join("member/snap")).unwrap();
-    let output = run_to_end(member.command());
+    let output = run_to_exit(member.command());
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    says(&output, "the data of an etcd member");
+    assert_stderr_contains(&output, "the data of an etcd member");
     assert!(!member.data_dir.join("member.redb").exists());
 }
 
 #[test]
-fn certificates_that_nothing_uses_are_named() {
-    let mut cluster = Cluster::start(1, &["--cert-file=none.crt", "--peer-auto-tls"]);
+fn tls_flags_that_have_no_effect_are_reported_in_the_log() {
+    let mut cluster = GatehouseCluster::start(1, &["--cert-file=none.crt", "--peer-auto-tls"]);
     cluster.members[0].terminate();
     let log = cluster.members[0].log();
-    for flag in ["--cert-file is not used", "--peer-auto-tls is not used"] {
+    for flag in ["--cert-file has no effect", "--peer-auto-tls has no effect"] {
         assert!(log.contains(flag), "{log}");
     }
 }

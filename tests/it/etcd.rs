@@ -1,7 +1,8 @@
-//! Debian's `etcd` (package `etcd-server`) as a child process: what this project claims to differ from, and to be like.
-//! Where it is not installed, whoever asks is told so and leaves its claims about etcd unchecked.
+//! Runs Debian's `etcd` (package `etcd-server`) as a child process, as the reference for compatibility tests.
+//!
+//! If etcd is not installed, tests print a notice and skip their assertions about etcd.
 
-use crate::client::{Client, block_on, refusal};
+use crate::client::{GrpcTestClient, block_on, grpc_error};
 use crate::harness::{eventually, free_port};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -9,39 +10,47 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 use tempfile::TempDir;
 
-/// A release: major, minor, patch.
+/// Version of an etcd release: major, minor and patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Version(pub(crate) [u32; 3]);
+pub(crate) struct EtcdVersion(pub(crate) [u32; 3]);
 
-impl Version {
-    /// Reads `3.4.23`.
-    pub(crate) fn parse(text: &str) -> Option<Version> {
+impl EtcdVersion {
+    /// Parses a version such as `3.4.23`.
+    pub(crate) fn parse(text: &str) -> Option<EtcdVersion> {
         let mut numbers = text.trim().split('.').map(str::parse);
         let mut next = || numbers.next()?.ok();
-        let version = Version([next()?, next()?, next()?]);
+        let version = EtcdVersion([next()?, next()?, next()?]);
         numbers.next().is_none().then_some(version)
     }
 
-    /// The version of the `etcd` on the path; `None`, and a line that says so, if there is none.
-    pub(crate) fn installed() -> Option<Version> {
+    /// Returns the version of the `etcd` on `PATH`. Prints a notice and returns `None` if etcd is not installed.
+    pub(crate) fn installed() -> Option<EtcdVersion> {
         let Ok(output) = Command::new("etcd").arg("--version").output() else {
-            eprintln!("no etcd is installed (Debian: etcd-server): what it answers is not checked");
+            eprintln!(
+                "etcd is not installed (Debian: etcd-server); skipping the comparison with etcd"
+            );
             return None;
         };
         let text = String::from_utf8(output.stdout).unwrap();
         let version = text.lines().next().and_then(|line| line.split(": ").nth(1));
-        let version = version.and_then(Version::parse);
-        assert!(version.is_some(), "etcd does not say its version: {text}");
+        let version = version.and_then(EtcdVersion::parse);
+        assert!(
+            version.is_some(),
+            "cannot parse the output of `etcd --version`: {text}"
+        );
         version
     }
 
-    /// Whether it is older than a change that came with each of `releases`, one for each line of releases (`3.4.42`,
-    /// `3.5.28`, `3.6.9`). A line without one is older if the first of `releases` is of a later line.
-    pub(crate) fn is_before(self, releases: &[Version]) -> bool {
-        let line = |version: Version| (version.0[0], version.0[1]);
+    /// Whether this etcd version is too old to have a certain change in behaviour. `releases` lists the first release
+    /// with that change in each minor series, for example `3.4.42`, `3.5.28` and `3.6.9`.
+    ///
+    /// If this version's minor series is not listed, the result is true only if the version is older than all listed
+    /// releases.
+    pub(crate) fn is_before(self, releases: &[EtcdVersion]) -> bool {
+        let series = |version: EtcdVersion| (version.0[0], version.0[1]);
         let own = releases
             .iter()
-            .find(|release| line(**release) == line(self));
+            .find(|release| series(**release) == series(self));
         match own {
             Some(release) => self < *release,
             None => releases.iter().all(|release| self < *release),
@@ -49,26 +58,27 @@ impl Version {
     }
 }
 
-/// A cluster of its own, without data. Killed when it is dropped.
-pub(crate) struct Etcd {
-    members: Vec<Member>,
+/// Running etcd cluster with a temporary data directory. Dropping it kills the processes.
+pub(crate) struct EtcdCluster {
+    members: Vec<EtcdMember>,
     directory: TempDir,
 }
 
-struct Member {
+struct EtcdMember {
     client_port: u16,
     command: Command,
     child: Child,
 }
 
-impl Etcd {
-    /// Starts one member whose data lies in [`crate::harness::scratch`], and waits until it serves.
-    pub(crate) fn start() -> Etcd {
-        Etcd::start_in(crate::harness::scratch(), 1, &[])
+impl EtcdCluster {
+    /// Starts a single-member etcd cluster, and waits until it serves requests. Its data is in a temporary directory
+    /// from [`crate::harness::scratch_dir`].
+    pub(crate) fn start() -> EtcdCluster {
+        EtcdCluster::start_in(crate::harness::scratch_dir(), 1, &[])
     }
 
-    /// Starts `size` members whose data lies in `directory`, with `flags` of the caller's, and waits until all serve.
-    pub(crate) fn start_in(directory: TempDir, size: usize, flags: &[String]) -> Etcd {
+    /// Starts `size` members with their data in `directory` and the extra `flags`, and waits until all serve requests.
+    pub(crate) fn start_in(directory: TempDir, size: usize, flags: &[String]) -> EtcdCluster {
         let ports: Vec<(u16, u16)> = (0..size).map(|_| (free_port(), free_port())).collect();
         let listed: Vec<String> = ports
             .iter()
@@ -79,56 +89,57 @@ impl Etcd {
             let mut command = command(directory.path(), at, client_port, peer_port);
             command.arg(format!("--initial-cluster={}", listed.join(",")));
             let child = command.args(flags).spawn().unwrap();
-            Member {
+            EtcdMember {
                 client_port,
                 command,
                 child,
             }
         };
         let members = ports.into_iter().enumerate().map(member).collect();
-        let mut etcd = Etcd { members, directory };
+        let mut etcd = EtcdCluster { members, directory };
         for at in 0..size {
-            eventually("etcd", || {
+            eventually("etcd to serve requests", || {
                 let ended = etcd.members[at].child.try_wait().unwrap();
                 if let Some(status) = ended {
-                    panic!("etcd ended with {status}:\n{}", etcd.log(at));
+                    panic!("etcd exited with {status}:\n{}", etcd.log(at));
                 }
-                let client = Client::anonymous(&etcd.addresses()[at]);
-                // With auth on, nobody without a token is told more than that.
-                let refused = refusal(block_on(client.get("any")));
+                let client = GrpcTestClient::anonymous(&etcd.addresses()[at]);
+                // With auth enabled, an anonymous read fails with `InvalidArgument` (3), which also shows that the
+                // member is up.
+                let refused = grpc_error(block_on(client.get("any")));
                 refused.is_none_or(|(code, _)| code == 3).then_some(())
             });
         }
         etcd
     }
 
-    /// `host:port` of the first member, for clients.
+    /// Returns the client address (`host:port`) of the first member.
     pub(crate) fn address(&self) -> String {
         self.addresses().swap_remove(0)
     }
 
-    /// `host:port` of every member.
+    /// Returns the client address (`host:port`) of every member.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let address = |member: &Member| format!("127.0.0.1:{}", member.client_port);
+        let address = |member: &EtcdMember| format!("127.0.0.1:{}", member.client_port);
         self.members.iter().map(address).collect()
     }
 
-    /// The numbers of its processes.
-    pub(crate) fn processes(&self) -> Vec<u32> {
+    /// Returns the process ids of the members.
+    pub(crate) fn pids(&self) -> Vec<u32> {
         self.members.iter().map(|m| m.child.id()).collect()
     }
 
-    /// Where the first member's data lies.
+    /// Returns the data directory of the first member.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.directory.path().join("etcd0.data")
     }
 
-    /// Ends the first member in order and starts it again. Gives when it was started.
+    /// Stops the first member with SIGTERM and starts it again. Returns the time at which the new process was spawned.
     pub(crate) fn restart(&mut self) -> Instant {
         let member = &mut self.members[0];
-        let mut end = Command::new("kill");
-        end.arg("-TERM").arg(member.child.id().to_string());
-        assert!(end.status().unwrap().success());
+        let mut kill = Command::new("kill");
+        kill.arg("-TERM").arg(member.child.id().to_string());
+        assert!(kill.status().unwrap().success());
         member.child.wait().unwrap();
         let start = Instant::now();
         member.child = member.command.spawn().unwrap();
@@ -140,7 +151,8 @@ impl Etcd {
     }
 }
 
-/// The program for member `at`, but for who else there is.
+/// Returns the command that starts one etcd member. `at` is the member's position in the cluster. The command does not
+/// include the `--initial-cluster` flag.
 fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Command {
     let client = format!("http://127.0.0.1:{client_port}");
     let peer = format!("http://127.0.0.1:{peer_port}");
@@ -166,9 +178,9 @@ fn command(directory: &Path, at: usize, client_port: u16, peer_port: u16) -> Com
     command
 }
 
-impl Drop for Etcd {
+impl Drop for EtcdCluster {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to do.
+        // Errors are ignored because a process may have exited already.
         for member in &mut self.members {
             let _ = member.child.kill();
             let _ = member.child.wait();
@@ -177,8 +189,8 @@ impl Drop for Etcd {
 }
 
 #[test]
-fn a_release_is_before_a_change_by_its_own_line_of_releases() {
-    let version = |text: &str| Version::parse(text).unwrap();
+fn etcd_version_is_compared_only_with_the_release_of_the_same_minor_series() {
+    let version = |text: &str| EtcdVersion::parse(text).unwrap();
     let fixed = ["3.4.42", "3.5.28", "3.6.9"].map(version);
     for (release, before) in [
         ("3.3.99", true),
@@ -192,6 +204,6 @@ fn a_release_is_before_a_change_by_its_own_line_of_releases() {
         assert_eq!(version(release).is_before(&fixed), before, "{release}");
     }
     assert!(version("3.4.99").is_before(&["3.6.0"].map(version)));
-    assert_eq!(Version::parse("3.4"), None);
-    assert_eq!(Version::parse("3.4.1.2"), None);
+    assert_eq!(EtcdVersion::parse("3.4"), None);
+    assert_eq!(EtcdVersion::parse("3.4.1.2"), None);
 }

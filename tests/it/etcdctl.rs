@@ -1,22 +1,22 @@
-//! Debian's `etcdctl` (package `etcd-client`), a client that this project had no hand in.
+//! Wrapper around Debian's `etcdctl` (package `etcd-client`), which serves as an independent client.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-/// What it printed and how it ended.
+/// Exit code and output of one `etcdctl` invocation.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct EtcdctlOutput {
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-impl Answer {
-    /// Claims success, and exactly this on standard output.
+impl EtcdctlOutput {
+    /// Asserts that the command succeeded and printed exactly `stdout`.
     #[track_caller]
-    pub(crate) fn says(self, stdout: &str) {
+    pub(crate) fn assert_stdout(self, stdout: &str) {
         assert_eq!(
             (self.code, self.stdout.as_str()),
             (0, stdout),
@@ -25,16 +25,20 @@ impl Answer {
         );
     }
 
-    /// Claims success, and this somewhere on standard output.
+    /// Asserts that the command succeeded and that its standard output contains `text`.
     #[track_caller]
-    pub(crate) fn has(self, text: &str) {
-        let has = self.code == 0 && self.stdout.contains(text);
-        assert!(has, "{text:?} is not in {:?} {}", self.stdout, self.stderr);
+    pub(crate) fn assert_contains(self, text: &str) {
+        let found = self.code == 0 && self.stdout.contains(text);
+        assert!(
+            found,
+            "expected success and {text:?} in the output, got {:?} {}",
+            self.stdout, self.stderr
+        );
     }
 
-    /// Claims exit code `code` and, as the last line on standard error, `Error: ` with this text.
+    /// Asserts that the exit code is `code` and that the last line of standard error is `Error: ` followed by `text`.
     #[track_caller]
-    pub(crate) fn refuses(self, code: i32, text: &str) {
+    pub(crate) fn assert_error(self, code: i32, text: &str) {
         let last = self.stderr.lines().last().unwrap_or_default();
         assert_eq!(
             (self.code, last),
@@ -45,72 +49,73 @@ impl Answer {
     }
 }
 
-/// `etcdctl` for one cluster and one user.
+/// Helper that runs `etcdctl` commands. It passes the same endpoints, user and flags to every command.
 #[derive(Clone)]
-pub(crate) struct Etcdctl {
+pub(crate) struct EtcdctlRunner {
     endpoints: String,
     user: Option<String>,
     flags: Vec<String>,
 }
 
-impl Etcdctl {
-    /// Without credentials.
-    pub(crate) fn anonymous(endpoints: &str) -> Etcdctl {
-        Etcdctl {
+impl EtcdctlRunner {
+    /// Creates an `etcdctl` runner that connects to `endpoints` and sends no credentials.
+    pub(crate) fn anonymous(endpoints: &str) -> EtcdctlRunner {
+        EtcdctlRunner {
             endpoints: endpoints.to_owned(),
             user: None,
             flags: Vec::new(),
         }
     }
 
-    /// The same with these flags as well.
-    pub(crate) fn with_flags(mut self, flags: &str) -> Etcdctl {
+    /// Adds the space-separated `flags` to every command.
+    pub(crate) fn with_flags(mut self, flags: &str) -> EtcdctlRunner {
         self.flags.extend(flags.split(' ').map(ToOwned::to_owned));
         self
     }
 
-    /// The same for other members.
-    pub(crate) fn at(&self, endpoints: &str) -> Etcdctl {
-        Etcdctl {
+    /// Returns a copy of this runner that connects to `endpoints`.
+    pub(crate) fn with_endpoints(&self, endpoints: &str) -> EtcdctlRunner {
+        EtcdctlRunner {
             endpoints: endpoints.to_owned(),
             ..self.clone()
         }
     }
 
-    /// As `NAME:PASSWORD`.
-    pub(crate) fn user(endpoints: &str, user: &str) -> Etcdctl {
-        Etcdctl::anonymous(endpoints).named(user)
+    /// Creates an `etcdctl` runner that logs in as `user`. The argument has the form `NAME:PASSWORD`.
+    pub(crate) fn user(endpoints: &str, user: &str) -> EtcdctlRunner {
+        EtcdctlRunner::anonymous(endpoints).with_user(user)
     }
 
-    /// The same as `NAME:PASSWORD`.
-    pub(crate) fn named(mut self, user: &str) -> Etcdctl {
+    /// Sets the user to log in as, given as `NAME:PASSWORD`.
+    pub(crate) fn with_user(mut self, user: &str) -> EtcdctlRunner {
         self.user = Some(user.to_owned());
         self
     }
 
-    /// Runs the words of `line`.
-    pub(crate) fn run(&self, line: &str) -> Answer {
+    /// Runs `etcdctl` with the given whitespace-separated arguments, and waits for it to exit.
+    pub(crate) fn run(&self, line: &str) -> EtcdctlOutput {
         self.run_with_input(line, "")
     }
 
-    /// Runs the words of `line` with `input` on standard input.
-    pub(crate) fn run_with_input(&self, line: &str, input: &str) -> Answer {
+    /// Runs `etcdctl` with the whitespace-separated arguments in `line`, and waits for it to exit. `input` is written
+    /// to its standard input.
+    pub(crate) fn run_with_input(&self, line: &str, input: &str) -> EtcdctlOutput {
         use std::io::Write as _;
         let mut child = self.spawn(line);
-        // Most commands read nothing and may be gone already.
+        // A write error is ignored, because most commands read no input and may have exited already.
         let _ = child
             .stdin
             .take()
-            .expect("piped")
+            .expect("stdin is piped")
             .write_all(input.as_bytes());
-        end(child)
+        collect_output(child)
     }
 
-    /// Starts a command that goes on until it is dropped.
-    pub(crate) fn watch(&self, line: &str) -> Watching {
+    /// Starts a long-running command, such as `etcdctl watch` or `etcdctl lock`. Dropping the result kills the process.
+    pub(crate) fn run_in_background(&self, line: &str) -> EtcdctlProcess {
         let mut child = self.spawn(line);
-        let stdout = child.stdout.take().expect("piped");
-        let (lines, told) = mpsc::channel();
+        let stdout = child.stdout.take().expect("stdout is piped");
+        let (lines, stdout_lines) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines() {
                 if lines.send(line.unwrap() + "\n").is_err() {
@@ -118,7 +123,10 @@ impl Etcdctl {
                 }
             }
         });
-        Watching { child, told }
+        EtcdctlProcess {
+            child,
+            stdout_lines,
+        }
     }
 
     fn spawn(&self, line: &str) -> Child {
@@ -140,55 +148,57 @@ impl Etcdctl {
     }
 }
 
-/// Waits for the end.
-fn end(child: Child) -> Answer {
+/// Waits for the process to exit and collects its output.
+fn collect_output(child: Child) -> EtcdctlOutput {
     let output = child.wait_with_output().unwrap();
-    Answer {
+    EtcdctlOutput {
         code: output.status.code().unwrap_or(-1),
         stdout: String::from_utf8(output.stdout).unwrap(),
         stderr: String::from_utf8(output.stderr).unwrap(),
     }
 }
 
-/// A command that is still running.
-pub(crate) struct Watching {
+/// Background `etcdctl` process, which is killed on drop.
+pub(crate) struct EtcdctlProcess {
     child: Child,
-    /// Lines of standard output.
-    told: mpsc::Receiver<String>,
+    stdout_lines: mpsc::Receiver<String>,
 }
 
-impl Watching {
-    /// Claims that exactly this comes next on standard output.
+impl EtcdctlProcess {
+    /// Asserts that the next text on standard output is exactly `expected`.
     #[track_caller]
-    pub(crate) fn tells(&mut self, expected: &str) {
-        let mut told = String::new();
-        while told.len() < expected.len() {
-            let line = self.told.recv_timeout(Duration::from_secs(20));
-            told += &line.unwrap_or_else(|_| panic!("after {told:?} nothing comes"));
+    pub(crate) fn assert_next_output(&mut self, expected: &str) {
+        let mut received = String::new();
+        while received.len() < expected.len() {
+            let line = self.stdout_lines.recv_timeout(Duration::from_secs(20));
+            received += &line.unwrap_or_else(|_| panic!("no further output after {received:?}"));
         }
-        assert_eq!(told, expected);
+        assert_eq!(received, expected);
     }
 
-    /// The next line on standard output.
+    /// Waits for the next line of standard output and returns it without trailing whitespace.
     #[track_caller]
-    pub(crate) fn line(&mut self) -> String {
-        let line = self.told.recv_timeout(Duration::from_secs(20));
-        line.expect("a line").trim_end().to_owned()
+    pub(crate) fn next_line(&mut self) -> String {
+        let line = self.stdout_lines.recv_timeout(Duration::from_secs(20));
+        line.expect("etcdctl prints another line")
+            .trim_end()
+            .to_owned()
     }
 
-    /// Whether it has printed anything by now, which is then gone.
-    pub(crate) fn has_told(&mut self) -> bool {
-        self.told.try_recv().is_ok()
+    /// Returns whether the process has printed a line that has not been read yet. Does not wait. If there is such a
+    /// line, it is discarded.
+    pub(crate) fn has_output(&mut self) -> bool {
+        self.stdout_lines.try_recv().is_ok()
     }
 
-    /// Waits until it ends by itself.
-    pub(crate) fn ends(mut self) -> Answer {
+    /// Waits for the process to exit and returns its remaining output.
+    pub(crate) fn wait_for_exit(mut self) -> EtcdctlOutput {
         // The sender is dropped at the end of the output.
-        let stdout = self.told.iter().collect();
+        let stdout = self.stdout_lines.iter().collect();
         let mut stderr = String::new();
-        let mut pipe = self.child.stderr.take().expect("piped");
+        let mut pipe = self.child.stderr.take().expect("stderr is piped");
         pipe.read_to_string(&mut stderr).unwrap();
-        Answer {
+        EtcdctlOutput {
             code: self.child.wait().unwrap().code().unwrap_or(-1),
             stdout,
             stderr,
@@ -196,41 +206,48 @@ impl Watching {
     }
 }
 
-impl Drop for Watching {
+impl Drop for EtcdctlProcess {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Sets up what most stories need: user `root` (password `rootpw`), and `alice` (`alicepw`) who may read `[foo, fop)`;
-/// then enables auth. Claims etcdctl's lines along the way.
-pub(crate) fn guard(endpoints: &str) -> (Etcdctl, Etcdctl) {
-    guard_as(&Etcdctl::anonymous(endpoints))
+/// Creates the standard test users and enables auth, asserting the output of each command.
+///
+/// The user `root` has the password `rootpw`. The user `alice` has the password `alicepw`, and may read the keys in
+/// `[foo, fop)`. Returns `etcdctl` runners for `root` and `alice`, in that order.
+pub(crate) fn set_up_auth(endpoints: &str) -> (EtcdctlRunner, EtcdctlRunner) {
+    set_up_auth_with(&EtcdctlRunner::anonymous(endpoints))
 }
 
-/// The same, by whoever `anyone` is while auth is off.
-pub(crate) fn guard_as(anyone: &Etcdctl) -> (Etcdctl, Etcdctl) {
-    anyone
+/// Creates the standard test users `root` and `alice`, and enables auth. The commands are run through `anonymous`, so
+/// they use its endpoints and flags. Returns `etcdctl` runners for `root` and `alice`, in that order.
+pub(crate) fn set_up_auth_with(anonymous: &EtcdctlRunner) -> (EtcdctlRunner, EtcdctlRunner) {
+    anonymous
         .run("user add root:rootpw")
-        .says("User root created\n");
-    anyone
+        .assert_stdout("User root created\n");
+    anonymous
         .run("user grant-role root root")
-        .says("Role root is granted to user root\n");
-    anyone.run("role add reader").says("Role reader created\n");
-    anyone
+        .assert_stdout("Role root is granted to user root\n");
+    anonymous
+        .run("role add reader")
+        .assert_stdout("Role reader created\n");
+    anonymous
         .run("role grant-permission reader read foo fop")
-        .says("Role reader updated\n");
-    anyone
+        .assert_stdout("Role reader updated\n");
+    anonymous
         .run("user add alice:alicepw")
-        .says("User alice created\n");
-    anyone
+        .assert_stdout("User alice created\n");
+    anonymous
         .run("user grant-role alice reader")
-        .says("Role reader is granted to user alice\n");
-    anyone.run("auth enable").says("Authentication Enabled\n");
+        .assert_stdout("Role reader is granted to user alice\n");
+    anonymous
+        .run("auth enable")
+        .assert_stdout("Authentication Enabled\n");
     (
-        anyone.clone().named("root:rootpw"),
-        anyone.clone().named("alice:alicepw"),
+        anonymous.clone().with_user("root:rootpw"),
+        anonymous.clone().with_user("alice:alicepw"),
     )
 }

@@ -1,5 +1,5 @@
-//! Members as child processes, each with a directory, ports and a log of its own. Whatever a test starts is killed when
-//! the test ends, however it ends.
+//! Harness that runs members as child processes, each with its own data directory, ports and log. The processes are
+//! killed when the test ends, even if it panics.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
@@ -9,38 +9,40 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// How long anything that must happen may take before a test fails. Generous, for a machine that is busy otherwise.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// Maximum time that a test waits for an expected event. The value is generous to tolerate a loaded machine.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Pause between two looks.
-const GLANCE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The line that says a member serves.
-const READY: &str = "ready to serve client requests";
+/// Log message that a member writes when it starts serving clients.
+const READY_LOG_LINE: &str = "ready to serve client requests";
 
-/// Looks until `look` gives something.
+/// Polls a closure until it returns `Some`, and returns the value.
 ///
 /// # Panics
-/// After [`PATIENCE`], naming what was waited for.
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+/// Panics after [`WAIT_TIMEOUT`] with a message that includes `what`.
+pub(crate) fn eventually<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "still waiting for {what}");
-        std::thread::sleep(GLANCE);
+        assert!(
+            start.elapsed() < WAIT_TIMEOUT,
+            "timed out waiting for {what}"
+        );
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// A loopback port that nobody uses. Taken below the range from which the system draws ports for outgoing connections, so
-/// that none of those can come in between.
+/// Returns an unused loopback port. The port is below the ephemeral range, so an outgoing connection cannot take it
+/// before the test binds it.
 pub(crate) fn free_port() -> u16 {
     const FIRST: u16 = 12_000;
     const COUNT: u16 = 18_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
     loop {
-        // Two runs at the same time start at different places.
+        // The process id makes concurrent test runs start at different ports.
         let start = u16::try_from(std::process::id() % u32::from(COUNT)).unwrap();
         let step = NEXT.fetch_add(1, Ordering::Relaxed);
         let port = FIRST + start.wrapping_add(step) % COUNT;
@@ -50,19 +52,19 @@ pub(crate) fn free_port() -> u16 {
     }
 }
 
-/// A directory for data that nobody needs for longer than a test: in memory where the system has a place for that, since
-/// what matters to a test that keeps both its servers waiting for the disk is what they answer.
-pub(crate) fn scratch() -> TempDir {
+/// Creates a temporary directory. If possible, the directory is on the RAM-backed file system `/dev/shm`. Use it for
+/// tests that check only the server's responses, so that they do not spend their time waiting for the disk.
+pub(crate) fn scratch_dir() -> TempDir {
     let memory = Path::new("/dev/shm");
-    let made = if memory.is_dir() {
+    let directory = if memory.is_dir() {
         TempDir::new_in(memory)
     } else {
         TempDir::new()
     };
-    made.unwrap()
+    directory.unwrap()
 }
 
-/// The server's program, in an environment without `ETCD_*`.
+/// Returns a command for the server binary, with all `ETCD*` variables removed from its environment.
 pub(crate) fn gatehouse() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse"));
     for (name, _) in std::env::vars() {
@@ -74,93 +76,99 @@ pub(crate) fn gatehouse() -> Command {
     command
 }
 
-/// Runs the program to its end, which must come.
-pub(crate) fn run_to_end(mut command: Command) -> Output {
+/// Runs `command` until it exits and returns its output. Panics if it is still running after `WAIT_TIMEOUT`.
+pub(crate) fn run_to_exit(mut command: Command) -> Output {
     let mut child = command
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let ended = Ended(&mut child).wait();
-    assert!(ended.is_some(), "the program does not end: {command:?}");
+    let status = ChildProcessWaiter(&mut child).wait();
+    assert!(
+        status.is_some(),
+        "the process did not exit in time: {command:?}"
+    );
     child.wait_with_output().unwrap()
 }
 
-/// What a process takes of the machine's memory, bytes.
-pub(crate) fn memory_bytes(process: u32, which: &str) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+/// Returns a memory figure of a process in bytes. The second argument names a field of `/proc/PID/status`, such as
+/// `VmRSS`.
+pub(crate) fn memory_bytes(pid: u32, field: &str) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status
         .lines()
-        .find_map(|line| line.strip_prefix(which)?.strip_prefix(':'));
+        .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    kilobytes.expect("Linux says so") * 1024
+    kilobytes.expect("the process status has the requested memory field") * 1024
 }
 
-struct Ended<'a>(&'a mut Child);
+struct ChildProcessWaiter<'a>(&'a mut Child);
 
-impl Ended<'_> {
-    /// `None` if the child had to be killed.
+impl ChildProcessWaiter<'_> {
+    /// Waits for the child process to exit, and returns its exit status. If the process is still running after
+    /// `WAIT_TIMEOUT`, kills it and returns `None`.
     fn wait(&mut self) -> Option<ExitStatus> {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < WAIT_TIMEOUT {
             if let Some(status) = self.0.try_wait().unwrap() {
                 return Some(status);
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
         self.0.kill().unwrap();
         None
     }
 }
 
-/// One member.
-pub(crate) struct Member {
+/// Gatehouse member that runs as a child process and can be stopped and restarted.
+pub(crate) struct GatehouseMember {
     name: String,
-    /// `http` or `https`.
+    /// Scheme of the member's URLs: `http` or `https`.
     scheme: &'static str,
     client_port: u16,
     peer_port: u16,
     pub(crate) flags: Vec<String>,
-    /// What its environment has besides the test's own.
+    /// Environment variables that the member gets in addition to those of the test process.
     pub(crate) environment: Vec<(&'static str, String)>,
     directory: PathBuf,
-    /// Where its data lies.
+    /// Data directory of the member.
     pub(crate) data_dir: PathBuf,
     child: Option<Child>,
 }
 
-impl Member {
-    /// `host:port` for clients.
+impl GatehouseMember {
+    /// Returns the client address as `host:port`.
     pub(crate) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.client_port)
     }
 
-    /// Where clients reach it.
+    /// Returns the URL on which the member serves clients.
     pub(crate) fn client_url(&self) -> String {
         format!("{}://{}", self.scheme, self.address())
     }
 
-    /// Its name.
+    /// Returns the member's name.
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where other members reach it.
+    /// Returns the URL on which the member serves its peers.
     pub(crate) fn peer_url(&self) -> String {
         format!("{}://127.0.0.1:{}", self.scheme, self.peer_port)
     }
 
-    /// The number of its process.
-    pub(crate) fn process(&self) -> u32 {
-        self.child.as_ref().expect("runs").id()
+    /// Returns the process id of the running member.
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.as_ref().expect("the member is running").id()
     }
 
-    /// What it takes of the machine's memory, bytes: `VmRSS` now, `VmHWM` at most since its start.
-    pub(crate) fn memory_bytes(&self, which: &str) -> u64 {
-        memory_bytes(self.process(), which)
+    /// Returns the member's memory use in bytes. Pass `VmRSS` as `field` to get the current use, or `VmHWM` to get the
+    /// peak use since the member started.
+    pub(crate) fn memory_bytes(&self, field: &str) -> u64 {
+        memory_bytes(self.pid(), field)
     }
 
-    /// Everything it has logged, over all its starts.
+    /// Returns everything that the member has logged, including the output from before any restarts.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.log_path()).unwrap_or_default()
     }
@@ -169,7 +177,7 @@ impl Member {
         self.directory.join(format!("{}.log", self.name))
     }
 
-    /// The program with all its flags, not started.
+    /// Returns the command that starts this member, with all its flags.
     pub(crate) fn command(&self) -> Command {
         let mut command = gatehouse();
         let scheme = self.scheme;
@@ -188,14 +196,15 @@ impl Member {
         command
     }
 
-    /// Starts it, without waiting.
+    /// Starts the member without waiting for it to become ready.
     pub(crate) fn start(&mut self) {
-        self.start_as(self.command());
+        self.start_with(self.command());
     }
 
-    /// The same with another command, which has to give it the same ports.
-    pub(crate) fn start_as(&mut self, mut command: Command) {
-        assert!(self.child.is_none(), "{} runs already", self.name);
+    /// Starts the member by running `command` instead of the member's usual command. `command` must listen on the ports
+    /// that are assigned to this member.
+    pub(crate) fn start_with(&mut self, mut command: Command) {
+        assert!(self.child.is_none(), "{} is already running", self.name);
         let log = File::options()
             .create(true)
             .append(true)
@@ -205,59 +214,63 @@ impl Member {
         self.child = Some(child);
     }
 
-    /// Has it join the cluster that `list` (as `--initial-cluster`) names, or create it.
-    pub(crate) fn belongs_to(&mut self, state: &str, list: &str) {
+    /// Sets `--initial-cluster-state` to `state` and `--initial-cluster` to `list` for the next start.
+    pub(crate) fn set_initial_cluster(&mut self, state: &str, list: &str) {
         self.flags
             .retain(|flag| !flag.starts_with("--initial-cluster"));
         self.flags.push(format!("--initial-cluster={list}"));
         self.flags.push(format!("--initial-cluster-state={state}"));
     }
 
-    /// Waits until it has ended by itself, and gives how.
-    pub(crate) fn ends(&mut self) -> ExitStatus {
-        let mut child = self.child.take().expect("runs");
-        Ended(&mut child).wait().expect("it ends by itself")
+    /// Waits for the member to exit on its own, and returns its exit status.
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
+        let mut child = self.child.take().expect("the member is running");
+        ChildProcessWaiter(&mut child)
+            .wait()
+            .expect("the member exits on its own")
     }
 
-    /// Waits until its latest start serves clients. `starts` counts them.
-    pub(crate) fn serves(&mut self, starts: usize) {
-        let child = self.child.as_mut().expect("started");
+    /// Waits until the member is ready to serve clients. `starts` is the number of times that the member has been
+    /// started so far: 1 after the first start, 2 after the first restart, and so on. The function waits for that many
+    /// ready messages, because the member's log file is kept across restarts.
+    pub(crate) fn wait_until_ready(&mut self, starts: usize) {
+        let child = self.child.as_mut().expect("the member is running");
         let log = self.directory.join(format!("{}.log", self.name));
-        eventually("a member that serves", || {
+        eventually("the member to become ready", || {
             let text = fs::read_to_string(&log).unwrap_or_default();
             if let Some(status) = child.try_wait().unwrap() {
-                panic!("the member ended with {status}:\n{text}");
+                panic!("the member exited with {status}:\n{text}");
             }
-            (text.matches(READY).count() >= starts).then_some(())
+            (text.matches(READY_LOG_LINE).count() >= starts).then_some(())
         });
     }
 
-    /// SIGKILL, as a crash.
+    /// Kills the member with SIGKILL to simulate a crash.
     pub(crate) fn kill(&mut self) {
-        let mut child = self.child.take().expect("runs");
+        let mut child = self.child.take().expect("the member is running");
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
-    /// SIGTERM, and how it ends.
+    /// Stops the member with SIGTERM and returns its exit status.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
-        let mut child = self.child.take().expect("runs");
+        let mut child = self.child.take().expect("the member is running");
         let sent = Command::new("kill")
             .arg("-TERM")
             .arg(child.id().to_string())
             .status()
             .unwrap();
         assert!(sent.success());
-        Ended(&mut child)
+        ChildProcessWaiter(&mut child)
             .wait()
-            .expect("a member that was told to stop stops")
+            .expect("the member exits after SIGTERM")
     }
 }
 
-impl Drop for Member {
+impl Drop for GatehouseMember {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended already; then there is nothing to do.
+            // Errors are ignored because the process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -267,42 +280,42 @@ impl Drop for Member {
     }
 }
 
-/// Members of one cluster in a temporary directory.
-pub(crate) struct Cluster {
-    /// In the order of their names `m0`, `m1`, …
-    pub(crate) members: Vec<Member>,
+/// Gatehouse cluster whose members keep their data and logs in one temporary directory.
+pub(crate) struct GatehouseCluster {
+    /// Members in the order of their names `m0`, `m1`, …
+    pub(crate) members: Vec<GatehouseMember>,
     directory: TempDir,
 }
 
-impl Cluster {
-    /// Starts `size` members, each with `flags`, and waits until all serve.
-    pub(crate) fn start(size: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare(size, flags);
+impl GatehouseCluster {
+    /// Starts `size` members, each with `flags`, and waits until all are ready.
+    pub(crate) fn start(size: usize, flags: &[&str]) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare(size, flags);
         for member in &mut cluster.members {
             member.start();
         }
         for member in &mut cluster.members {
-            member.serves(1);
+            member.wait_until_ready(1);
         }
         cluster
     }
 
-    /// Starts one member whose data lies in [`scratch`], and waits until it serves.
-    pub(crate) fn start_in_memory(flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare_in(scratch(), 1, flags);
+    /// Starts one member with its data in [`scratch_dir`], and waits until it is ready.
+    pub(crate) fn start_in_memory(flags: &[&str]) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare_in(scratch_dir(), 1, flags);
         cluster.members[0].start();
-        cluster.members[0].serves(1);
+        cluster.members[0].wait_until_ready(1);
         cluster
     }
 
-    /// Members that are not started yet.
-    pub(crate) fn prepare(size: usize, flags: &[&str]) -> Cluster {
-        Cluster::prepare_in(TempDir::new().unwrap(), size, flags)
+    /// Configures `size` members, each with `flags`, without starting them.
+    pub(crate) fn prepare(size: usize, flags: &[&str]) -> GatehouseCluster {
+        GatehouseCluster::prepare_in(TempDir::new().unwrap(), size, flags)
     }
 
-    /// The same, reached over TLS.
-    pub(crate) fn prepare_secured(size: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::prepare(size, flags);
+    /// Configures `size` members with `https` client and peer URLs, without starting them.
+    pub(crate) fn prepare_tls(size: usize, flags: &[&str]) -> GatehouseCluster {
+        let mut cluster = GatehouseCluster::prepare(size, flags);
         for member in &mut cluster.members {
             member.scheme = "https";
             for flag in &mut member.flags {
@@ -312,26 +325,30 @@ impl Cluster {
         cluster
     }
 
-    /// Starts `size` members that are reached over TLS, and waits until all serve.
-    pub(crate) fn start_secured(size: usize, flags: &[String]) -> Cluster {
+    /// Starts `size` members with `https` client and peer URLs, and waits until all are ready.
+    pub(crate) fn start_tls(size: usize, flags: &[String]) -> GatehouseCluster {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        let mut cluster = Cluster::prepare_secured(size, &flags);
+        let mut cluster = GatehouseCluster::prepare_tls(size, &flags);
         for member in &mut cluster.members {
             member.start();
         }
         for member in &mut cluster.members {
-            member.serves(1);
+            member.wait_until_ready(1);
         }
         cluster
     }
 
-    /// Where clients reach all members, comma-separated.
+    /// Returns the client URLs of all members, separated by commas.
     pub(crate) fn client_urls(&self) -> String {
-        let urls: Vec<String> = self.members.iter().map(Member::client_url).collect();
+        let urls: Vec<String> = self
+            .members
+            .iter()
+            .map(GatehouseMember::client_url)
+            .collect();
         urls.join(",")
     }
 
-    fn prepare_in(directory: TempDir, size: usize, flags: &[&str]) -> Cluster {
+    fn prepare_in(directory: TempDir, size: usize, flags: &[&str]) -> GatehouseCluster {
         let ports: Vec<(u16, u16)> = (0..size).map(|_| (free_port(), free_port())).collect();
         let listed: Vec<String> = ports
             .iter()
@@ -340,7 +357,7 @@ impl Cluster {
             .collect();
         let mut all: Vec<String> = flags.iter().map(ToString::to_string).collect();
         all.push(format!("--initial-cluster={}", listed.join(",")));
-        let member = |(at, (client_port, peer_port)): (usize, (u16, u16))| Member {
+        let member = |(at, (client_port, peer_port)): (usize, (u16, u16))| GatehouseMember {
             name: format!("m{at}"),
             scheme: "http",
             client_port,
@@ -351,22 +368,22 @@ impl Cluster {
             data_dir: directory.path().join(format!("m{at}.data")),
             child: None,
         };
-        Cluster {
+        GatehouseCluster {
             members: ports.into_iter().enumerate().map(member).collect(),
             directory,
         }
     }
 
-    /// Where all members keep data and logs.
+    /// Returns the directory that holds the data and logs of all members.
     pub(crate) fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// All addresses, comma-separated.
+    /// Returns the client addresses of all members, separated by commas.
     pub(crate) fn addresses(&self) -> String {
         self.members
             .iter()
-            .map(Member::address)
+            .map(GatehouseMember::address)
             .collect::<Vec<_>>()
             .join(",")
     }

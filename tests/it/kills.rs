@@ -1,27 +1,33 @@
-//! Members are killed (`SIGKILL`) again and again, also all at once, while others write and change who may do what: whatever was
-//! acknowledged is there in the end, and all members agree.
+//! Stress test that repeatedly kills members with `SIGKILL`, sometimes all at once, while clients write keys and add
+//! roles. Every acknowledged change must survive, and all members must agree at the end.
 //!
-//! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` goes on for longer, and says what it did.
+//! `GATEHOUSE_KILLS_SECONDS=60 cargo test-real --test it kills -- --nocapture` runs for longer and prints a summary.
 
-use crate::client::{Client, block_on};
-use crate::cluster::{agree, holds, persistent, write_until};
-use crate::etcdctl::guard;
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::cluster::{assert_has_writes, assert_members_agree, retry, write_until};
+use crate::etcdctl::set_up_auth;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// How long members are killed for, unless the environment says otherwise.
-const SECONDS: u64 = 5;
+/// Number of seconds for which the test keeps killing and restarting members. The environment variable
+/// `GATEHOUSE_KILLS_SECONDS` overrides it.
+const DEFAULT_SECONDS: u64 = 5;
 
-/// How long a member stays away, and how long all are there.
-const AWAY: Duration = Duration::from_millis(100);
-const TOGETHER: Duration = Duration::from_millis(600);
+/// Time that a killed member stays down.
+const DOWNTIME: Duration = Duration::from_millis(100);
+/// Time for which the test leaves all members running before it kills the next one.
+const UPTIME: Duration = Duration::from_millis(600);
 
-/// Adds roles until told to stop; gives those whose addition was acknowledged.
-async fn add_roles(client: Client, name: &'static str, stop: Arc<AtomicBool>) -> BTreeSet<String> {
+/// Adds roles until `stop` is set, and returns the roles whose creation was acknowledged.
+async fn add_roles(
+    client: GrpcTestClient,
+    name: &'static str,
+    stop: Arc<AtomicBool>,
+) -> BTreeSet<String> {
     let mut added = BTreeSet::new();
     for number in 0.. {
         if stop.load(Ordering::Relaxed) {
@@ -38,20 +44,20 @@ async fn add_roles(client: Client, name: &'static str, stop: Arc<AtomicBool>) ->
 }
 
 #[test]
-fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() {
-    let seconds = std::env::var("GATEHOUSE_KILLS_SECONDS").map_or(SECONDS, |text| {
+fn acknowledged_changes_survive_repeated_kills() {
+    let seconds = std::env::var("GATEHOUSE_KILLS_SECONDS").map_or(DEFAULT_SECONDS, |text| {
         text.parse().expect("GATEHOUSE_KILLS_SECONDS is a number")
     });
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4", "--snapshot-count=500"]);
-    guard(&cluster.addresses());
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--snapshot-count=500"]);
+    set_up_auth(&cluster.addresses());
     block_on(async {
-        let member = |at: usize| Client::anonymous(&cluster.members[at].address());
+        let member = |at: usize| GrpcTestClient::anonymous(&cluster.members[at].address());
         let anonymous = [0, 1, 2].map(member);
-        let token = persistent("a login", async || {
+        let token = retry("a login", async || {
             anonymous[0].login("root", "rootpw").await
         });
         let token = token.await;
-        let clients = anonymous.map(|client| client.presenting("token", &token));
+        let clients = anonymous.map(|client| client.with_token("token", &token));
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(Mutex::new(BTreeMap::new()));
         let mut writers = Vec::new();
@@ -67,23 +73,24 @@ fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() 
 
         let (mut kills, start) = (0, Instant::now());
         while start.elapsed().as_secs() < seconds {
-            tokio::time::sleep(TOGETHER).await;
-            // One after the other, and every fourth time all of them.
-            let struck = if kills % 4 == 3 {
+            tokio::time::sleep(UPTIME).await;
+            // Kill one member at a time in rotation, and all three in every fourth round.
+            let victims = if kills % 4 == 3 {
                 0..3
             } else {
                 kills % 3..kills % 3 + 1
             };
-            struck.clone().for_each(|at| cluster.members[at].kill());
-            tokio::time::sleep(AWAY).await;
-            struck.for_each(|at| cluster.members[at].start());
+            victims.clone().for_each(|at| cluster.members[at].kill());
+            tokio::time::sleep(DOWNTIME).await;
+            victims.for_each(|at| cluster.members[at].start());
             kills += 1;
         }
-        // The cluster must work again, not only come up.
+        // The cluster must accept writes again; restarting is not enough.
         let before = acknowledged.lock().unwrap().len();
-        persistent("a write after the last kill", async || {
+        retry("a write after the last kill", async || {
             let more = acknowledged.lock().unwrap().len() > before;
-            more.then_some(()).ok_or("none yet")
+            more.then_some(())
+                .ok_or("no new write has been acknowledged")
         })
         .await;
         stop.store(true, Ordering::Relaxed);
@@ -101,14 +108,14 @@ fn members_that_are_killed_again_and_again_lose_nothing_that_was_acknowledged() 
             acknowledged.len(),
             added.len()
         );
-        assert!(!added.is_empty(), "no admin got anything done");
+        assert!(!added.is_empty(), "no role creation was acknowledged");
         for client in &clients {
-            holds(client, &acknowledged).await;
+            assert_has_writes(client, &acknowledged).await;
             let listed = client.role_list(pb::AuthRoleListRequest {}).await.unwrap();
             let listed = BTreeSet::from_iter(listed.roles);
             let lost: Vec<_> = added.difference(&listed).collect();
             assert!(lost.is_empty(), "lost roles: {lost:?}");
         }
-        agree(&clients).await;
+        assert_members_agree(&clients).await;
     });
 }

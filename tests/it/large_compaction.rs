@@ -1,17 +1,19 @@
-//! A compaction of many versions runs beside other requests, and survives a crash.
+//! Tests that a compaction of many key versions runs concurrently with other requests and survives a crash.
 
-use crate::client::{Client, block_on};
-use crate::harness::{Cluster, eventually};
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::{GatehouseCluster, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 
 const KEYS: i64 = 100;
 const ROUNDS: i64 = 500;
 
-/// More than the keys take with one version each, and a small part of what they take with all.
+/// Size in bytes below which the store must shrink after compaction. The limit leaves room for one version of each key.
+/// It is only a small fraction of the size that all versions have before compaction.
 const COMPACTED_BYTES_MAX: i64 = 50_000;
 
-/// Overwrites all keys again and again, at most until the quota is reached, and returns the last revision.
-async fn overwrite(client: &Client) -> i64 {
+/// Overwrites every test key `ROUNDS` times, and returns the revision of the last write. Stops early if the store
+/// reaches its quota.
+async fn overwrite(client: &GrpcTestClient) -> i64 {
     let put = |key| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
             key: format!("key-{key}").into(),
@@ -33,15 +35,15 @@ async fn overwrite(client: &Client) -> i64 {
     revision
 }
 
-async fn bytes_in_use(client: &Client) -> i64 {
+async fn bytes_in_use(client: &GrpcTestClient) -> i64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
     status.db_size_in_use
 }
 
 #[test]
-fn puts_go_on_during_a_physical_compaction_which_ends_when_the_space_is_free() {
-    let cluster = Cluster::start_in_memory(&[]);
-    let client = Client::anonymous(&cluster.members[0].address());
+fn puts_proceed_while_a_physical_compaction_is_freeing_space() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         let (revision, physical) = (overwrite(&client).await, true);
         assert!(bytes_in_use(&client).await > 10 * COMPACTED_BYTES_MAX);
@@ -63,10 +65,10 @@ fn puts_go_on_during_a_physical_compaction_which_ends_when_the_space_is_free() {
 }
 
 #[test]
-fn a_compaction_at_the_quota_ends_when_the_space_is_free() {
+fn compaction_of_a_full_store_frees_space_before_it_responds() {
     let quota = 10 * COMPACTED_BYTES_MAX;
-    let cluster = Cluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
-    let client = Client::anonymous(&cluster.members[0].address());
+    let cluster = GatehouseCluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         let (revision, physical) = (overwrite(&client).await, false);
         assert!(bytes_in_use(&client).await >= quota);
@@ -77,15 +79,15 @@ fn a_compaction_at_the_quota_ends_when_the_space_is_free() {
 }
 
 #[test]
-fn a_member_that_is_killed_during_a_compaction_completes_it_with_the_same_hash() {
-    let mut cluster = Cluster::start_in_memory(&[]);
+fn compaction_interrupted_by_a_kill_completes_after_restart() {
+    let mut cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
-    let hash = async |client: &Client| {
+    let hash = async |client: &GrpcTestClient| {
         let hashed = client.hash_kv(pb::HashKvRequest::default()).await.unwrap();
         (hashed.hash, hashed.compact_revision)
     };
     let before = block_on(async {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         let (revision, physical) = (overwrite(&client).await, false);
         let compaction = pb::CompactionRequest { revision, physical };
         client.compact(compaction).await.unwrap();
@@ -93,10 +95,10 @@ fn a_member_that_is_killed_during_a_compaction_completes_it_with_the_same_hash()
     });
     cluster.members[0].kill();
     cluster.members[0].start();
-    cluster.members[0].serves(2);
+    cluster.members[0].wait_until_ready(2);
     eventually("the end of the compaction", || {
-        let client = Client::anonymous(&address);
+        let client = GrpcTestClient::anonymous(&address);
         (block_on(bytes_in_use(&client)) < COMPACTED_BYTES_MAX).then_some(())
     });
-    assert_eq!(block_on(hash(&Client::anonymous(&address))), before);
+    assert_eq!(block_on(hash(&GrpcTestClient::anonymous(&address))), before);
 }

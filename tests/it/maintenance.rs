@@ -1,56 +1,68 @@
-//! What operators do with a cluster that runs.
+//! Tests of the Maintenance service: leader transfer, downgrade, defragmentation and alarms.
 
-use crate::client::{Client, block_on, refusal};
-use crate::cluster::leader;
-use crate::etcd::{Etcd, Version};
-use crate::etcdctl::{Etcdctl, guard};
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on, grpc_error};
+use crate::cluster::find_leader;
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::downgrade_request::DowngradeAction;
 use std::time::Duration;
 
-/// The id of the member that a client talks to.
-async fn own_id(client: &Client) -> u64 {
+/// Returns the id of the member that `client` is connected to.
+async fn connected_member_id(client: &GrpcTestClient) -> u64 {
     let status = client.status(pb::StatusRequest {}).await.unwrap();
-    status.header.expect("answers carry a header").member_id
+    status
+        .header
+        .expect("every response has a header")
+        .member_id
 }
 
 #[test]
-fn leadership_moves_where_an_administrator_sends_it() {
-    let cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    let (root, alice) = guard(&cluster.addresses());
+fn administrator_transfers_leadership_to_chosen_member() {
+    let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
+    let (root, alice) = set_up_auth(&cluster.addresses());
     block_on(async {
         let mut clients = Vec::new();
         for member in &cluster.members {
-            let anyone = Client::anonymous(&member.address());
-            clients.push(anyone.logged_in("root", "rootpw").await);
+            let anonymous = GrpcTestClient::anonymous(&member.address());
+            clients.push(anonymous.logged_in("root", "rootpw").await);
         }
-        let from = leader(&clients).await;
+        let from = find_leader(&clients).await;
         let to = (from + 1) % clients.len();
-        let (leads, follows) = (own_id(&clients[from]).await, own_id(&clients[to]).await);
-        let line = format!("move-leader {follows:x}");
-        alice.run(&line).refuses(1, "etcdserver: permission denied");
+        let (leader_id, follower_id) = (
+            connected_member_id(&clients[from]).await,
+            connected_member_id(&clients[to]).await,
+        );
+        let line = format!("move-leader {follower_id:x}");
+        alice
+            .run(&line)
+            .assert_error(1, "etcdserver: permission denied");
 
-        let ask = async |at: usize, target_id: u64| {
-            let answer = clients[at].move_leader(pb::MoveLeaderRequest { target_id });
-            refusal(answer.await).map(|(code, text)| format!("{code} {text}"))
+        let transfer = async |at: usize, target_id: u64| {
+            let response = clients[at].move_leader(pb::MoveLeaderRequest { target_id });
+            grpc_error(response.await).map(|(code, text)| format!("{code} {text}"))
         };
         assert_eq!(
-            ask(to, follows).await.as_deref(),
+            transfer(to, follower_id).await.as_deref(),
             Some("9 etcdserver: not leader")
         );
         assert_eq!(
-            ask(from, 1).await.as_deref(),
+            transfer(from, 1).await.as_deref(),
             Some("9 etcdserver: bad leader transferee")
         );
-        assert_eq!(ask(from, leads).await, None, "it leads already");
+        assert_eq!(
+            transfer(from, leader_id).await,
+            None,
+            "a transfer to the current leader must succeed"
+        );
 
-        root.run(&line).says(&format!(
-            "Leadership transferred from {leads:x} to {follows:x}\n"
+        root.run(&line).assert_stdout(&format!(
+            "Leadership transferred from {leader_id:x} to {follower_id:x}\n"
         ));
-        assert_eq!(leader(&clients).await, to);
-        root.run("put foo bar").says("OK\n");
-        let follower = Etcdctl::user(&cluster.members[from].address(), "root:rootpw");
+        assert_eq!(find_leader(&clients).await, to);
+        root.run("put foo bar").assert_stdout("OK\n");
+        let follower = EtcdctlRunner::user(&cluster.members[from].address(), "root:rootpw");
         let refused = follower.run(&line);
         assert!(
             refused.stderr.contains("no leader endpoint given"),
@@ -60,9 +72,9 @@ fn leadership_moves_where_an_administrator_sends_it() {
 }
 
 #[test]
-fn no_version_is_low_enough_for_a_downgrade() {
-    let cluster = Cluster::start(1, &[]);
-    let client = Client::anonymous(&cluster.members[0].address());
+fn downgrade_is_rejected_for_every_target_version() {
+    let cluster = GatehouseCluster::start(1, &[]);
+    let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     let (validate, enable, cancel) = (
         DowngradeAction::Validate as i32,
         DowngradeAction::Enable as i32,
@@ -78,21 +90,21 @@ fn no_version_is_low_enough_for_a_downgrade() {
             (7, "3.5", 2, "unknown method"),
         ] {
             let version = version.to_owned();
-            let answer = client.downgrade(pb::DowngradeRequest { action, version });
+            let response = client.downgrade(pb::DowngradeRequest { action, version });
             let expected = Some((code, format!("etcdserver: {text}")));
-            assert_eq!(refusal(answer.await), expected, "{action}");
+            assert_eq!(grpc_error(response.await), expected, "{action}");
         }
     });
 }
 
 #[test]
-fn one_defragmentation_gives_back_the_room_of_large_values() {
-    // The values that stay fill the gap of the others exactly, leave some of it, or do not all fit.
+fn single_defragment_call_reclaims_the_space_of_compacted_large_values() {
+    // The live values fill the space of the compacted ones exactly, leave part of it free, or do not all fit.
     for bytes in [100_000, 70_000, 130_000] {
-        let cluster = Cluster::start(1, &["--snapshot-count=4"]);
+        let cluster = GatehouseCluster::start(1, &["--snapshot-count=4"]);
         let member = &cluster.members[0];
         block_on(async {
-            let client = Client::anonymous(&member.address());
+            let client = GrpcTestClient::anonymous(&member.address());
             for value in ["x".repeat(100_000), "y".repeat(bytes)] {
                 for key in 0..100 {
                     client.set(&key.to_string(), &value).await.unwrap();
@@ -115,13 +127,13 @@ fn one_defragmentation_gives_back_the_room_of_large_values() {
 }
 
 #[test]
-fn a_member_that_is_killed_while_it_defragments_has_everything() {
-    let mut cluster = Cluster::start(1, &["--bcrypt-cost=4"]);
-    let (root, _) = guard(&cluster.addresses());
+fn member_killed_during_defragmentation_loses_no_data() {
+    let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
+    let (root, _) = set_up_auth(&cluster.addresses());
     let store = cluster.members[0].data_dir.join("member.redb");
     let size = || std::fs::metadata(&store).unwrap().len();
     block_on(async {
-        let client = Client::anonymous(&cluster.members[0].address());
+        let client = GrpcTestClient::anonymous(&cluster.members[0].address());
         let root = client.logged_in("root", "rootpw").await;
         let value = "x".repeat(1_000_000);
         for _ in 0..60 {
@@ -131,47 +143,58 @@ fn a_member_that_is_killed_while_it_defragments_has_everything() {
             root.set(&format!("kept/{number}"), &value).await.unwrap();
         }
     });
-    root.run("del gone").says("1\n");
-    root.run("compaction 92").says("compacted revision 92\n");
+    root.run("del gone").assert_stdout("1\n");
+    root.run("compaction 92")
+        .assert_stdout("compacted revision 92\n");
     let before = size();
-    // Ever later, until one comes too late.
+    // Kill the member later in each round, until the defragmentation finishes before the kill.
     let mut starts = 1;
     for pause in (0..).map(|step| Duration::from_millis(step * step * 5)) {
-        let mut defragment = root.watch("defrag");
+        let mut defragment = root.run_in_background("defrag");
         std::thread::sleep(pause);
-        let done = defragment.has_told();
+        let done = defragment.has_output();
         cluster.members[0].kill();
-        // It would ask the restarted member, and leave little to do for the next round.
+        // Otherwise `etcdctl` would retry on the restarted member and leave little work for the next round.
         drop(defragment);
         cluster.members[0].start();
         starts += 1;
-        cluster.members[0].serves(starts);
+        cluster.members[0].wait_until_ready(starts);
         let kept = root.run("get kept/ --prefix --keys-only").stdout;
         assert_eq!(kept.matches("kept/").count(), 30, "after {pause:?}");
-        root.run(&format!("put last {starts}")).says("OK\n");
-        let left = cluster.members[0].data_dir.join("member.redb.new");
-        assert!(!left.exists(), "it is of no use to anybody");
+        root.run(&format!("put last {starts}"))
+            .assert_stdout("OK\n");
+        let temporary_file = cluster.members[0].data_dir.join("member.redb.new");
+        assert!(
+            !temporary_file.exists(),
+            "the temporary file of the defragmentation must be removed on restart"
+        );
         if done {
             break;
         }
     }
-    assert!(starts > 3, "all but the first came too late");
+    assert!(starts > 3, "too few kills interrupted a defragmentation");
     let after = size();
     assert!(after < before / 2, "{before} bytes before, {after} after");
-    root.run("get last").says(&format!("last\n{starts}\n"));
+    root.run("get last")
+        .assert_stdout(&format!("last\n{starts}\n"));
 }
 
-/// Raises and ends alarms, one after the other, and gives what is listed in each answer; then whether answers have a header: of
-/// Defragment, and of MoveLeader, where a member that is alone hands leadership to itself.
+/// Calls the Alarm, Defragment and MoveLeader RPCs on a single-member cluster, and returns two results.
+///
+/// The first result comes from a series of Alarm calls that activate, list and deactivate alarms. For each call, it
+/// holds the member ids of the alarms in the response.
+///
+/// The second result holds one flag for each of the other two RPCs. A flag is true if the response has a header. The
+/// target of MoveLeader is the only member, which is already the leader.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
-    let client = Client::anonymous(address);
+    let client = GrpcTestClient::anonymous(address);
     let mut listed = Vec::new();
     for (action, member_id) in [
         (Activate, 0),
         (Activate, 77),
         (Activate, 77),
-        // Whoever is named, all are listed.
+        // Get lists all alarms, regardless of the member id in the request.
         (Get, 0),
         (Get, 77),
         (Deactivate, 78),
@@ -186,17 +209,23 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
             member_id,
             alarm: pb::AlarmType::Nospace.into(),
         };
-        let answer = client.alarm(request).await.unwrap();
-        listed.push(answer.alarms.iter().map(|alarm| alarm.member_id).collect());
+        let response = client.alarm(request).await.unwrap();
+        listed.push(
+            response
+                .alarms
+                .iter()
+                .map(|alarm| alarm.member_id)
+                .collect(),
+        );
         if action == Activate {
             let full = "8 etcdserver: mvcc: database space exceeded";
-            let refused = refusal(client.set("foo", "bar").await);
+            let refused = grpc_error(client.set("foo", "bar").await);
             let refused = refused.map(|(code, text)| format!("{code} {text}"));
             assert_eq!(refused.as_deref(), Some(full));
         }
     }
     client.set("foo", "bar").await.unwrap();
-    let target_id = own_id(&client).await;
+    let target_id = connected_member_id(&client).await;
     let moved = client.move_leader(pb::MoveLeaderRequest { target_id });
     let moved = moved.await.unwrap().header;
     let defragmented = client.defragment(pb::DefragmentRequest {}).await;
@@ -205,8 +234,8 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
 }
 
 #[test]
-fn an_alarm_may_be_about_anybody_and_some_answers_have_no_header() {
-    let cluster = Cluster::start(1, &[]);
+fn alarm_defragment_and_move_leader_responses_match_etcd() {
+    let cluster = GatehouseCluster::start(1, &[]);
     let ours = block_on(alarms_and_headers(&cluster.members[0].address()));
     let listed = [
         &[0][..],
@@ -222,10 +251,10 @@ fn an_alarm_may_be_about_anybody_and_some_answers_have_no_header() {
         &[],
     ];
     assert_eq!(ours, (listed.map(<[u64]>::to_vec).to_vec(), [false; 2]));
-    if Version::installed().is_some() {
-        let etcd = Etcd::start();
+    if EtcdVersion::installed().is_some() {
+        let etcd = EtcdCluster::start();
         let (mut theirs, headers) = block_on(alarms_and_headers(&etcd.address()));
-        // It lists them in any order.
+        // etcd lists alarms in arbitrary order.
         theirs
             .iter_mut()
             .for_each(|members| members.sort_unstable());

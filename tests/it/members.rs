@@ -1,93 +1,102 @@
-//! Who the members are, and how they come and go, as `etcdctl member` has it.
+//! Tests of listing, adding, promoting and removing members with `etcdctl member`.
 
-use crate::client::{Client, block_on};
-use crate::cluster::agree;
-use crate::etcdctl::{Etcdctl, guard};
-use crate::harness::{Cluster, Member, eventually};
+use crate::client::{GrpcTestClient, block_on};
+use crate::cluster::assert_members_agree;
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 
-/// The rows of `member list` without the ids, in the order of names.
-fn listed(etcdctl: &Etcdctl) -> Vec<String> {
-    let answer = etcdctl.run("member list");
+/// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
+fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
+    let output = etcdctl.run("member list");
     let row = |line: &str| line.split_once(", ").map(|(_, row)| row.to_owned());
-    let mut rows: Vec<String> = answer.stdout.lines().filter_map(row).collect();
+    let mut rows: Vec<String> = output.stdout.lines().filter_map(row).collect();
     rows.sort();
     rows
 }
 
-/// How a member that has started is listed.
-fn started(member: &Member) -> String {
+/// Returns the row that `etcdctl member list` is expected to print for `member`, if it is a voting member that has
+/// started. The member id is left out.
+fn started_row(member: &GatehouseMember) -> String {
     let (name, peer, client) = (member.name(), member.peer_url(), member.address());
     format!("started, {name}, {peer}, http://{client}, false")
 }
 
 #[track_caller]
-fn every_member_lists_all(size: usize) {
-    let cluster = Cluster::start(size, &["--bcrypt-cost=4"]);
-    let expected: Vec<String> = cluster.members.iter().map(started).collect();
+fn check_member_list(size: usize) {
+    let cluster = GatehouseCluster::start(size, &["--bcrypt-cost=4"]);
+    let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
     for member in &cluster.members {
-        let etcdctl = Etcdctl::anonymous(&member.address());
-        // A member answers from what it knows itself, and may hear of the others a moment later.
+        let etcdctl = EtcdctlRunner::anonymous(&member.address());
+        // A member answers from its local state, which may not yet show that the others have started.
         eventually("all members in the list", || {
-            (listed(&etcdctl) == expected).then_some(())
+            (member_rows(&etcdctl) == expected).then_some(())
         });
     }
-    let (_, alice) = guard(&cluster.addresses());
-    assert_eq!(listed(&alice), expected);
-    let refused = Etcdctl::anonymous(&cluster.addresses()).run("member list");
-    refused.refuses(1, "etcdserver: user name is empty");
+    let (_, alice) = set_up_auth(&cluster.addresses());
+    assert_eq!(member_rows(&alice), expected);
+    let refused = EtcdctlRunner::anonymous(&cluster.addresses()).run("member list");
+    refused.assert_error(1, "etcdserver: user name is empty");
 }
 
 #[test]
-fn a_member_alone_lists_itself() {
-    every_member_lists_all(1);
+fn member_list_of_single_member_cluster_is_complete_and_requires_login() {
+    check_member_list(1);
 }
 
 #[test]
-fn three_members_list_each_other_for_whoever_has_a_name() {
-    every_member_lists_all(3);
+fn member_list_of_three_member_cluster_is_complete_and_requires_login() {
+    check_member_list(3);
 }
 
-/// A cluster of one among `size` members that are prepared, and its list for `--initial-cluster`.
-fn alone(size: usize) -> (Cluster, String) {
-    let mut cluster = Cluster::prepare(size, &["--bcrypt-cost=4"]);
+/// Configures `size` members, but starts only the first one, as a single-member cluster. Returns the cluster, and the
+/// `--initial-cluster` value with which the first member was started.
+fn start_first_member(size: usize) -> (GatehouseCluster, String) {
+    let mut cluster = GatehouseCluster::prepare(size, &["--bcrypt-cost=4"]);
     let first = &mut cluster.members[0];
-    let list = named(first);
-    first.belongs_to("new", &list);
+    let list = cluster_entry(first);
+    first.set_initial_cluster("new", &list);
     first.start();
-    first.serves(1);
+    first.wait_until_ready(1);
     (cluster, list)
 }
 
-/// The member as `--initial-cluster` names it.
-fn named(member: &Member) -> String {
+/// Returns the member's entry in `--initial-cluster`: `name=peer-url`.
+fn cluster_entry(member: &GatehouseMember) -> String {
     format!("{}={}", member.name(), member.peer_url())
 }
 
-/// Adds a member as `how` says, starts it, and waits until it serves. `list` grows by it.
-fn join(etcdctl: &Etcdctl, member: &mut Member, how: &str, list: &mut String) {
+/// Adds `member` to the cluster by running `etcdctl member add` with `extra_flags`. Then starts the member and waits
+/// until it is ready. `list` is the cluster's `--initial-cluster` value, and the new member is appended to it.
+fn join(
+    etcdctl: &EtcdctlRunner,
+    member: &mut GatehouseMember,
+    extra_flags: &str,
+    list: &mut String,
+) {
     let line = format!(
-        "member add {} --peer-urls={} {how}",
+        "member add {} --peer-urls={} {extra_flags}",
         member.name(),
         member.peer_url()
     );
-    succeeds(etcdctl, line.trim());
+    run_until_success(etcdctl, line.trim());
     list.push(',');
-    list.push_str(&named(member));
-    member.belongs_to("existing", list);
+    list.push_str(&cluster_entry(member));
+    member.set_initial_cluster("existing", list);
     member.start();
-    member.serves(1);
+    member.wait_until_ready(1);
 }
 
-/// Runs `line` until it succeeds: etcd, too, refuses a change while members come or have not caught up.
-fn succeeds(etcdctl: &Etcdctl, line: &str) -> String {
+/// Retries the `etcdctl` command `line` until it succeeds, and returns its output. Retries are needed because
+/// Gatehouse, like etcd, rejects a membership change while members are joining or lagging.
+fn run_until_success(etcdctl: &EtcdctlRunner, line: &str) -> String {
     eventually(line, || {
-        let answer = etcdctl.run(line);
-        (answer.code == 0).then_some(answer.stdout)
+        let output = etcdctl.run(line);
+        (output.code == 0).then_some(output.stdout)
     })
 }
 
-/// The id under which a member is listed.
-fn id_of(etcdctl: &Etcdctl, member: &Member) -> String {
+/// Returns the id that `member list` shows for `member`.
+fn id_of(etcdctl: &EtcdctlRunner, member: &GatehouseMember) -> String {
     let url = member.peer_url();
     let list = etcdctl.run("member list").stdout;
     let row = list.lines().find(|row| row.contains(&url));
@@ -96,220 +105,228 @@ fn id_of(etcdctl: &Etcdctl, member: &Member) -> String {
 }
 
 #[test]
-fn a_cluster_grows_by_learners_and_voters_and_shrinks_again() {
-    let (mut cluster, mut list) = alone(3);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
-    first.run("put before 1").says("OK\n");
+fn cluster_grows_to_three_members_and_shrinks_back_to_one() {
+    let (mut cluster, mut list) = start_first_member(3);
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    first.run("put before 1").assert_stdout("OK\n");
 
     join(&first, &mut cluster.members[1], "--learner", &mut list);
-    let learner = Etcdctl::anonymous(&cluster.members[1].address());
+    let learner = EtcdctlRunner::anonymous(&cluster.members[1].address());
     learner
         .run("get before")
-        .refuses(1, "etcdserver: rpc not supported for learner");
+        .assert_error(1, "etcdserver: rpc not supported for learner");
     learner
         .run("get before --consistency=s")
-        .says("before\n1\n");
+        .assert_stdout("before\n1\n");
     let id = id_of(&first, &cluster.members[1]);
-    succeeds(&first, &format!("member promote {id}"));
+    run_until_success(&first, &format!("member promote {id}"));
     eventually("a read at the promoted member", || {
         (learner.run("get before").code == 0).then_some(())
     });
 
     join(&first, &mut cluster.members[2], "", &mut list);
-    let expected: Vec<String> = cluster.members.iter().map(started).collect();
-    let last = Etcdctl::anonymous(&cluster.members[2].address());
+    let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
+    let last = EtcdctlRunner::anonymous(&cluster.members[2].address());
     eventually("all members in the list", || {
-        (listed(&last) == expected).then_some(())
+        (member_rows(&last) == expected).then_some(())
     });
-    first.run("put after 2").says("OK\n");
-    last.run("get after").says("after\n2\n");
+    first.run("put after 2").assert_stdout("OK\n");
+    last.run("get after").assert_stdout("after\n2\n");
 
-    // The first has led all the time. It says goodbye, and the others go on without it.
+    // The first member has been the leader so far. It exits when it is removed, and the others continue.
     let id = id_of(&last, &cluster.members[0]);
-    succeeds(&last, &format!("member remove {id}"));
-    assert!(cluster.members[0].ends().success());
+    run_until_success(&last, &format!("member remove {id}"));
+    assert!(cluster.members[0].wait_for_exit().success());
     let log = cluster.members[0].log();
     assert!(log.contains("has been removed from the cluster"), "{log}");
-    succeeds(&last, "put alone 3");
+    run_until_success(&last, "put alone 3");
     let id = id_of(&last, &cluster.members[1]);
-    succeeds(&last, &format!("member remove {id}"));
-    assert!(cluster.members[1].ends().success());
-    succeeds(&last, "put alone 4");
+    run_until_success(&last, &format!("member remove {id}"));
+    assert!(cluster.members[1].wait_for_exit().success());
+    run_until_success(&last, "put alone 4");
     let id = id_of(&last, &cluster.members[2]);
-    let kept = "etcdserver: re-configuration failed due to not enough started members";
-    last.run(&format!("member remove {id}")).refuses(1, kept);
+    let too_few_members = "etcdserver: re-configuration failed due to not enough started members";
+    last.run(&format!("member remove {id}"))
+        .assert_error(1, too_few_members);
 
-    // Neither a restart nor its flags make a member of another cluster or of one that is gone.
+    // A restart with different flags does not move a member to another cluster, and a removed member stays removed.
     cluster.members[2].kill();
-    let today = named(&cluster.members[2]);
-    cluster.members[2].belongs_to("new", &today);
+    let current_entry = cluster_entry(&cluster.members[2]);
+    cluster.members[2].set_initial_cluster("new", &current_entry);
     cluster.members[2].start();
-    cluster.members[2].serves(2);
-    last.run("get alone").says("alone\n4\n");
+    cluster.members[2].wait_until_ready(2);
+    last.run("get alone").assert_stdout("alone\n4\n");
     cluster.members[0].start();
-    assert!(cluster.members[0].ends().success());
+    assert!(cluster.members[0].wait_for_exit().success());
 }
 
 #[test]
-fn a_dead_member_is_replaced_and_learns_that_it_is_gone() {
-    let mut cluster = Cluster::prepare(4, &["--bcrypt-cost=4"]);
-    let named: Vec<String> = cluster.members.iter().map(named).collect();
-    let mut list = named[..3].join(",");
+fn dead_member_can_be_replaced_and_then_cannot_rejoin() {
+    let mut cluster = GatehouseCluster::prepare(4, &["--bcrypt-cost=4"]);
+    let entries: Vec<String> = cluster.members.iter().map(cluster_entry).collect();
+    let mut list = entries[..3].join(",");
     for member in &mut cluster.members[..3] {
-        member.belongs_to("new", &list);
+        member.set_initial_cluster("new", &list);
         member.start();
     }
     for member in &mut cluster.members[..3] {
-        member.serves(1);
+        member.wait_until_ready(1);
     }
     let address = cluster.members[0].address();
-    let (root, alice) = guard(&address);
-    let unreached = |member: &Member| member.log().matches("cannot be reached").count();
-    let before: Vec<usize> = cluster.members[..2].iter().map(unreached).collect();
+    let (root, alice) = set_up_auth(&address);
+    let unreachable_count =
+        |member: &GatehouseMember| member.log().matches("cannot be reached").count();
+    let before: Vec<usize> = cluster.members[..2].iter().map(unreachable_count).collect();
     cluster.members[2].kill();
     let dead = id_of(&root, &cluster.members[2]);
     let url = cluster.members[3].peer_url();
 
-    // Who may not change the members learns nothing of them.
+    // A caller without permission gets an auth error, which reveals nothing about the cluster's health or members.
     let add = format!("member add m3 --peer-urls={url}");
     for line in [add.as_str(), &format!("member remove {dead}")] {
-        alice.run(line).refuses(1, "etcdserver: permission denied");
-        Etcdctl::anonymous(&address)
+        alice
             .run(line)
-            .refuses(1, "etcdserver: user name is empty");
+            .assert_error(1, "etcdserver: permission denied");
+        EtcdctlRunner::anonymous(&address)
+            .run(line)
+            .assert_error(1, "etcdserver: user name is empty");
     }
-    eventually("a cluster that knows that one is away", || {
-        let now: Vec<usize> = cluster.members[..2].iter().map(unreached).collect();
+    eventually("both members to log that their peer is unreachable", || {
+        let now: Vec<usize> = cluster.members[..2].iter().map(unreachable_count).collect();
         (now[0] > before[0] && now[1] > before[1]).then_some(())
     });
-    root.run(&add).refuses(1, "etcdserver: unhealthy cluster");
+    root.run(&add)
+        .assert_error(1, "etcdserver: unhealthy cluster");
     root.run("member remove 1")
-        .refuses(1, "etcdserver: member not found");
-    succeeds(&root, &format!("member remove {dead}"));
+        .assert_error(1, "etcdserver: member not found");
+    run_until_success(&root, &format!("member remove {dead}"));
     join(&root, &mut cluster.members[3], "", &mut list);
-    succeeds(&root, "put foo 1");
-    let newest = Etcdctl::user(&cluster.members[3].address(), "root:rootpw");
-    newest.run("get foo").says("foo\n1\n");
+    run_until_success(&root, "put foo 1");
+    let newest = EtcdctlRunner::user(&cluster.members[3].address(), "root:rootpw");
+    newest.run("get foo").assert_stdout("foo\n1\n");
 
-    // Nobody has told the dead one; it hears of it when it comes back.
+    // The dead member missed its removal, and learns of it when it restarts.
     cluster.members[2].start();
-    assert!(cluster.members[2].ends().success());
+    assert!(cluster.members[2].wait_for_exit().success());
 }
 
 #[test]
-fn a_member_joins_only_what_knows_it() {
-    let (mut cluster, list) = alone(2);
-    let stranger = named(&cluster.members[1]);
-    cluster.members[1].belongs_to("existing", &format!("{list},{stranger}"));
+fn new_member_cannot_join_without_a_prior_member_add() {
+    let (mut cluster, list) = start_first_member(2);
+    let unknown_entry = cluster_entry(&cluster.members[1]);
+    cluster.members[1].set_initial_cluster("existing", &format!("{list},{unknown_entry}"));
     cluster.members[1].start();
-    assert_eq!(cluster.members[1].ends().code(), Some(1));
+    assert_eq!(cluster.members[1].wait_for_exit().code(), Some(1));
     let log = cluster.members[1].log();
     assert!(
-        log.contains("the cluster has no member with the peer URL"),
+        log.contains("the cluster has no member with the peer address"),
         "{log}"
     );
 }
 
 #[test]
-fn a_member_that_comes_after_a_compaction_is_like_the_others() {
-    let (mut cluster, mut list) = alone(3);
-    let (root, alice) = guard(&cluster.members[0].address());
+fn member_that_joins_after_compaction_has_the_same_state_as_its_peers() {
+    let (mut cluster, mut list) = start_first_member(3);
+    let (root, alice) = set_up_auth(&cluster.members[0].address());
     for value in 1..=5 {
-        root.run(&format!("put foo {value}")).says("OK\n");
+        root.run(&format!("put foo {value}")).assert_stdout("OK\n");
     }
-    root.run("compaction 5").says("compacted revision 5\n");
+    root.run("compaction 5")
+        .assert_stdout("compacted revision 5\n");
     join(&root, &mut cluster.members[1], "", &mut list);
     join(&root, &mut cluster.members[2], "--learner", &mut list);
-    // The first one leads, and the second one passes on what it is asked.
-    let follower = root.at(&cluster.members[1].address());
+    // The first member is the leader, so the second one forwards the request.
+    let follower = root.with_endpoints(&cluster.members[1].address());
     let promote = format!("member promote {}", id_of(&root, &cluster.members[2]));
     alice
-        .at(&cluster.members[1].address())
+        .with_endpoints(&cluster.members[1].address())
         .run(&promote)
-        .refuses(1, "etcdserver: permission denied");
-    succeeds(&follower, &promote);
-    let all = root.at(&cluster.addresses());
-    eventually("members with one hash", || {
-        let answer = all.run("endpoint hashkv");
+        .assert_error(1, "etcdserver: permission denied");
+    run_until_success(&follower, &promote);
+    let all = root.with_endpoints(&cluster.addresses());
+    eventually("all members to report the same hash", || {
+        let output = all.run("endpoint hashkv");
         let hash = |row: &str| Some(row.split_once(", ")?.1.to_owned());
-        let hashes: Vec<String> = answer.stdout.lines().filter_map(hash).collect();
+        let hashes: Vec<String> = output.stdout.lines().filter_map(hash).collect();
         (hashes.len() == 3 && hashes.iter().all(|hash| *hash == hashes[0])).then_some(())
     });
-    let last = alice.at(&cluster.members[2].address());
-    last.run("get foo").says("foo\n5\n");
+    let last = alice.with_endpoints(&cluster.members[2].address());
+    last.run("get foo").assert_stdout("foo\n5\n");
     last.run("get foo --rev=4")
-        .refuses(1, "etcdserver: mvcc: required revision has been compacted");
+        .assert_error(1, "etcdserver: mvcc: required revision has been compacted");
 }
 
-/// What it has promised is gone with its data; as the one that it was, it would help to elect somebody who lacks what clients
-/// were told is written.
+/// A member that loses its data forgets how it voted and which log entries it acknowledged. If it rejoined under its
+/// old identity, it could help to elect a leader that lacks acknowledged writes.
 #[test]
-fn a_member_whose_data_is_gone_does_not_pass_for_the_one_it_was() {
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4"]);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
-    let expected: Vec<String> = cluster.members.iter().map(started).collect();
+fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    let expected: Vec<String> = cluster.members.iter().map(started_row).collect();
     eventually("all members in the list", || {
-        (listed(&first) == expected).then_some(())
+        (member_rows(&first) == expected).then_some(())
     });
     cluster.members[1].kill();
-    first.run("put acknowledged 1").says("OK\n");
+    first.run("put acknowledged 1").assert_stdout("OK\n");
     let last = &mut cluster.members[2];
     last.kill();
     std::fs::remove_dir_all(&last.data_dir).unwrap();
     cluster.members[1].start();
-    cluster.members[1].serves(2);
+    cluster.members[1].wait_until_ready(2);
     let last = &mut cluster.members[2];
     last.start();
-    assert_eq!(last.ends().code(), Some(1));
+    assert_eq!(last.wait_for_exit().code(), Some(1));
     let log = last.log();
     assert!(
         log.contains("has run before, and its data is not here"),
         "{log}"
     );
-    first.run("get acknowledged").says("acknowledged\n1\n");
+    first
+        .run("get acknowledged")
+        .assert_stdout("acknowledged\n1\n");
 }
 
 #[test]
-fn a_member_that_founds_a_cluster_where_it_should_join_one_is_told_so_once() {
-    let (mut cluster, mut list) = alone(2);
-    let first = Etcdctl::anonymous(&cluster.members[0].address());
-    let stranger = &mut cluster.members[1];
-    let (name, url) = (stranger.name(), stranger.peer_url());
-    succeeds(
+fn joining_member_started_as_new_cluster_logs_cluster_id_mismatch_once() {
+    let (mut cluster, mut list) = start_first_member(2);
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    let joiner = &mut cluster.members[1];
+    let (name, url) = (joiner.name(), joiner.peer_url());
+    run_until_success(
         &first,
         &format!("member add {name} --peer-urls={url} --learner"),
     );
     list.push(',');
-    list.push_str(&named(stranger));
-    stranger.belongs_to("new", &list);
-    stranger.start();
+    list.push_str(&cluster_entry(joiner));
+    joiner.set_initial_cluster("new", &list);
+    joiner.start();
     let reason = "cluster ID mismatch";
-    eventually("the reason in its log", || {
-        stranger.log().contains(reason).then_some(())
+    eventually("the cluster ID mismatch in the log", || {
+        joiner.log().contains(reason).then_some(())
     });
     std::thread::sleep(std::time::Duration::from_secs(1));
-    let log = stranger.log();
+    let log = joiner.log();
     assert_eq!(log.matches(reason).count(), 1, "{log}");
     assert!(log.contains("--initial-cluster-state existing"), "{log}");
 }
 
 #[test]
-fn what_one_member_lets_in_reaches_all() {
-    let mut cluster = Cluster::prepare(3, &["--bcrypt-cost=4"]);
+fn large_write_replicates_to_members_with_a_lower_request_size_limit() {
+    let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);
     let large = "x".repeat(7 << 20);
-    let generous = format!("--max-request-bytes={}", 8 << 20);
-    cluster.members[0].flags.push(generous);
+    let higher_limit = format!("--max-request-bytes={}", 8 << 20);
+    cluster.members[0].flags.push(higher_limit);
     for member in &mut cluster.members[..2] {
         member.start();
     }
     for member in &mut cluster.members[..2] {
-        member.serves(1);
+        member.wait_until_ready(1);
     }
-    // Whoever leads. The last member hears of it when it starts.
-    let clients: Vec<Client> = cluster
+    // The write must succeed with either member as the leader. The last member receives the entry when it starts.
+    let clients: Vec<GrpcTestClient> = cluster
         .members
         .iter()
-        .map(|member| Client::anonymous(&member.address()))
+        .map(|member| GrpcTestClient::anonymous(&member.address()))
         .collect();
     block_on(async {
         clients[0].set("foo", &large).await.unwrap();
@@ -317,6 +334,6 @@ fn what_one_member_lets_in_reaches_all() {
         assert!(clients[1].set("foo", &large).await.is_err());
     });
     cluster.members[2].start();
-    cluster.members[2].serves(1);
-    block_on(agree(&clients));
+    cluster.members[2].wait_until_ready(1);
+    block_on(assert_members_agree(&clients));
 }

@@ -1,10 +1,11 @@
-//! `gatehouse mirror`: keys of one cluster in another one, whoever is killed meanwhile.
+//! Tests of `gatehouse mirror`, which copies keys from one cluster to another. Some tests kill one of the clusters or
+//! the mirror process.
 
-use crate::backup::restore;
-use crate::client::{Client, block_on};
-use crate::etcd::{Etcd, Version};
-use crate::etcdctl::{Etcdctl, guard};
-use crate::harness::{Cluster, eventually, gatehouse, run_to_end};
+use crate::backup::restore_command;
+use crate::client::{GrpcTestClient, block_on};
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
+use crate::harness::{GatehouseCluster, eventually, gatehouse, run_to_exit};
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -16,15 +17,16 @@ use tempfile::TempDir;
 
 const ROOT: &str = "--user=root:rootpw";
 
-/// The program at work.
-struct Mirror {
+/// Running `gatehouse mirror` process, which is killed on drop.
+struct MirrorProcess {
     directory: TempDir,
     child: Child,
 }
 
-impl Mirror {
-    /// Copies from one `http` address to another one.
-    fn start(from: &str, to: &str, flags: &[&str]) -> Mirror {
+impl MirrorProcess {
+    /// Starts a `gatehouse mirror` process that copies keys from the cluster at `from` to the cluster at `to`. Both
+    /// addresses have the form `host:port`, and the connections do not use TLS.
+    fn start(from: &str, to: &str, flags: &[&str]) -> MirrorProcess {
         let directory = TempDir::new().unwrap();
         let mut command = gatehouse();
         command.args(["mirror", "--from", &format!("http://{from}")]);
@@ -32,7 +34,7 @@ impl Mirror {
         let log = File::create(directory.path().join("log")).unwrap();
         let output = File::create(directory.path().join("output")).unwrap();
         let child = command.stdout(output).stderr(log).spawn().unwrap();
-        Mirror { directory, child }
+        MirrorProcess { directory, child }
     }
 
     fn file(&self, name: &str) -> PathBuf {
@@ -43,21 +45,22 @@ impl Mirror {
         fs::read_to_string(self.file("log")).unwrap()
     }
 
-    /// Waits until it has compared all keys.
-    fn follows(&self) {
-        eventually("a copy that follows", || {
+    /// Waits until the mirror has finished its initial synchronisation of the keys and is watching the source for new
+    /// changes.
+    fn wait_until_following(&self) {
+        eventually("the mirror to start following the source", || {
             self.log().contains("following").then_some(())
         });
     }
 
-    fn ends(&mut self) -> ExitStatus {
-        eventually("the end of the copy", || self.child.try_wait().unwrap())
+    fn wait_for_exit(&mut self) -> ExitStatus {
+        eventually("the mirror to exit", || self.child.try_wait().unwrap())
     }
 
-    /// Claims that it ends by itself and says why.
+    /// Asserts that the mirror exits with code 1, logs `reason`, and does not log the password.
     #[track_caller]
-    fn gives_up(mut self, reason: &str) {
-        let code = self.ends().code();
+    fn assert_fails_with(mut self, reason: &str) {
+        let code = self.wait_for_exit().code();
         let log = self.log();
         assert!(log.contains(reason), "{log}");
         assert_eq!(code, Some(1), "{log}");
@@ -69,19 +72,19 @@ impl Mirror {
         self.child.wait().unwrap();
     }
 
-    /// Stops it as Ctrl-C does; gives what it said last.
+    /// Stops the mirror with SIGINT and returns its standard output.
     fn stop(mut self) -> String {
         let id = i32::try_from(self.child.id()).unwrap().to_string();
         let mut kill = std::process::Command::new("kill");
         assert!(kill.args(["-INT", &id]).status().unwrap().success());
-        assert_eq!(self.ends().code(), Some(0), "{}", self.log());
+        assert_eq!(self.wait_for_exit().code(), Some(0), "{}", self.log());
         fs::read_to_string(self.file("output")).unwrap()
     }
 }
 
-impl Drop for Mirror {
+impl Drop for MirrorProcess {
     fn drop(&mut self) {
-        // It may have ended already; then there is nothing to do.
+        // Errors are ignored because the process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
@@ -90,8 +93,8 @@ impl Drop for Mirror {
     }
 }
 
-/// All keys that are no position, with the number of their changes and their lease.
-async fn content(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
+/// Returns the key, value, version and lease of every key, except for the keys in which the mirror stores its progress.
+async fn all_keys(root: &GrpcTestClient) -> Option<Vec<(String, String, i64, i64)>> {
     let all = pb::RangeRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
@@ -104,21 +107,22 @@ async fn content(root: &Client) -> Option<Vec<(String, String, i64, i64)>> {
     Some(rows.collect())
 }
 
-async fn as_root(address: &str) -> Client {
-    let client = Client::anonymous(address);
+async fn as_root(address: &str) -> GrpcTestClient {
+    let client = GrpcTestClient::anonymous(address);
     client.logged_in("root", "rootpw").await
 }
 
-/// Waits until both have the same keys, with as many changes of each if `counted`.
-fn are_equal(from: &str, to: &str, counted: bool) -> usize {
+/// Waits until the target cluster at `to` has the same keys as the source cluster at `from`. Returns the number of
+/// keys. If `compare_versions` is true, the `version` field of each key must match too.
+fn wait_until_equal(from: &str, to: &str, compare_versions: bool) -> usize {
     block_on(async {
         let (from, to) = (as_root(from).await, as_root(to).await);
-        let expected = content(&from).await.unwrap();
+        let expected = all_keys(&from).await.unwrap();
         let mut found = Vec::new();
         for _ in 0..200 {
-            found = content(&to).await.unwrap();
+            found = all_keys(&to).await.unwrap();
             let mut wanted = expected.clone();
-            if !counted {
+            if !compare_versions {
                 for (wanted, found) in wanted.iter_mut().zip(&found) {
                     wanted.2 = found.2;
                 }
@@ -132,8 +136,9 @@ fn are_equal(from: &str, to: &str, counted: bool) -> usize {
     })
 }
 
-/// Puts, deletes and transactions over few keys, until told to stop. What fails is not repeated.
-async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
+/// Sends puts, deletes and transactions on a small set of keys until `stop` is set, and returns the number that
+/// succeeded. Failed requests are not retried.
+async fn write_until_stopped(address: String, stop: Arc<AtomicBool>) -> u32 {
     let root = as_root(&address).await;
     let mut written = 0;
     for number in 0_u32.. {
@@ -151,7 +156,7 @@ async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
                 request: Some(pb::request_op::Request::RequestPut(put)),
             }
         };
-        let done = match number % 5 {
+        let result = match number % 5 {
             0 => {
                 let range = pb::DeleteRangeRequest {
                     key: key(7).into(),
@@ -169,7 +174,7 @@ async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
             }
             _ => root.set(&key(11), &number.to_string()).await.map(drop),
         };
-        match done {
+        match result {
             Ok(()) => written += 1,
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
@@ -178,18 +183,21 @@ async fn write(address: String, stop: Arc<AtomicBool>) -> u32 {
 }
 
 #[test]
-fn every_change_arrives_once_whoever_is_killed() {
+fn mirror_copies_each_change_exactly_once_even_when_processes_are_killed() {
     let flags = ["--bcrypt-cost=4"];
-    let mut clusters = [Cluster::start(1, &flags), Cluster::start(1, &flags)];
+    let mut clusters = [
+        GatehouseCluster::start(1, &flags),
+        GatehouseCluster::start(1, &flags),
+    ];
     let [from, to] = [0, 1].map(|at: usize| clusters[at].addresses());
-    guard(&from);
-    guard(&to);
-    let mut mirror = Mirror::start(&from, &to, &[ROOT]);
-    mirror.follows();
+    set_up_auth(&from);
+    set_up_auth(&to);
+    let mut mirror = MirrorProcess::start(&from, &to, &[ROOT]);
+    mirror.wait_until_following();
     let stop = Arc::new(AtomicBool::new(false));
     let writer = {
         let (address, stop) = (from.clone(), Arc::clone(&stop));
-        std::thread::spawn(move || block_on(write(address, stop)))
+        std::thread::spawn(move || block_on(write_until_stopped(address, stop)))
     };
     for round in 0..9 {
         std::thread::sleep(Duration::from_millis(400));
@@ -198,56 +206,62 @@ fn every_change_arrives_once_whoever_is_killed() {
                 let member = &mut clusters[round % 3].members[0];
                 member.kill();
                 member.start();
-                member.serves(round / 3 + 2);
+                member.wait_until_ready(round / 3 + 2);
             }
             _ => {
                 mirror.kill();
-                mirror = Mirror::start(&from, &to, &[ROOT]);
+                mirror = MirrorProcess::start(&from, &to, &[ROOT]);
             }
         }
     }
     stop.store(true, Ordering::Relaxed);
     let written = writer.join().unwrap();
     assert!(written > 100, "{written} writes");
-    let keys = are_equal(&from, &to, true);
+    let keys = wait_until_equal(&from, &to, true);
     assert!(keys > 20, "{keys} keys");
-    eventually("a copy that has everything", || {
-        let position = Etcdctl::user(&to, "root:rootpw").run("get gatehouse-mirror/");
+    eventually("the mirror to record its position in the target", || {
+        let position = EtcdctlRunner::user(&to, "root:rootpw").run("get gatehouse-mirror/");
         position.stdout.contains("revision").then_some(())
     });
-    let said = mirror.stop();
-    assert!(said.starts_with("stopped; following: "), "{said}");
+    let output = mirror.stop();
+    assert!(output.starts_with("stopped; following: "), "{output}");
 }
 
-/// Puts keys below `/app/` whose numbers are `numbers`.
-async fn fill(root: &Client, numbers: std::ops::Range<u32>, value: &str) {
+/// Puts `value` at the key `/app/NNN` for each number in `numbers`.
+async fn fill(root: &GrpcTestClient, numbers: std::ops::Range<u32>, value: &str) {
     for number in numbers {
         let key = format!("/app/{number:03}");
         root.set(&key, value).await.unwrap();
     }
 }
 
-/// From Debian's etcd to a member and back, each time with more done in the source than the copy saw come.
+/// The test mirrors keys from Debian's etcd to Gatehouse, and then from Gatehouse to etcd. In each direction, it stops
+/// the mirror, changes keys in the source cluster, and compacts those changes before the mirror has seen them.
 #[test]
-fn a_copy_that_was_away_for_too_long_compares_everything() {
-    if Version::installed().is_none() {
+fn mirror_copies_all_keys_again_if_source_compacted_changes_not_yet_mirrored() {
+    if EtcdVersion::installed().is_none() {
         return;
     }
-    let (etcd, new) = (Etcd::start(), Cluster::start(1, &["--bcrypt-cost=4"]));
+    let (etcd, new) = (
+        EtcdCluster::start(),
+        GatehouseCluster::start(1, &["--bcrypt-cost=4"]),
+    );
     let (etcd, new) = (etcd.address(), new.addresses());
-    guard(&etcd);
-    guard(&new);
+    set_up_auth(&etcd);
+    set_up_auth(&new);
     for (from, to) in [(&etcd, &new), (&new, &etcd)] {
         let flags = [ROOT, "--prefix=/app/", "--overwrite"];
         if to == &etcd {
-            let careful = Mirror::start(from, to, &flags[..2]);
-            careful.gives_up("there are such keys already; --overwrite makes them equal");
+            let without_overwrite = MirrorProcess::start(from, to, &flags[..2]);
+            without_overwrite.assert_fails_with(
+                "keys with this prefix already exist; use --overwrite to replace them",
+            );
         }
         let root = block_on(as_root(from));
         block_on(fill(&root, 0..300, "1"));
-        let mirror = Mirror::start(from, to, &flags);
-        mirror.follows();
-        assert_eq!(are_equal(from, to, false), 300);
+        let mirror = MirrorProcess::start(from, to, &flags);
+        mirror.wait_until_following();
+        assert_eq!(wait_until_equal(from, to, false), 300);
         mirror.kill();
         block_on(async {
             fill(&root, 200..400, "2").await;
@@ -264,27 +278,28 @@ fn a_copy_that_was_away_for_too_long_compares_everything() {
             };
             root.compact(compaction).await.unwrap();
         });
-        let _mirror = Mirror::start(from, to, &flags);
-        assert_eq!(are_equal(from, to, false), 300);
-        // More than one transaction can do there.
+        let _mirror = MirrorProcess::start(from, to, &flags);
+        assert_eq!(wait_until_equal(from, to, false), 300);
+        // This deletes more keys than fit in one transaction on the target.
         let everything = pb::DeleteRangeRequest {
             key: "/app/".into(),
             range_end: "/app0".into(),
             ..Default::default()
         };
         block_on(root.delete_range(everything)).unwrap();
-        assert_eq!(are_equal(from, to, false), 0);
+        assert_eq!(wait_until_equal(from, to, false), 0);
         block_on(fill(&root, 0..5, "4"));
     }
 }
 
-/// What hangs on a lease in the source does so in the target as well, and comes back if it ended there while nobody renewed it.
+/// If a key has a lease in the source cluster, the mirror attaches the same lease to the key's copy in the target
+/// cluster. Revoking the lease only in the target deletes the copy, and the mirror must then write the copy again.
 #[test]
-fn leases_are_kept_for_as_long_as_their_keys_are_there() {
-    let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
-    let [from, to] = clusters.each_ref().map(Cluster::addresses);
-    guard(&from);
-    guard(&to);
+fn mirror_keeps_lease_alive_in_target_cluster_while_leased_keys_exist() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
+    set_up_auth(&from);
+    set_up_auth(&to);
     let (source, target) = (block_on(as_root(&from)), block_on(as_root(&to)));
     let id = 77;
     let key = pb::PutRequest {
@@ -298,79 +313,86 @@ fn leases_are_kept_for_as_long_as_their_keys_are_there() {
         source.lease_grant(lease).await.unwrap();
         source.put(key).await.unwrap();
     });
-    let mirror = Mirror::start(&from, &to, &[ROOT]);
-    let is_there = |renews: bool, wanted: bool| {
-        eventually("the key as it should be", || {
-            block_on(async {
-                if renews {
-                    source.lease_keep_alive(id).await.unwrap();
-                }
-                let there = target.get("leader").await.unwrap().is_some();
-                (there == wanted).then_some(())
-            })
-        });
+    let mirror = MirrorProcess::start(&from, &to, &[ROOT]);
+    let wait_for_key = |renew_source: bool, should_exist: bool| {
+        eventually(
+            "the leased key to appear or disappear in the target",
+            || {
+                block_on(async {
+                    if renew_source {
+                        source.lease_keep_alive(id).await.unwrap();
+                    }
+                    let exists = target.get("leader").await.unwrap().is_some();
+                    (exists == should_exist).then_some(())
+                })
+            },
+        );
     };
-    is_there(true, true);
+    wait_for_key(true, true);
     let revoked = pb::LeaseRevokeRequest { id };
     block_on(target.lease_revoke(revoked)).unwrap();
-    is_there(true, true);
-    // Longer than it lives by itself.
+    wait_for_key(true, true);
+    // Keep checking for longer than the lease's TTL.
     for _ in 0..10 {
         std::thread::sleep(Duration::from_millis(500));
-        is_there(true, true);
+        wait_for_key(true, true);
     }
-    // Whoever holds it there goes on with it here.
+    // After the mirror stops, the lease holder can renew the same lease on the target.
     mirror.kill();
     for _ in 0..10 {
         std::thread::sleep(Duration::from_millis(500));
         let renewed = block_on(target.lease_keep_alive(id)).unwrap();
         assert_eq!(renewed.ttl, 3);
     }
-    is_there(false, true);
-    is_there(false, false);
+    wait_for_key(false, true);
+    wait_for_key(false, false);
 }
 
 #[test]
-fn what_will_not_get_better_ends_a_copy() {
-    let clusters = [(); 2].map(|()| Cluster::start(1, &["--bcrypt-cost=4"]));
-    let [from, to] = clusters.each_ref().map(Cluster::addresses);
-    guard(&from);
-    let (root, _) = guard(&to);
-    let copy = |to: &str, flags: &[&str]| Mirror::start(&from, to, flags);
-    copy(&from, &[ROOT]).gives_up("--from and --to lead to the same cluster");
+fn mirror_command_exits_on_errors_that_a_retry_cannot_fix() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));
+    let [from, to] = clusters.each_ref().map(GatehouseCluster::addresses);
+    set_up_auth(&from);
+    let (root, _) = set_up_auth(&to);
+    let copy = |to: &str, flags: &[&str]| MirrorProcess::start(&from, to, flags);
+    copy(&from, &[ROOT]).assert_fails_with("--from and --to lead to the same cluster");
     let left = block_on(async { as_root(&from).await.get("gatehouse-mirror/").await });
     assert_eq!(
         left.unwrap(),
         None,
-        "a copy that cannot begin leaves nothing"
+        "a mirror that fails to start must not write a position key"
     );
-    copy(&to, &[]).gives_up("etcdserver: user name is empty");
-    copy(&to, &["--user=alice:alicepw", "--prefix=foo"]).gives_up("etcdserver: permission denied");
+    copy(&to, &[]).assert_fails_with("etcdserver: user name is empty");
+    copy(&to, &["--user=alice:alicepw", "--prefix=foo"])
+        .assert_fails_with("etcdserver: permission denied");
     let mirror = copy(&to, &[ROOT]);
-    mirror.follows();
+    mirror.wait_until_following();
     root.run_with_input("user passwd root --interactive=false", "new\n")
-        .says("Password updated\n");
+        .assert_stdout("Password updated\n");
     block_on(async { as_root(&from).await.set("foo", "1").await }).unwrap();
-    mirror.gives_up("authentication failed, invalid user ID or password");
-    // Another copy's.
-    root.named("root:new")
+    mirror.assert_fails_with("authentication failed, invalid user ID or password");
+    // The position key holds a value that this mirror did not write.
+    root.with_user("root:new")
         .run("put gatehouse-mirror/ mine")
-        .says("OK\n");
-    copy(&to, &["--from-user=root:rootpw", "--to-user=root:new"])
-        .gives_up("the key gatehouse-mirror/ is not the position of this copy");
+        .assert_stdout("OK\n");
+    copy(&to, &["--from-user=root:rootpw", "--to-user=root:new"]).assert_fails_with(
+        "the key gatehouse-mirror/ does not hold a valid position for this mirror",
+    );
 }
 
-/// What was written after a copy had gone the other way is not replaced by what was there before.
+/// Keys are first mirrored from cluster A to cluster B, and later from B back to A. The test then resumes the first
+/// mirror, from A to B. That mirror must not replace the newer writes in B with older data, unless `--overwrite` is
+/// given.
 #[test]
-fn a_copy_that_was_reversed_does_not_go_on() {
-    let clusters = [(); 2].map(|()| Cluster::start(1, &[]));
-    let [one, other] = clusters.each_ref().map(Cluster::addresses);
+fn resuming_a_mirror_after_a_reverse_mirror_requires_the_overwrite_flag() {
+    let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
+    let [one, other] = clusters.each_ref().map(GatehouseCluster::addresses);
     let set = |address: &str, value: &str| {
-        block_on(async { Client::anonymous(address).set("price", value).await }).unwrap();
+        block_on(async { GrpcTestClient::anonymous(address).set("price", value).await }).unwrap();
     };
     let copy = |from: &str, to: &str, flags: &[&str]| {
-        let mirror = Mirror::start(from, to, flags);
-        mirror.follows();
+        let mirror = MirrorProcess::start(from, to, flags);
+        mirror.wait_until_following();
         mirror.stop();
     };
     set(&one, "1");
@@ -379,46 +401,50 @@ fn a_copy_that_was_reversed_does_not_go_on() {
     set(&other, "2");
     copy(&other, &one, &["--overwrite"]);
     set(&other, "3");
-    Mirror::start(&one, &other, &[]).gives_up("its keys have been copied to --from since");
-    let price = block_on(async { Client::anonymous(&other).get("price").await }).unwrap();
+    MirrorProcess::start(&one, &other, &[])
+        .assert_fails_with("the destination's keys have since been mirrored back to --from");
+    let price = block_on(async { GrpcTestClient::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("3"));
     copy(&one, &other, &["--overwrite"]);
-    let price = block_on(async { Client::anonymous(&other).get("price").await }).unwrap();
+    let price = block_on(async { GrpcTestClient::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("2"));
     copy(&one, &other, &[]);
 }
 
-/// A cluster that was restored in its place counts on from the backup, and reaches the copy's revision with other changes.
+/// When the source cluster is restored from a backup, its revision goes back to that of the backup. New writes can then
+/// raise the revision to the one that the mirror last copied. The revision number is then the same as before, but the
+/// history is different, and the mirror must notice that.
 #[test]
-fn a_source_that_was_restored_is_noticed_when_it_has_grown() {
-    let mut from = Cluster::start(1, &[]);
-    let to = Cluster::start(1, &[]);
-    let [source, target] = [&from, &to].map(Cluster::addresses);
+fn mirror_detects_that_its_source_cluster_was_restored_from_a_backup() {
+    let mut from = GatehouseCluster::start(1, &[]);
+    let to = GatehouseCluster::start(1, &[]);
+    let [source, target] = [&from, &to].map(GatehouseCluster::addresses);
     let set = |key: &str| {
-        block_on(async { Client::anonymous(&source).set(key, "1").await }).unwrap();
+        block_on(async { GrpcTestClient::anonymous(&source).set(key, "1").await }).unwrap();
     };
     let backup = from.directory().join("backup.db");
     set("kept");
     let save = format!("snapshot save {}", backup.display());
-    assert_eq!(Etcdctl::anonymous(&source).run(&save).code, 0);
-    let mirror = Mirror::start(&source, &target, &[]);
-    mirror.follows();
+    assert_eq!(EtcdctlRunner::anonymous(&source).run(&save).code, 0);
+    let mirror = MirrorProcess::start(&source, &target, &[]);
+    mirror.wait_until_following();
     set("lost");
-    eventually("the change", || {
-        block_on(async { Client::anonymous(&target).get("lost").await }).unwrap()
+    eventually("the change to be mirrored", || {
+        block_on(async { GrpcTestClient::anonymous(&target).get("lost").await }).unwrap()
     });
     mirror.stop();
-    let again = Mirror::start(&source, &target, &[]);
-    again.follows();
+    let again = MirrorProcess::start(&source, &target, &[]);
+    again.wait_until_following();
     again.stop();
     let member = &mut from.members[0];
     assert!(member.terminate().success());
     fs::remove_dir_all(&member.data_dir).unwrap();
-    let made = run_to_end(restore(member, &backup));
-    assert!(made.status.success(), "{made:?}");
+    let restored = run_to_exit(restore_command(member, &backup));
+    assert!(restored.status.success(), "{restored:?}");
     member.start();
-    member.serves(2);
+    member.wait_until_ready(2);
     set("new");
     set("newer");
-    Mirror::start(&source, &target, &[]).gives_up("or of an earlier state of this one");
+    MirrorProcess::start(&source, &target, &[])
+        .assert_fails_with("or of a different history of the source");
 }

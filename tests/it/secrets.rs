@@ -1,13 +1,13 @@
-//! No password and no token in logs or on disk.
+//! Tests that no password or token is written to logs or to disk.
 
-use crate::client::{Client, block_on};
-use crate::etcdctl::guard;
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::etcdctl::set_up_auth;
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use std::fs;
 use std::path::Path;
 
-/// Files below `directory` whose bytes contain `needle`.
+/// Returns the files under `directory` that contain `needle`.
 fn files_with(directory: &Path, needle: &str) -> Vec<String> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap() {
@@ -25,21 +25,22 @@ fn files_with(directory: &Path, needle: &str) -> Vec<String> {
     found
 }
 
-/// Sends each password the ways it can be sent, and tokens with it; gives the tokens' secret halves.
-async fn use_every_secret(client: &Client) -> [String; 2] {
+/// Sends every kind of request that carries a password or an auth token. While doing so, it logs in as `root` and as
+/// `alice`. Returns the secret part of each of these two tokens, which is the random text before the dot.
+async fn use_every_secret(client: &GrpcTestClient) -> [String; 2] {
     let prefix = |token: &str| token.split_once('.').unwrap().0.to_owned();
     let root_token = client.login("root", "rootpw").await.unwrap();
     let alice_token = client.login("alice", "alicepw").await.unwrap();
-    let root = client.presenting("token", &root_token);
+    let root = client.with_token("token", &root_token);
     let bearer = format!("Bearer {alice_token}");
     client
-        .presenting("authorization", &bearer)
+        .with_token("authorization", &bearer)
         .get("foo")
         .await
         .unwrap();
     let broken = format!("{alice_token}.broken");
     client
-        .presenting("token", &broken)
+        .with_token("token", &broken)
         .get("foo")
         .await
         .unwrap_err();
@@ -50,7 +51,7 @@ async fn use_every_secret(client: &Client) -> [String; 2] {
         password: "Z-added".to_owned(),
         ..Default::default()
     };
-    // The second and third time it is refused, with the password in hand.
+    // On the second and third member this request fails, which covers an error path that has the password.
     let _ = root.user_add(add).await;
     let change = |name: &str, password: &str| pb::AuthUserChangePasswordRequest {
         name: name.to_owned(),
@@ -71,9 +72,9 @@ async fn use_every_secret(client: &Client) -> [String; 2] {
 }
 
 #[test]
-fn passwords_and_tokens_reach_neither_logs_nor_disk() {
-    let mut cluster = Cluster::start(3, &["--bcrypt-cost=4", "--log-level=trace"]);
-    guard(&cluster.addresses());
+fn passwords_and_tokens_are_not_written_to_logs_or_disk() {
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4", "--log-level=trace"]);
+    set_up_auth(&cluster.addresses());
     let mut secrets: Vec<String> = [
         "rootpw",
         "alicepw",
@@ -86,7 +87,7 @@ fn passwords_and_tokens_reach_neither_logs_nor_disk() {
     .into();
     block_on(async {
         for member in &cluster.members {
-            let prefixes = use_every_secret(&Client::anonymous(&member.address())).await;
+            let prefixes = use_every_secret(&GrpcTestClient::anonymous(&member.address())).await;
             secrets.extend(prefixes);
         }
     });
@@ -94,10 +95,10 @@ fn passwords_and_tokens_reach_neither_logs_nor_disk() {
         assert!(member.terminate().success());
         assert!(
             member.log().contains("DEBUG"),
-            "the log is not as detailed as asked:\n{}",
+            "the log has no DEBUG lines despite --log-level=trace:\n{}",
             member.log()
         );
-        // What must be found, or a search that finds nothing would prove nothing.
+        // Positive control: the search proves nothing unless the calls were logged.
         assert!(member.log().contains("Authenticate"));
     }
     assert!(!files_with(cluster.directory(), "temporary").is_empty());
@@ -105,7 +106,7 @@ fn passwords_and_tokens_reach_neither_logs_nor_disk() {
         assert_eq!(
             files_with(cluster.directory(), &secret),
             [""; 0],
-            "{secret} was written down"
+            "the secret {secret} was written to a file"
         );
     }
 }

@@ -1,10 +1,11 @@
-//! A member that restarts or joins answers nothing from a state that is older than what it, or its cluster, has shown before.
+//! Tests that a restarting or joining member never serves stale data: its state must be at least as new as any state
+//! that the member or its cluster has already served.
 
-use crate::client::{Client, block_on, refusal};
-use crate::cluster::persistent;
-use crate::etcdctl::Etcdctl;
-use crate::harness::{Cluster, eventually, free_port, gatehouse};
-use crate::http::ask::ask;
+use crate::client::{GrpcTestClient, block_on, grpc_error};
+use crate::cluster::retry;
+use crate::etcdctl::EtcdctlRunner;
+use crate::harness::{GatehouseCluster, eventually, free_port, gatehouse};
+use crate::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use std::net::TcpStream;
@@ -30,20 +31,27 @@ fn local_read() -> pb::RangeRequest {
     }
 }
 
-/// A cluster whose last log entry, applied at least by the first member, enables authentication.
-fn cluster_with_secret() -> Cluster {
-    let cluster = Cluster::start(3, &FLAGS);
-    let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
-    etcdctl.run("put k secret").has("OK");
-    etcdctl.run("user add root:rootpw").has("created");
-    etcdctl.run("user grant-role root root").has("granted");
-    etcdctl.run("auth enable").has("Authentication Enabled");
+/// Starts a three-member cluster, sets the key `k` to `secret`, and then enables auth. AuthEnable is therefore the last
+/// entry in the raft log. When this function returns, at least the first member has applied that entry.
+fn cluster_with_secret() -> GatehouseCluster {
+    let cluster = GatehouseCluster::start(3, &FLAGS);
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    etcdctl.run("put k secret").assert_contains("OK");
+    etcdctl
+        .run("user add root:rootpw")
+        .assert_contains("created");
+    etcdctl
+        .run("user grant-role root root")
+        .assert_contains("granted");
+    etcdctl
+        .run("auth enable")
+        .assert_contains("Authentication Enabled");
     cluster
 }
 
 fn wait_until_live(address: &str) {
     eventually("a listener", || TcpStream::connect(address).ok());
-    assert_eq!(ask(address, "GET /livez", &[], "").status, 200);
+    assert_eq!(http_request(address, "GET /livez", &[], "").status, 200);
 }
 
 async fn grpc_health(address: &str) -> ServingStatus {
@@ -56,8 +64,9 @@ async fn grpc_health(address: &str) -> ServingStatus {
         .status()
 }
 
-/// Asserts that the member holds every call that needs no quorum, on every transport, and reports that it is not ready.
-fn assert_holds_calls(address: &str) {
+/// Asserts that the member at `address` reports itself as not ready, and that it serves no client calls. Both gRPC and
+/// HTTP calls must wait and then fail as unavailable. This includes calls that need no quorum.
+fn assert_blocks_calls(address: &str) {
     wait_until_live(address);
     let requests = [
         ("GET /version", "", 200),
@@ -71,16 +80,20 @@ fn assert_holds_calls(address: &str) {
             503,
         ),
     ];
-    // Each held call takes the member's whole request timeout, so they wait side by side.
+    // Each blocked call takes the member's whole request timeout, so the calls are sent concurrently.
     thread::scope(|scope| {
         for (request, body, status) in requests {
             scope.spawn(move || {
-                assert_eq!(ask(address, request, &[], body).status, status, "{request}")
+                assert_eq!(
+                    http_request(address, request, &[], body).status,
+                    status,
+                    "{request}"
+                )
             });
         }
         block_on(async {
             assert_eq!(grpc_health(address).await, ServingStatus::NotServing);
-            let client = Client::anonymous(address);
+            let client = GrpcTestClient::anonymous(address);
             let watch = pb::WatchCreateRequest {
                 key: "k".into(),
                 ..Default::default()
@@ -95,11 +108,11 @@ fn assert_holds_calls(address: &str) {
                 client.watch(watch),
             );
             let errors = [
-                refusal(range),
-                refusal(snapshot),
-                refusal(status),
-                refusal(members),
-                refusal(watch),
+                grpc_error(range),
+                grpc_error(snapshot),
+                grpc_error(status),
+                grpc_error(members),
+                grpc_error(watch),
             ];
             assert_eq!(
                 errors.map(|error| error.map(|(code, _)| code)),
@@ -110,7 +123,7 @@ fn assert_holds_calls(address: &str) {
 }
 
 async fn assert_denies_anonymous_read(address: &str) {
-    let denied = refusal(Client::anonymous(address).range(local_read()).await);
+    let denied = grpc_error(GrpcTestClient::anonymous(address).range(local_read()).await);
     assert_eq!(
         denied,
         Some((3, "etcdserver: user name is empty".to_owned()))
@@ -118,27 +131,28 @@ async fn assert_denies_anonymous_read(address: &str) {
 }
 
 #[test]
-fn member_that_restarts_alone_after_a_crash_holds_calls_until_it_has_a_quorum() {
+fn member_restarted_after_crash_serves_no_calls_until_it_has_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members.iter_mut().for_each(|member| member.kill());
     let address = cluster.members[0].address();
     cluster.members[0].start();
-    assert_holds_calls(&address);
+    assert_blocks_calls(&address);
     cluster.members[1].start();
     block_on(async {
-        persistent("a member that serves", async || {
-            match grpc_health(&address).await {
+        retry(
+            "waiting for the member to serve",
+            async || match grpc_health(&address).await {
                 ServingStatus::Serving => Ok(()),
                 _ => Err("not serving"),
-            }
-        })
+            },
+        )
         .await;
         assert_denies_anonymous_read(&address).await;
     });
 }
 
 #[test]
-fn member_that_was_stopped_cleanly_serves_its_last_state_without_a_quorum() {
+fn member_restarted_after_clean_stop_serves_its_last_state_without_quorum() {
     let mut cluster = cluster_with_secret();
     cluster.members[1].kill();
     cluster.members[2].kill();
@@ -150,17 +164,21 @@ fn member_that_was_stopped_cleanly_serves_its_last_state_without_a_quorum() {
 }
 
 #[test]
-fn sole_member_reads_its_acknowledged_writes_at_once_after_a_crash() {
-    let mut cluster = Cluster::start(1, &FLAGS);
+fn single_member_serves_acknowledged_writes_immediately_after_crash() {
+    let mut cluster = GatehouseCluster::start(1, &FLAGS);
     let address = cluster.members[0].address();
     for round in 0..10 {
         let value = round.to_string();
-        block_on(async { Client::anonymous(&address).set("k", &value).await }).unwrap();
+        block_on(async { GrpcTestClient::anonymous(&address).set("k", &value).await }).unwrap();
         cluster.members[0].kill();
         cluster.members[0].start();
         // The listener is open before the member has loaded its store, so the read is the first thing that it serves.
         eventually("a listener", || TcpStream::connect(&address).ok());
-        let read = block_on(async { Client::anonymous(&address).range(local_read()).await });
+        let read = block_on(async {
+            GrpcTestClient::anonymous(&address)
+                .range(local_read())
+                .await
+        });
         assert_eq!(
             read.unwrap().kvs.first().map(|kv| &kv.value[..]),
             Some(value.as_bytes())
@@ -169,18 +187,18 @@ fn sole_member_reads_its_acknowledged_writes_at_once_after_a_crash() {
 }
 
 #[test]
-fn joining_member_holds_calls_until_it_has_caught_up() {
-    let mut cluster = Cluster::prepare(2, &FLAGS);
+fn joining_member_serves_no_calls_until_it_has_caught_up() {
+    let mut cluster = GatehouseCluster::prepare(2, &FLAGS);
     let founder = format!("m0={}", cluster.members[0].peer_url());
-    cluster.members[0].belongs_to("new", &founder);
+    cluster.members[0].set_initial_cluster("new", &founder);
     cluster.members[0].start();
-    cluster.members[0].serves(1);
+    cluster.members[0].wait_until_ready(1);
     let (address, peer_url) = (cluster.members[1].address(), cluster.members[1].peer_url());
-    let etcdctl = Etcdctl::anonymous(&cluster.members[0].address());
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
     etcdctl
         .run(&format!("member add m1 --learner --peer-urls={peer_url}"))
-        .has("added to cluster");
-    // It listens for peers on another port than it advertises, so the leader never reaches it.
+        .assert_contains("added to cluster");
+    // The joining member listens on a different peer port than it advertises, so the leader never reaches it.
     let mut command = gatehouse();
     command
         .args(FLAGS)
@@ -196,6 +214,6 @@ fn joining_member_holds_calls_until_it_has_caught_up() {
     ));
     command.arg(format!("--listen-client-urls=http://{address}"));
     command.arg(format!("--advertise-client-urls=http://{address}"));
-    cluster.members[1].start_as(command);
-    assert_holds_calls(&address);
+    cluster.members[1].start_with(command);
+    assert_blocks_calls(&address);
 }

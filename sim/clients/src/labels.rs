@@ -1,73 +1,85 @@
-//! Labels: how steps of different clients, and faults, wait for each other.
+//! Tracks the progress of steps that have a label (a name in the plan), so that faults and other clients can wait for
+//! those steps.
 
 use crate::plan::Plan;
-use crate::token::Token;
-use gatehouse::platform::{Setter, watched};
+use crate::token::ClientToken;
+use gatehouse::platform::{WatchedValueSetter, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How far a labelled step has come.
+pub use crate::deprecated::labels::*;
+
+/// Progress of a plan step that has a label. Other steps and faults use the label to wait until the step has been sent
+/// or has finished.
 #[derive(Clone, Debug)]
-enum Reached {
-    Nothing,
+enum StepProgress {
+    NotSent,
     Sent,
-    /// With the token, if it was a login that gave one.
-    Returned(Option<Token>),
+    /// The step has finished. Holds the token if the step was a successful login.
+    Returned(Option<ClientToken>),
 }
 
-/// Every label of a plan; clones share it.
+/// The progress of every labelled step of a plan. Clones share the same state.
 #[derive(Clone)]
-pub struct Labels(Arc<BTreeMap<String, Setter<Reached>>>);
+pub struct StepLabels(Arc<BTreeMap<String, WatchedValueSetter<StepProgress>>>);
 
-impl Labels {
-    /// All labels of `plan`, none of them reached.
-    pub fn new(plan: &Plan) -> Labels {
+impl StepLabels {
+    /// Creates the progress tracker for the labelled steps of `plan`. No step has been sent yet.
+    pub fn new(plan: &Plan) -> StepLabels {
         let steps = plan
             .setup
             .iter()
             .chain(plan.clients.iter().flat_map(|client| &client.steps));
         let labels = steps.filter_map(|step| step.when.label.clone());
-        Labels(Arc::new(
+        StepLabels(Arc::new(
             labels
-                .map(|label| (label, watched(Reached::Nothing).0))
+                .map(|label| (label, watched(StepProgress::NotSent).0))
                 .collect(),
         ))
     }
 
-    /// The step of this label goes out now.
+    /// Marks the step with this label as sent. Does nothing if `label` is `None`.
     pub fn sent(&self, label: Option<&String>) {
-        self.set(label, Reached::Sent);
+        self.set(label, StepProgress::Sent);
     }
 
-    /// The step of this label is over.
-    pub fn returned(&self, label: Option<&String>, token: Option<Token>) {
-        self.set(label, Reached::Returned(token));
+    /// Marks the step with this label as finished, and stores its token if it was a successful login. Does nothing if
+    /// `label` is `None`.
+    pub fn returned(&self, label: Option<&String>, token: Option<ClientToken>) {
+        self.set(label, StepProgress::Returned(token));
     }
 
-    fn set(&self, label: Option<&String>, reached: Reached) {
+    fn set(&self, label: Option<&String>, progress: StepProgress) {
         if let Some(setter) = label.and_then(|label| self.0.get(label)) {
-            setter.set(reached);
+            setter.set(progress);
         }
     }
 
-    /// Waits until the step of this label has been sent.
+    /// Waits until the step with this label has been sent.
     pub async fn wait_sent(&self, label: &str) {
-        self.wait(label, |reached| !matches!(reached, Reached::Nothing))
+        self.wait(label, |progress| !matches!(progress, StepProgress::NotSent))
             .await;
     }
 
-    /// Waits until the step of this label is over, and gives the token of a login that succeeded.
-    pub async fn wait_returned(&self, label: &str) -> Option<Token> {
+    /// Waits until the step with this label has finished. If that step was a successful login, returns the token from
+    /// the login.
+    pub async fn wait_returned(&self, label: &str) -> Option<ClientToken> {
         match self
-            .wait(label, |reached| matches!(reached, Reached::Returned(_)))
+            .wait(label, |progress| {
+                matches!(progress, StepProgress::Returned(_))
+            })
             .await
         {
-            Some(Reached::Returned(token)) => token,
-            Some(Reached::Nothing | Reached::Sent) | None => None,
+            Some(StepProgress::Returned(token)) => token,
+            Some(StepProgress::NotSent | StepProgress::Sent) | None => None,
         }
     }
 
-    async fn wait(&self, label: &str, enough: impl FnMut(&Reached) -> bool) -> Option<Reached> {
-        self.0.get(label)?.watched().wait_for(enough).await
+    async fn wait(
+        &self,
+        label: &str,
+        is_reached: impl FnMut(&StepProgress) -> bool,
+    ) -> Option<StepProgress> {
+        self.0.get(label)?.watched().wait_for(is_reached).await
     }
 }

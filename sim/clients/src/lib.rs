@@ -1,21 +1,51 @@
-//! What clients do to find out whether a cluster is right: plans, and clients that carry them out.
+//! Test plans for an etcd cluster, and the clients that execute them. The programs `gatehouse-sim` and `gatehouse-live`
+//! share this crate. Its interface for users is the plan file, which `scenarios/README.md` describes:
 //!
-//! A `plan` is read from a file, or drawn by `fuzz`. A `client` takes its steps one after the other, and `calls` sends each to a
-//! member through the real gRPC client and has its beginning and its end taken down. What they find around them is a
-//! [`Site`](site::Site): the simulator is one, and so is a cluster that somebody runs.
+//! ```toml
+//! version = 1
+//! name = "one-put"
+//! why = "A put succeeds while auth is disabled."
+//! seeds = [1]
+//!
+//! [[client]]
+//! name = "alice"
+//! steps = [{ do = "put", key = "a", value = "1", expect = "ok" }]
+//! ```
+//!
+//! The Rust items are internal (see `docs/api.md`). The modules are:
+//!
+//! - `plan`: the plan format;
+//! - `fuzz`: generates random plans;
+//! - `client`: runs a client's steps in order;
+//! - `calls`: sends each step to a member through the real gRPC client and records the call;
+//! - `environment`: the clients' interface to the cluster and the history, which both programs implement.
 
 #[cfg(feature = "simulation")]
 extern crate simulated_tokio as tokio;
 
-// Modules stand in the order in which they know each other.
-pub mod chance;
+// Modules are listed in dependency order: each uses only those above it.
+#[doc(hidden)]
 pub mod plan;
+#[doc(hidden)]
+pub mod rng;
 
+#[doc(hidden)]
 pub mod fuzz;
+#[doc(hidden)]
 pub mod token;
 
+#[doc(hidden)]
+pub mod environment;
+#[doc(hidden)]
 pub mod labels;
-pub mod site;
 
+#[doc(hidden)]
 pub mod calls;
+#[doc(hidden)]
 pub mod client;
+
+// Former names of public items.
+mod deprecated;
+#[doc(hidden)]
+#[expect(deprecated, reason = "earlier releases had these paths")]
+pub use deprecated::{chance, site};

@@ -1,17 +1,19 @@
-//! A token as a client holds it.
+//! An auth token held by a client.
 
 use tonic::metadata::AsciiMetadataValue;
 
-/// A token. Histories know it by the number of the call that gave it.
+pub use crate::deprecated::token::*;
+
+/// An auth token. Histories identify a token by the number of the call that produced it.
 #[derive(Clone)]
-pub struct Token {
-    /// The login's call number.
+pub struct ClientToken {
+    /// Number that identifies, in the history, the login call that produced the token.
     pub login: u64,
-    /// What goes with each call.
+    /// The token's text, which is sent with each call.
     pub text: AsciiMetadataValue,
 }
 
-impl std::fmt::Debug for Token {
+impl std::fmt::Debug for ClientToken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Token(of call {})", self.login)
     }

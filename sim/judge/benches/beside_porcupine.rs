@@ -1,101 +1,104 @@
-//! How long the judge takes for histories of registers and key-value stores, beside porcupine, a checker in Go, on the same
-//! files.
+//! Compares the checker's speed with that of porcupine, a linearizability checker in Go, on the same register and
+//! key-value histories.
 //!
-//! `GATEHOUSE_HISTORIES=FOLDER cargo bench -p gatehouse-judge --bench beside_porcupine` judges the files in each folder of that
-//! one, and histories that it makes itself; without the variable, these alone. It fails if a verdict is not that of porcupine,
-//! or if the judge takes longer than its limits. Without Go, there is nothing beside it.
+//! `GATEHOUSE_HISTORIES=FOLDER cargo bench -p gatehouse-judge --bench beside_porcupine` checks generated histories and
+//! the files in each subfolder of `FOLDER`. Without the variable, it checks only the generated ones. The benchmark
+//! fails if a verdict differs from porcupine's or if the checker exceeds its time limits. If Go is not installed, the
+//! comparison is skipped.
 
 mod made;
 
 use gatehouse_judge::jepsen::Recording;
 use gatehouse_judge::verdict::VerdictKind;
-use made::{Size, history};
+use made::{HistoryGeneratorParams, history};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-/// How often each history is judged; the shortest time counts.
+/// Number of times each history is checked. The shortest time is reported.
 const RUNS: u32 = 20;
 
-/// Limits by what a group's name begins with: milliseconds for all its histories.
+/// Time limits for checking a group of history files. Each entry is `(prefix, limit in milliseconds)`. The limit
+/// applies to every group whose name starts with the prefix, and covers all files of the group together.
 const LIMITS_MS: [(&str, f64); 2] = [("etcd-register", 15.0), ("2,000 calls", 80.0)];
 
-/// Files that belong together.
-struct Group {
+/// A group of history files whose results are reported together in one table row.
+struct HistoryFileGroup {
     name: String,
     files: Vec<PathBuf>,
 }
 
-/// What one of the two took for a file, and whether it found an order.
-type Times = BTreeMap<PathBuf, (bool, Duration)>;
+/// Results of one linearizability checker, keyed by history file. Each value holds whether the history is linearizable,
+/// and how long the check took.
+type CheckResults = BTreeMap<PathBuf, (bool, Duration)>;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
-    let mut groups = made_groups(directory.path())?;
+    let mut groups = generate_groups(directory.path())?;
     if let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES") {
-        groups.extend(found_groups(Path::new(&folder))?);
+        groups.extend(read_groups(Path::new(&folder))?);
     }
-    let program = build(directory.path())?;
-    let mut right = true;
+    let program = build_porcupine(directory.path())?;
+    let mut passed = true;
     println!(
         "| histories | calls | judge | with explanations | porcupine | ratio |\n|---|---|---|---|---|---|"
     );
     for group in &groups {
-        let (mut calls, mut ours, mut explained) = (0, Times::new(), Duration::ZERO);
+        let (mut calls, mut ours, mut explained) = (0, CheckResults::new(), Duration::ZERO);
         for file in &group.files {
             let recording = Recording::read(file, std::fs::File::open(file)?, None)?;
             calls += recording.len();
             let (kind, time) = shortest(|| recording.judge_briefly());
             explained += shortest(|| recording.judge().kind).1;
             if kind == VerdictKind::Undecided {
-                println!("not settled: {}", file.display());
-                right = false;
+                println!("undecided: {}", file.display());
+                passed = false;
             }
             ours.insert(file.clone(), (kind == VerdictKind::Ok, time));
         }
         let time = milliseconds(ours.values().map(|(_, time)| *time).sum());
-        let mut beside = "| |".to_owned();
+        let mut comparison = "| |".to_owned();
         if let Some(program) = &program {
-            let theirs = porcupine(program, &group.files)?;
-            for (file, (is_right, _)) in &theirs {
-                if ours[file].0 != *is_right {
-                    println!("porcupine says {is_right}: {}", file.display());
-                    right = false;
+            let theirs = run_porcupine(program, &group.files)?;
+            for (file, (is_linearizable, _)) in &theirs {
+                if ours[file].0 != *is_linearizable {
+                    println!(
+                        "verdict differs from porcupine's (linearizable: {is_linearizable}): {}",
+                        file.display()
+                    );
+                    passed = false;
                 }
             }
             let theirs = milliseconds(theirs.values().map(|(_, time)| *time).sum());
-            beside = format!("{theirs:.2} ms | {:.1} |", theirs / time);
+            comparison = format!("{theirs:.2} ms | {:.1} |", theirs / time);
         }
         let (name, explained) = (&group.name, milliseconds(explained));
-        println!("| {name} | {calls} | {time:.2} ms | {explained:.2} ms | {beside}");
+        println!("| {name} | {calls} | {time:.2} ms | {explained:.2} ms | {comparison}");
         for (_, limit) in LIMITS_MS
             .iter()
             .filter(|(start, _)| name.starts_with(start))
         {
             if time > *limit {
                 println!("too slow: {limit} ms is the limit");
-                right = false;
+                passed = false;
             }
         }
     }
-    Ok(if right {
+    Ok(if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
 }
 
-fn shortest(judge: impl Fn() -> VerdictKind) -> (VerdictKind, Duration) {
+fn shortest(check: impl Fn() -> VerdictKind) -> (VerdictKind, Duration) {
     let mut best = (VerdictKind::Undecided, Duration::MAX);
     for _ in 0..RUNS {
         let start = Instant::now();
-        let kind = judge();
+        let kind = check();
         best = (kind, best.1.min(start.elapsed()));
     }
     best
@@ -105,8 +108,8 @@ fn milliseconds(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-/// Writes histories of 50 clients into a directory.
-fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
+/// Generates histories with 50 clients each, writes them to `directory`, and returns them in groups.
+fn generate_groups(directory: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
     let mut groups = Vec::new();
     for (what, lost, is_wrong) in [
         ("right", 0, false),
@@ -114,7 +117,7 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
         ("1 % lost", 1, false),
         ("1 % lost, one wrong get", 1, true),
     ] {
-        let size = Size {
+        let size = HistoryGeneratorParams {
             clients: 50,
             calls: 2_000,
             keys: 10,
@@ -123,7 +126,7 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
         };
         let file = directory.join(format!("{lost}-{is_wrong}.edn"));
         std::fs::write(&file, history(1, size))?;
-        groups.push(Group {
+        groups.push(HistoryFileGroup {
             name: format!("2,000 calls of 50 clients, {what}"),
             files: vec![file],
         });
@@ -131,12 +134,12 @@ fn made_groups(directory: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
     Ok(groups)
 }
 
-/// The folders in a folder, each with its histories.
-fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
+/// Returns one group of history files for each subfolder of `folder`.
+fn read_groups(folder: &Path) -> Result<Vec<HistoryFileGroup>, Box<dyn Error>> {
     let list = |folder: &Path| -> Result<Vec<PathBuf>, std::io::Error> {
         let entries = std::fs::read_dir(folder)?;
         let mut paths: Vec<PathBuf> = entries
-            .map(|it| Ok(it?.path()))
+            .map(|entry| Ok(entry?.path()))
             .collect::<Result<_, std::io::Error>>()?;
         paths.sort();
         Ok(paths)
@@ -146,32 +149,32 @@ fn found_groups(folder: &Path) -> Result<Vec<Group>, Box<dyn Error>> {
         let files = list(&folder)?;
         let name = folder.file_name().unwrap_or_default().to_string_lossy();
         let name = format!("{name}, {} files", files.len());
-        groups.push(Group { name, files });
+        groups.push(HistoryFileGroup { name, files });
     }
     Ok(groups)
 }
 
-/// Builds the program that runs porcupine; nothing where there is no Go.
+/// Builds the Go program that runs porcupine. Returns `None` if Go is not installed.
 #[expect(
     clippy::print_stdout,
-    reason = "whoever reads the figures wants to know why some are missing"
+    reason = "the output must explain why porcupine's results are missing"
 )]
-fn build(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> {
+fn build_porcupine(directory: &Path) -> Result<Option<PathBuf>, Box<dyn Error>> {
     let program = directory.join("porcupine");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("benches/porcupine");
     let mut go = Command::new("go");
     go.args(["build", "-o"]).arg(&program).current_dir(source);
     match go.status() {
         Ok(status) if status.success() => Ok(Some(program)),
-        Ok(_) => Err("the program that runs porcupine was not built".into()),
+        Ok(_) => Err("cannot build the Go program in benches/porcupine".into()),
         Err(error) => {
-            println!("without porcupine: go: {error}");
+            println!("skipping porcupine: cannot run go: {error}");
             Ok(None)
         }
     }
 }
 
-fn porcupine(program: &Path, files: &[PathBuf]) -> Result<Times, Box<dyn Error>> {
+fn run_porcupine(program: &Path, files: &[PathBuf]) -> Result<CheckResults, Box<dyn Error>> {
     let output = Command::new(program)
         .arg(RUNS.to_string())
         .args(files)
@@ -179,11 +182,11 @@ fn porcupine(program: &Path, files: &[PathBuf]) -> Result<Times, Box<dyn Error>>
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into());
     }
-    let mut times = Times::new();
+    let mut times = CheckResults::new();
     for line in String::from_utf8(output.stdout)?.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, verdict, nanoseconds] = fields.as_slice() else {
-            return Err(format!("porcupine's program says: {line}").into());
+            return Err(format!("unexpected output from the porcupine program: {line}").into());
         };
         let time = Duration::from_nanos(nanoseconds.parse()?);
         times.insert(PathBuf::from(file), (verdict.parse()?, time));

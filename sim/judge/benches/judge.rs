@@ -1,7 +1,7 @@
-//! Whether the judge can take a big history: makes one of a million calls, judges it on one thread, writes it to a file
-//! and reads it again, and fails if that takes too long or the process too much memory.
+//! Measures the checker on a large history. The benchmark generates a million calls, checks them on one thread, writes
+//! them to a file and reads them back. It fails if a time or memory limit is exceeded.
 //!
-//! `cargo bench -p gatehouse-judge --bench judge` prints the figures; a number of calls may follow `--`.
+//! Run it with `cargo bench -p gatehouse-judge --bench judge`. To change the number of calls, pass it after `--`.
 
 mod memory;
 
@@ -15,54 +15,48 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// Calls unless the command line says otherwise.
+/// Default number of calls in the history that the benchmark generates.
 const CALLS: u64 = 1_000_000;
 
-/// Most seconds of one processor that judging a million calls may take.
+/// Maximum CPU time for checking a million calls, in seconds.
 const SECONDS_MAX: f64 = 5.0;
 
-/// The same for reading their file of some 700 megabytes: it is parsed and checked line by line.
+/// Maximum CPU time for parsing and validating a history file that holds a million calls (about 700 MB), in seconds.
 const READ_SECONDS_MAX: f64 = 10.0;
 
-/// Most memory that the process may ever hold, the history included, for a million calls.
+/// Maximum peak memory of the process for a million calls, including the history, in KiB.
 const PEAK_KIB_MAX: u64 = 1 << 20;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let asked = std::env::args().skip(1).find_map(|word| word.parse().ok());
-    let calls: u64 = asked.unwrap_or(CALLS);
+    let requested = std::env::args().skip(1).find_map(|word| word.parse().ok());
+    let calls: u64 = requested.unwrap_or(CALLS);
     let start = Instant::now();
     let history = synthetic::generate(calls, 1);
     let made = start.elapsed().as_secs_f64();
     let events = history.events.len();
     let before = peak_kib()?;
     println!(
-        "made {calls} calls, {events} events in {made:.2} s; peak {} MiB",
+        "generated {calls} calls, {events} events in {made:.2} s; peak {} MiB",
         before >> 10
     );
 
-    let (start, on_processor) = (Instant::now(), processor_seconds()?);
+    let (start, cpu_start) = (Instant::now(), cpu_seconds()?);
     let verdict = verdict_of(&history);
-    let (elapsed, seconds) = (
-        start.elapsed().as_secs_f64(),
-        processor_seconds()? - on_processor,
-    );
+    let (elapsed, seconds) = (start.elapsed().as_secs_f64(), cpu_seconds()? - cpu_start);
     let peak = peak_kib()?;
     let rate = f64::from(u32::try_from(calls)?) / seconds;
     println!(
-        "judged in {seconds:.2} s of one processor ({elapsed:.2} s passed) = {rate:.0} calls/s; peak {} MiB",
+        "checked in {seconds:.2} s of CPU time ({elapsed:.2} s elapsed) = {rate:.0} calls/s; peak {} MiB",
         peak >> 10
     );
-    let read_seconds = read_again(history)?;
+    let read_seconds = measure_reload(history)?;
     let peak = peak_kib()?;
-    let right = verdict.kind == VerdictKind::Ok;
-    if !right {
+    let is_ok = verdict.kind == VerdictKind::Ok;
+    if !is_ok {
         println!("the verdict is not ok: {}", verdict.sentence);
     }
-    // A smaller history must keep the smaller limit; a larger one shows where it ends.
+    // The time limits scale with the number of calls. The memory limit applies only up to the default size.
     let share = f64::from(u32::try_from(calls)?) / f64::from(u32::try_from(CALLS)?);
     let fast = seconds <= SECONDS_MAX * share.max(0.1)
         && read_seconds <= READ_SECONDS_MAX * share.max(0.1);
@@ -78,41 +72,39 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
             PEAK_KIB_MAX >> 10
         );
     }
-    Ok(if right && fast && small {
+    Ok(if is_ok && fast && small {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
     })
 }
 
-/// Writes the history to a file and reads that; gives how many seconds of one processor the reading took.
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
-fn read_again(history: History) -> Result<f64, Box<dyn Error>> {
+/// Saves the history to a file and loads it again. Returns the CPU time of the load, in seconds.
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+fn measure_reload(history: History) -> Result<f64, Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("history.jsonl");
     let events = history.events.len();
     save_history(&file, &history)?;
     drop(history);
-    let on_processor = processor_seconds()?;
+    let cpu_start = cpu_seconds()?;
     let again = load_history(&file)?;
-    let seconds = processor_seconds()? - on_processor;
+    let seconds = cpu_seconds()? - cpu_start;
     println!(
-        "read {} events, {} MB, in {seconds:.2} s of one processor; peak {} MiB",
+        "read {} events, {} MB, in {seconds:.2} s of CPU time; peak {} MiB",
         again.events.len(),
         std::fs::metadata(&file)?.len() / 1_000_000,
         peak_kib()? >> 10
     );
     if again.events.len() != events {
-        return Err(format!("{events} events were written").into());
+        return Err(format!("the number of events read differs from the {events} written").into());
     }
     Ok(seconds)
 }
 
-/// How long this thread has been on a processor: what others do on the machine does not count.
-fn processor_seconds() -> Result<f64, Box<dyn Error>> {
+/// Returns the CPU time that this thread has used, in seconds. Unlike elapsed time, CPU time is not affected by other
+/// load on the machine.
+fn cpu_seconds() -> Result<f64, Box<dyn Error>> {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
     let nanos: u64 = stat.split(' ').next().unwrap_or_default().parse()?;
     Ok(std::time::Duration::from_nanos(nanos).as_secs_f64())

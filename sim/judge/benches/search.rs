@@ -1,19 +1,21 @@
-//! How long the judge's search takes without any hint: 2,000 calls of 16 clients, a third of the answers lost, on right
-//! histories and on those in which one put was carried out that should have been refused.
+//! Measures the search for a linearization of histories that contain only the clients' calls and responses. Each
+//! history has 2,000 calls from 16 clients, with up to a third of the responses lost. A history is either correct or
+//! contains one successful put that should have been denied.
 //!
-//! `cargo bench -p gatehouse-judge --bench search` prints verdicts, seconds and the peak of memory so far, and fails if a
-//! history is not settled or takes too long.
+//! `cargo bench -p gatehouse-judge --bench search` prints verdicts, times and peak memory. It fails if a history stays
+//! undecided or takes too long.
 
 mod memory;
 
-use gatehouse_judge::search::workload::{Size, generate};
-use gatehouse_judge::search::{Budget, Settled, find_order};
+use gatehouse_judge::search::workload::{WorkloadParams, generate};
+use gatehouse_judge::search::{Budget, SearchOutcome, find_order};
 use memory::peak_kib;
 use std::error::Error;
 use std::process::ExitCode;
 use std::time::Instant;
 
-/// As the judge has it where the search alone judges.
+/// Limits for the search for a linearization: the number of steps that it may take, and the number of states that it
+/// may memoise. The checker uses the same limits for histories that contain only client events.
 const BUDGET: Budget = Budget {
     steps: 30_000_000,
     states: 2_000_000,
@@ -21,50 +23,47 @@ const BUDGET: Budget = Budget {
 
 const SEEDS: u64 = 12;
 
-/// Most seconds that one history may take.
+/// Maximum time that the search for a linearization may take for one history, in seconds.
 const SECONDS_MAX: f64 = 30.0;
 
-#[expect(
-    clippy::print_stdout,
-    reason = "the figures are what this program is for"
-)]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> Result<ExitCode, Box<dyn Error>> {
-    let mut right = true;
+    let mut passed = true;
     for unknown_percent in [0, 10, 20, 33] {
         for wrong in [false, true] {
-            let size = Size {
+            let size = WorkloadParams {
                 clients: 16,
                 calls: 2_000,
                 unknown_percent,
                 wrong,
             };
-            let (mut definite, mut worst, mut total) = (0, 0.0_f64, 0.0);
+            let (mut decided, mut worst, mut total) = (0, 0.0_f64, 0.0);
             for seed in 1..=SEEDS {
                 let history = generate(seed, size);
                 let start = Instant::now();
-                let settled = find_order(&history, BUDGET);
+                let outcome = find_order(&history, BUDGET);
                 let seconds = start.elapsed().as_secs_f64();
-                definite += u64::from(!matches!(settled, Settled::Open { .. }));
+                decided += u64::from(!matches!(outcome, SearchOutcome::Open { .. }));
                 worst = worst.max(seconds);
                 total += seconds;
             }
             let kind = if wrong { "one wrong put" } else { "right" };
             println!(
-                "2,000 calls, {unknown_percent} % lost, {kind}: {definite} of {SEEDS} settled, {total:.1} s in all, \
+                "2,000 calls, {unknown_percent} % lost, {kind}: {decided} of {SEEDS} decided, {total:.1} s in all, \
                  {worst:.1} s at most, peak {} MiB",
                 peak_kib()? >> 10
             );
-            if definite < SEEDS {
-                println!("not settled: {} of {SEEDS}", SEEDS - definite);
-                right = false;
+            if decided < SEEDS {
+                println!("undecided: {} of {SEEDS}", SEEDS - decided);
+                passed = false;
             }
             if worst > SECONDS_MAX {
                 println!("too slow: {SECONDS_MAX} s for a history is the limit");
-                right = false;
+                passed = false;
             }
         }
     }
-    Ok(if right {
+    Ok(if passed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

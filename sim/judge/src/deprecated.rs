@@ -2,14 +2,16 @@
 //!
 //! The types in [`history`] are frozen, because callers construct them and match them exhaustively. The checker works on their
 //! successors in [`record`]; the functions here convert between the two through the JSON form that both share.
+//!
+//! The file is long because all deprecated items of a crate stay in one place.
 
 #![expect(deprecated, reason = "this file implements the deprecated items")]
 
 use crate::history_file::{self, HistoryError};
 use crate::judgement::{self, Judgement};
-use crate::marks::{self, Marks};
-use crate::search::workload::{self, Size};
-use crate::search::{self, Budget, Settled};
+use crate::marks::{self, CoverageCounts};
+use crate::search::workload::{self, WorkloadParams};
+use crate::search::{self, Budget, SearchOutcome};
 use crate::verdict::Verdict;
 use crate::{input_file, record, synthetic, words};
 use history::{Header, History, Op};
@@ -467,7 +469,8 @@ pub fn examine_briefly(history: &History) -> Judgement {
 /// Predecessor of [`history_file::load_history`](crate::history_file::load_history).
 ///
 /// # Errors
-/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+/// Returns the errors of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot
+/// represent.
 #[deprecated(note = "use `history_file::load_history`")]
 pub fn read_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     read_history_unless(path, &|_| None)
@@ -476,7 +479,8 @@ pub fn read_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
 /// Predecessor of [`history_file::load_history_unless`](crate::history_file::load_history_unless).
 ///
 /// # Errors
-/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+/// Returns the errors of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot
+/// represent.
 #[deprecated(note = "use `history_file::load_history_unless`")]
 pub fn read_history_unless(
     path: impl AsRef<Path>,
@@ -490,7 +494,8 @@ pub fn read_history_unless(
 /// Predecessor of [`history_file::load_history_from`](crate::history_file::load_history_from).
 ///
 /// # Errors
-/// Those of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot represent.
+/// Returns the errors of its successor, and [`HistoryError::Malformed`] for an event that the frozen types cannot
+/// represent.
 #[deprecated(note = "use `history_file::load_history_from`")]
 pub fn read_history_from(
     file: &Path,
@@ -512,7 +517,7 @@ pub fn read_history_from(
 /// Predecessor of [`history_file::save_history`](crate::history_file::save_history).
 ///
 /// # Errors
-/// [`HistoryError::Io`].
+/// Returns [`HistoryError::Io`] if the file cannot be written.
 #[deprecated(note = "use `history_file::save_history`")]
 pub fn write_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
     history_file::save_history(path, &history.into())
@@ -532,25 +537,25 @@ pub fn op(op: &Op) -> String {
 
 /// Predecessor of [`marks::count`](crate::marks::count).
 #[deprecated(note = "use `marks::count`")]
-pub fn of_history(history: &History) -> Marks {
+pub fn of_history(history: &History) -> CoverageCounts {
     marks::count(&history.into())
 }
 
 /// Predecessor of [`search::find_order`](crate::search::find_order).
 #[deprecated(note = "use `search::find_order`")]
-pub fn settle(history: &History, budget: Budget) -> Settled {
+pub fn settle(history: &History, budget: Budget) -> SearchOutcome {
     search::find_order(&history.into(), budget)
 }
 
 /// Predecessor of [`search::workload::generate`](crate::search::workload::generate).
 #[deprecated(note = "use `search::workload::generate`")]
-pub fn make(seed: u64, size: Size) -> History {
+pub fn make(seed: u64, size: WorkloadParams) -> History {
     make_with_order(seed, size).0
 }
 
 /// Predecessor of [`search::workload::generate_with_order`](crate::search::workload::generate_with_order).
 #[deprecated(note = "use `search::workload::generate_with_order`")]
-pub fn make_with_order(seed: u64, size: Size) -> (History, Vec<u64>) {
+pub fn make_with_order(seed: u64, size: WorkloadParams) -> (History, Vec<u64>) {
     let (history, order) = workload::generate_with_order(seed, size);
     (freeze_generated(&history), order)
 }
@@ -583,4 +588,51 @@ fn convert<T: Serialize, U: DeserializeOwned>(value: &T) -> serde_json::Result<U
 /// Converts a value that both generations of types can represent.
 fn convert_known<T: Serialize, U: DeserializeOwned>(value: &T) -> U {
     convert(value).expect("a successor has every field and variant of its frozen type")
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod search_aliases {
+    #[deprecated(note = "renamed to `SearchOutcome`")]
+    pub use crate::search::SearchOutcome as Settled;
+    #[deprecated(note = "renamed to `NoOrderExplanation`")]
+    pub type Explanation = crate::search::NoOrderExplanation;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod search_workload_aliases {
+    #[deprecated(note = "renamed to `WorkloadParams`")]
+    pub type Size = crate::search::workload::WorkloadParams;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod words_aliases {
+    #[deprecated(note = "renamed to `describe_v2_request`")]
+    pub use crate::words::describe_v2_request as asked;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod root_aliases {
+    #[deprecated(note = "renamed to `KeyRange`")]
+    pub type Span = crate::KeyRange;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod marks_aliases {
+    #[deprecated(note = "renamed to `CoverageCounts`")]
+    pub type Marks = crate::marks::CoverageCounts;
 }

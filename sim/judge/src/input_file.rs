@@ -1,20 +1,23 @@
-//! Opens a file that a person named. Only a file: whoever opens a FIFO waits until somebody else opens its other end,
-//! perhaps for ever, and a device may have no end.
+//! Opens an input file named by the user. Only regular files are accepted: opening a FIFO can block forever, and a
+//! device may never reach its end.
 
 use std::fs::{File, FileType};
 use std::io;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 
-/// Opens the file at `path` for reading. What the shell has opened already (`/dev/stdin`, `/dev/fd/63` of `<(…)`) may be
-/// of any kind: somebody stands at the other end.
+/// Opens the regular file at `path` for reading.
+///
+/// Paths of descriptors that the shell has already opened, such as `/dev/stdin` or `/dev/fd/63` from `<(…)`, are
+/// accepted even if they are pipes. Such a pipe already has a writer, so opening it does not block.
 ///
 /// # Errors
-/// The system's, or that this is no file, and what it is.
+/// Returns the operating system's error, or an `InvalidInput` error that names the file type if `path` is not a regular
+/// file.
 pub fn open(path: &Path) -> io::Result<File> {
     let kind = std::fs::metadata(path)?.file_type();
-    match other_than_a_file(kind) {
-        Some(what) if !is_open_already(path) => {
+    match describe_special_file(kind) {
+        Some(what) if !is_inherited_descriptor(path) => {
             let what = format!("{what}, not a file");
             Err(io::Error::new(io::ErrorKind::InvalidInput, what))
         }
@@ -22,7 +25,7 @@ pub fn open(path: &Path) -> io::Result<File> {
     }
 }
 
-fn other_than_a_file(kind: FileType) -> Option<&'static str> {
+fn describe_special_file(kind: FileType) -> Option<&'static str> {
     let kinds = [
         (kind.is_dir(), "a directory"),
         (kind.is_fifo(), "a FIFO"),
@@ -32,7 +35,7 @@ fn other_than_a_file(kind: FileType) -> Option<&'static str> {
     kinds.into_iter().find_map(|(is, what)| is.then_some(what))
 }
 
-fn is_open_already(path: &Path) -> bool {
-    let places = ["/dev/stdin", "/dev/fd", "/proc/self/fd"];
-    places.iter().any(|place| path.starts_with(place))
+fn is_inherited_descriptor(path: &Path) -> bool {
+    let prefixes = ["/dev/stdin", "/dev/fd", "/proc/self/fd"];
+    prefixes.iter().any(|prefix| path.starts_with(prefix))
 }

@@ -1,38 +1,48 @@
-//! The two ways of judging put together: by the members' records where there are any, and by what clients saw alone.
+//! Entry points of the checker. If a history contains events recorded by the members, such as applied log entries, the
+//! clients' responses are checked against those events. Otherwise they are checked on their own.
 
-use crate::checker::{Case, Staleness};
+use crate::checker::{ParsedHistory, Staleness};
 use crate::record::{Failure, History};
 use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// What the judge says of a run.
+/// Result of checking a run. It holds the verdict, and measurements of how long a revoked permission or token remained
+/// usable.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Judgement {
-    /// Whether anything was wrong.
+    /// Verdict on the run.
     pub verdict: Verdict,
-    /// How long revocations took to reach every member.
+    /// Measurements of how long lagging members still allowed reads after a permission or token had been revoked.
     pub staleness: Staleness,
 }
 
-/// Judges a run. The verdict is `Ok`, `Violation` or `Undecided`, unless the history says at its end that the run failed in
-/// another way, such as `Stuck`; the same history always gets the same one. It is `Undecided` when the history contradicts itself or leaves out what the answer needs, and never `Ok` then.
+/// Checks a run and returns the verdict. The same history always gets the same verdict.
+///
+/// The verdict is `Ok`, `Violation` or `Undecided`, unless the history's last event records another failure, such as
+/// `Stuck`. A history that contradicts itself or lacks necessary information is `Undecided`, never `Ok`.
 pub fn verdict_of(history: &History) -> Verdict {
     assess(history).verdict
 }
 
-/// Judges a run, and measures it. A history without members' records is judged by the [search](crate::search) alone, which
-/// also comments on violations and doubts a sample of what passes.
+/// Checks a run, and measures how long a revoked permission or token remained usable.
+///
+/// The method depends on the history. If the history contains only client events, it is checked by a
+/// [search](crate::search) for a linearization. If the history also contains events that the members recorded, the
+/// clients' calls are checked against those events. The search then has two smaller tasks. It explains the violations
+/// that were found, and it double-checks a sample of the histories that pass.
 pub fn assess(history: &History) -> Judgement {
-    at_its_end(history, with_v2(history, examine_v3))
+    with_run_failure(history, with_v2(history, examine_v3))
 }
 
-/// Judges what was asked over v2 by itself, and everything else by `examine`. What is wrong over v3 is said first.
+/// Splits `history` into the calls of etcd's v2 API and all other events, and checks the two parts separately. The
+/// function `examine` checks the other events. If `examine` finds a violation, that violation is reported, even if the
+/// v2 calls have a violation too.
 fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
-    let Some(apart) = v2::apart(history) else {
+    let Some(split) = v2::split(history) else {
         return examine(history);
     };
-    let rest = apart.rest.as_ref().map(examine);
+    let rest = split.rest.as_ref().map(examine);
     let rest = rest.unwrap_or_else(|| Judgement {
         verdict: Verdict::ok(),
         staleness: Staleness::default(),
@@ -40,25 +50,26 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     if rest.verdict.kind == VerdictKind::Violation {
         return rest;
     }
-    let verdict = apart.judge();
+    let verdict = split.check_v2();
     match verdict.kind {
         VerdictKind::Ok => rest,
         _ => Judgement { verdict, ..rest },
     }
 }
 
-/// Adds what the run itself noticed, which comes after what is wrong with the answers.
-fn at_its_end(history: &History, judgement: Judgement) -> Judgement {
+/// Combines the checker's `judgement` with any failure that the run itself recorded at the end of `history`, such as
+/// `Stuck`. The recorded failure replaces the checker's verdict, unless the checker found a violation.
+fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
-            verdict: noticed(failure),
+            verdict: verdict_from_failure(failure),
             ..judgement
         },
         _ => judgement,
     }
 }
 
-fn noticed(failure: &Failure) -> Verdict {
+fn verdict_from_failure(failure: &Failure) -> Verdict {
     Verdict {
         kind: failure.verdict,
         property: Some(failure.property.clone()),
@@ -70,32 +81,34 @@ fn noticed(failure: &Failure) -> Verdict {
 
 fn examine_v3(history: &History) -> Judgement {
     let first = examine_v3_briefly(history);
-    if search::is_bare(history) {
+    if search::is_client_only(history) {
         return first;
     }
     Judgement {
-        verdict: search::second(history, first.verdict),
+        verdict: search::cross_check(history, first.verdict),
         ..first
     }
 }
 
-/// Judges a run by the members' records where there are any, without what the [search](crate::search) has to say of it
-/// besides: that takes longer than all the rest.
+/// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
+/// [search](crate::search) for a linearization. That search takes longer than all other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
-    at_its_end(history, with_v2(history, examine_v3_briefly))
+    with_run_failure(history, with_v2(history, examine_v3_briefly))
 }
 
 fn examine_v3_briefly(history: &History) -> Judgement {
-    let (verdict, staleness) = match Case::open(history) {
-        Err(unfit) => (unfit, Staleness::default()),
-        Ok(_) if search::is_bare(history) => (search::judge_alone(history), Staleness::default()),
-        Ok(case) => case.judge(),
+    let (verdict, staleness) = match ParsedHistory::parse(history) {
+        Err(malformed) => (malformed, Staleness::default()),
+        Ok(_) if search::is_client_only(history) => {
+            (search::check_client_only(history), Staleness::default())
+        }
+        Ok(case) => case.check(),
     };
     Judgement { verdict, staleness }
 }
 
-/// Whether the history is free of the defects that make it unfit for judging.
+/// Returns whether the history is well-formed enough to be checked.
 #[cfg(test)]
-pub(crate) fn is_sound(history: &History) -> bool {
-    Case::open(history).is_ok()
+pub(crate) fn is_well_formed(history: &History) -> bool {
+    ParsedHistory::parse(history).is_ok()
 }

@@ -1,5 +1,7 @@
-//! Text that is cheap to keep a million times: names, kinds, decisions and keys come back in almost every event of a
-//! history, so equal short texts share one allocation, and a copy is a count.
+//! Interned, reference-counted strings.
+//!
+//! The same names and keys, and words such as event kinds, recur in almost every event of a history. Equal short
+//! strings therefore share one allocation, and a clone only increments a reference count.
 
 use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -9,52 +11,53 @@ use std::fmt;
 use std::ops::Deref;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Longest text that is looked up among those that this thread has made, in bytes: above names and keys, below values
-/// worth counting.
-const SHARED_BYTES_MAX: usize = 64;
+/// Maximum length of a string that is interned, in bytes. Names and keys are short enough to be interned, but large
+/// values are not.
+const INTERNED_BYTES_MAX: usize = 64;
 
-/// Places for texts to share, per thread. A text that finds its place taken by another one moves in, so the memory is
-/// bounded whatever a file holds.
-const PLACES: usize = 4096;
+/// Number of slots in each thread's hash table of interned strings. A new string evicts the string that hashes to the
+/// same slot, so memory use is bounded for any input.
+const INTERN_SLOTS: usize = 4096;
 
 thread_local! {
     static SHARED: RefCell<Vec<Text>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Immutable text of the size of one pointer. It reads as a `&str`.
+/// An immutable, cheaply cloned string of the size of one pointer. Dereferences to `str`.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text(ArcStr);
 
 impl Text {
-    /// The text.
+    /// Returns the text as a string slice.
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
 
-    /// Whether it is the empty text.
+    /// Returns whether the text is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The text, from what this thread has made before if it is there.
-    fn shared(text: &str) -> Text {
+    /// Creates a `Text`, reusing an equal string from this thread's intern table if there is one.
+    fn intern(text: &str) -> Text {
         if text.is_empty() {
             return Text::default();
         }
-        if text.len() > SHARED_BYTES_MAX {
+        if text.len() > INTERNED_BYTES_MAX {
             return Text(ArcStr::from(text));
         }
-        let places = u64::try_from(PLACES).expect("a small number");
-        let place = usize::try_from(xxh3_64(text.as_bytes()) % places).expect("below PLACES");
+        let slots = u64::try_from(INTERN_SLOTS).expect("the slot count fits in u64");
+        let slot =
+            usize::try_from(xxh3_64(text.as_bytes()) % slots).expect("a slot index fits in usize");
         SHARED.with_borrow_mut(|shared| {
             if shared.is_empty() {
-                shared.resize(PLACES, Text::default());
+                shared.resize(INTERN_SLOTS, Text::default());
             }
-            let kept = &mut shared[place];
-            if kept.as_str() != text {
-                *kept = Text(ArcStr::from(text));
+            let cached = &mut shared[slot];
+            if cached.as_str() != text {
+                *cached = Text(ArcStr::from(text));
             }
-            kept.clone()
+            cached.clone()
         })
     }
 }
@@ -73,7 +76,7 @@ impl AsRef<str> for Text {
     }
 }
 
-// Equality, order and hash of a text are those of its `str`.
+// `Borrow` requires that `Text` compares, orders and hashes like its `str`, which it does.
 impl Borrow<str> for Text {
     fn borrow(&self) -> &str {
         self.as_str()
@@ -82,19 +85,19 @@ impl Borrow<str> for Text {
 
 impl From<&str> for Text {
     fn from(text: &str) -> Text {
-        Text::shared(text)
+        Text::intern(text)
     }
 }
 
 impl From<String> for Text {
     fn from(text: String) -> Text {
-        Text::shared(&text)
+        Text::intern(&text)
     }
 }
 
 impl From<&String> for Text {
     fn from(text: &String) -> Text {
-        Text::shared(text)
+        Text::intern(text)
     }
 }
 
@@ -195,16 +198,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_short_texts_share_their_memory() {
+    fn equal_short_texts_share_one_allocation() {
         let (one, other) = (Text::from("/app/x"), Text::from("/app/x".to_owned()));
         assert_eq!(one.as_ptr(), other.as_ptr());
         assert_eq!(std::mem::size_of::<Option<Text>>(), 8);
     }
 
     #[test]
-    fn a_text_is_what_it_was_made_of() {
-        let long = "x".repeat(SHARED_BYTES_MAX + 1);
-        let many: Vec<String> = (0..3 * PLACES).map(|number| number.to_string()).collect();
+    fn text_is_unchanged_by_interning_and_by_a_json_round_trip() {
+        let long = "x".repeat(INTERNED_BYTES_MAX + 1);
+        let many: Vec<String> = (0..3 * INTERN_SLOTS)
+            .map(|number| number.to_string())
+            .collect();
         let texts: Vec<Text> = many.iter().map(Text::from).collect();
         assert_eq!(texts, many);
         for text in ["", "a\n\"\0é", &long] {

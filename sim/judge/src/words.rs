@@ -1,4 +1,4 @@
-//! Words for operations, times and answers, as verdicts, expectations and logs use them.
+//! Formats operations, times and responses for verdicts, expectations and logs.
 
 use crate::record::{
     Change, Compare, Grant, GrantKind, LeaseNote, Op, Outcome, Pair, Reply, TokenNote, V2Ask,
@@ -9,16 +9,18 @@ use serde_json::json;
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::{kind, op};
 
-/// Pairs that a sentence shows of an answer; more would hide the point.
+pub use crate::deprecated::words_aliases::*;
+
+/// Maximum number of key-value pairs that the description of one response shows.
 const PAIRS_SHOWN: usize = 3;
 
-/// `6.120 s`, of a time in microseconds.
+/// Formats a time in microseconds as seconds, such as `6.120 s`.
 pub fn seconds(at_us: u64) -> String {
     let milliseconds = at_us / 1000;
     format!("{}.{:03} s", milliseconds / 1000, milliseconds % 1000)
 }
 
-/// The operation's tag in histories and plans.
+/// Returns the name that history files and plans use for this kind of operation, such as `user-add`.
 pub fn op_name(op: &Op) -> &'static str {
     match op {
         Op::Login { .. } => "login",
@@ -75,7 +77,7 @@ pub fn op_name(op: &Op) -> &'static str {
     }
 }
 
-/// The operation with what it is about.
+/// Describes an operation with its arguments and options, such as `put k`.
 pub fn describe_op(op: &Op) -> String {
     let options = match op {
         Op::PutWith { options, .. } => json!(options),
@@ -90,7 +92,7 @@ pub fn describe_op(op: &Op) -> String {
             (all["limit"], all["revision"]) = (json!(limit), json!(revision));
             all
         }
-        _ => return subject(op),
+        _ => return describe_without_options(op),
     };
     let given = options
         .as_object()
@@ -100,11 +102,11 @@ pub fn describe_op(op: &Op) -> String {
     let given: Vec<String> = given
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
-    format!("{} [{}]", subject(op), given.join(" "))
+    format!("{} [{}]", describe_without_options(op), given.join(" "))
 }
 
-/// The operation without its options.
-fn subject(op: &Op) -> String {
+/// Describes an operation without its options.
+fn describe_without_options(op: &Op) -> String {
     let kind = op_name(op).trim_end_matches("-with");
     match op {
         Op::Login { user, .. }
@@ -168,7 +170,9 @@ fn subject(op: &Op) -> String {
         | Op::AlarmRaise { of: member }
         | Op::AlarmDisarm { of: member }
         | Op::MoveLeader { to: member } => format!("{kind} n{member}"),
-        Op::V2 { user, ask, .. } => format!("{kind} {}{}", asked(ask), by(user)),
+        Op::V2 { user, ask, .. } => {
+            format!("{kind} {}{}", describe_v2_request(ask), user_suffix(user))
+        }
         Op::Compact { revision } => format!("{kind} below revision {revision}"),
         Op::AuthEnable {}
         | Op::AuthDisable {}
@@ -184,16 +188,17 @@ fn subject(op: &Op) -> String {
     }
 }
 
-/// Who asks, behind what is asked.
-fn by(user: &str) -> String {
+/// Returns the suffix that names the sender in the description of a v2 request, such as ` by alice`. If `user` is
+/// empty, the suffix is ` by a guest`.
+fn user_suffix(user: &str) -> String {
     match user {
         "" => " by a guest".to_owned(),
         user => format!(" by {user}"),
     }
 }
 
-/// A request of the v2 API.
-pub fn asked(ask: &V2Ask) -> String {
+/// Describes a request of the v2 API, such as `quorum get /k`.
+pub fn describe_v2_request(ask: &V2Ask) -> String {
     match ask {
         V2Ask::Put { key, value } => format!("put {key} = {}", value.escape_debug()),
         V2Ask::Get { key, quorum: false } => format!("get {key}"),
@@ -212,7 +217,7 @@ pub fn asked(ask: &V2Ask) -> String {
     }
 }
 
-/// A transaction with all that stands in it.
+/// Describes a transaction by listing its compare conditions and its operations.
 fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> String {
     let compares = compare
         .iter()
@@ -222,7 +227,7 @@ fn transaction<'o>(compare: &[Compare], ops: impl Iterator<Item = &'o Op>) -> St
     format!("txn of {}", inner.join(", "))
 }
 
-/// An answer's content, shortened.
+/// Summarises the content of a response.
 pub fn reply(reply: &Reply) -> String {
     let mut parts = Vec::new();
     if let Some(auth) = reply.auth {
@@ -238,7 +243,7 @@ pub fn reply(reply: &Reply) -> String {
         parts.push(format!("branch {branch} ({})", inner.join("; ")));
     }
     parts.extend(reply.permissions.iter().map(grant));
-    // The pairs of a watch are those before its changes.
+    // For a watch, `kvs` holds the previous pairs of its events, which are not shown.
     let pairs = if reply.watched.is_some() {
         &[]
     } else {
@@ -268,25 +273,28 @@ pub fn reply(reply: &Reply) -> String {
     parts.join(", ")
 }
 
-/// How a call ended, as what it "was": `refused with PermissionDenied "etcdserver: permission denied"`.
+/// Describes a call's outcome as a phrase that can follow "was", such as `refused with PermissionDenied "etcdserver:
+/// permission denied"`.
 pub fn outcome(outcome: &Outcome) -> String {
     match outcome {
-        Outcome::Ok(told) => format!("done with {}", reply(told)),
+        Outcome::Ok(response) => format!("done with {}", reply(response)),
         Outcome::Refused { code, message } => {
             format!("refused with {code} \"{}\"", message.escape_debug())
         }
         Outcome::Unknown { code, message } => {
-            format!("given up with {code} \"{}\"", message.escape_debug())
+            format!("indeterminate with {code} \"{}\"", message.escape_debug())
         }
     }
 }
 
-/// The tokens that an entry names: `15 with 2 reports of use, 18`; each by the index of its login.
+/// Formats the tokens that a log entry refreshes or expires. Each token is shown as the log index of the login that
+/// issued it. If the token has been refreshed, the number of refreshes follows. For example, `15 with 2 refreshes, 18`
+/// describes two tokens.
 pub fn tokens(notes: &[TokenNote]) -> String {
     let one = |note: &TokenNote| match note.refresh_count {
         0 => note.login_index.to_string(),
-        1 => format!("{} with 1 report of use", note.login_index),
-        count => format!("{} with {count} reports of use", note.login_index),
+        1 => format!("{} with 1 refresh", note.login_index),
+        count => format!("{} with {count} refreshes", note.login_index),
     };
     if notes.is_empty() {
         return "none".to_owned();
@@ -294,7 +302,8 @@ pub fn tokens(notes: &[TokenNote]) -> String {
     notes.iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// The lease that an entry names: `7 as renewed at index 12`.
+/// Formats the lease that a log entry expires. The text has the lease's id and the log index of the lease's last
+/// renewal, as in `7 as renewed at index 12`.
 pub fn lease(note: Option<&LeaseNote>) -> String {
     note.map_or_else(
         || "none".to_owned(),
@@ -302,19 +311,20 @@ pub fn lease(note: Option<&LeaseNote>) -> String {
     )
 }
 
-/// `3 changes, ended with "etcdserver: permission denied"`.
+/// Summarises how many events a watch received and how it ended, such as `3 changes, ended with "etcdserver: permission
+/// denied"`.
 fn watched(watched: &Watched) -> String {
     let count = watched.changes.len();
     let changes = if count == 1 { "change" } else { "changes" };
     let end = match &watched.ended {
-        Some(why) => format!("ended with \"{}\"", why.escape_debug()),
-        None if watched.left => "left".to_owned(),
-        None => "broken off".to_owned(),
+        Some(reason) => format!("ended with \"{}\"", reason.escape_debug()),
+        None if watched.left => "closed by the client".to_owned(),
+        None => "stream broken".to_owned(),
     };
     format!("{count} {changes}, {end}")
 }
 
-/// `/app/x=1 of revision 7`, or `deletion of /app/x of revision 8`.
+/// Describes a watch event, such as `/app/x=1 of revision 7` or `the deletion of /app/x of revision 8`.
 pub fn change(change: &Change) -> String {
     let (key, revision) = (change.key.escape_debug(), change.revision);
     match &change.value {
@@ -323,7 +333,7 @@ pub fn change(change: &Change) -> String {
     }
 }
 
-/// `/app/x=1 of revision 7`.
+/// Describes a key-value pair, such as `/app/x=1 of revision 7`.
 pub fn pair(pair: &Pair) -> String {
     format!(
         "{}={} of revision {}",
@@ -333,7 +343,7 @@ pub fn pair(pair: &Pair) -> String {
     )
 }
 
-/// `readwrite /app/../app0`.
+/// Describes a permission as its access type and key range, such as `readwrite a..b`.
 pub fn grant(grant: &Grant) -> String {
     let kind = match grant.kind {
         GrantKind::Read => "read",

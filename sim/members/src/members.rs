@@ -1,10 +1,10 @@
-//! Members that run, and what a test can do to them.
+//! A running simulated cluster, and the faults that a test can inject into it.
 
 use crate::cluster::Cluster;
 use crate::machine::{Condition, Machine};
 use crate::settings::connect;
 use crate::syscall_shim;
-use gatehouse::observer::{Observed, Observer};
+use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, Clock, Disk, SimClock, SimDisk, with_deadline};
 use gatehouse::server::{Parts, Tls, run};
@@ -22,63 +22,70 @@ use tonic::body::Body;
 use tower::ServiceExt as _;
 use tower::util::BoxCloneSyncService;
 
-/// A way to members, as clients take it that know nothing of this crate: the `etcd-client` crate has it as `Channel::Custom`.
+/// A type-erased gRPC channel to the members, for client libraries that do not depend on this crate. The `etcd-client`
+/// crate accepts it as `Channel::Custom`.
 pub type AnyChannel =
     BoxCloneSyncService<http::Request<Body>, http::Response<Body>, tower::BoxError>;
 
-/// Last part of the address from which authentication is switched on.
-const ADMINISTRATOR: u8 = 254;
+/// Last octet of the IP address of the node that sets up the cluster and enables auth.
+const ADMIN_LAST_OCTET: u8 = 254;
 
-/// How long one call may take, and the pause before the next try, while the cluster finds its first leader.
-const PATIENCE: Duration = Duration::from_secs(5);
-const PAUSE: Duration = Duration::from_millis(50);
+/// Timeout of each call that sets up the cluster, such as the call that enables auth. These calls may have to wait
+/// while the cluster elects its first leader.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to wait before retrying a failed call during the setup of the cluster.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Term and number of whoever became leader last, if it has not given up since.
+/// Shared record of the current raft leader, as `(term, member number)`. The record names the member that most recently
+/// became the leader. It is `None` if that member has since stepped down.
 #[derive(Clone, Default)]
-struct Leader(Arc<Mutex<Option<(u64, u64)>>>);
+struct RaftLeaderTracker(Arc<Mutex<Option<(u64, u64)>>>);
 
-impl Leader {
+impl RaftLeaderTracker {
     fn known(&self) -> MutexGuard<'_, Option<(u64, u64)>> {
-        // Every change is one assignment.
+        // Every update is a single assignment, so the value behind a poisoned lock is still valid.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What a member tells of who leads.
-struct Watcher {
+/// Observer that is notified when one member gains or loses the raft leadership. It updates the record of the current
+/// leader, which all members share.
+struct RaftLeaderObserver {
     member: u64,
-    leader: Leader,
+    leader: RaftLeaderTracker,
 }
 
-impl Observer for Watcher {
-    fn observe(&self, event: Observed<'_>) {
-        let Observed::Role { term, leader } = event else {
+impl Observer for RaftLeaderObserver {
+    fn observe(&self, event: ObservedEvent<'_>) {
+        let ObservedEvent::Role { term, leader } = event else {
             return;
         };
         let mut known = self.leader.known();
         if leader && known.is_none_or(|(newest, _)| term >= newest) {
             *known = Some((term, self.member));
-        } else if !leader && known.is_some_and(|(_, who)| who == self.member) {
+        } else if !leader && known.is_some_and(|(_, leader_id)| leader_id == self.member) {
             *known = None;
         }
     }
 }
 
-/// The members of a cluster that runs. They are numbered from 1; every method that takes a number panics if there is no such member.
+/// A running simulated cluster. Members are numbered from 1, and every method that takes a member's number panics if
+/// there is no such member.
 pub struct Members {
     machines: Vec<Machine>,
     addresses: Vec<IpAddr>,
     net: Arc<NetSim>,
-    leader: Leader,
+    leader: RaftLeaderTracker,
 }
 
 impl Cluster {
-    /// Boots all members, each on a node of its own, and returns when they serve clients.
+    /// Boots all members, each on its own madsim node, and returns once the cluster serves clients.
     pub async fn start(self, handle: &Handle) -> Members {
         syscall_shim::install();
-        let leader = Leader::default();
-        let places = (1..).zip(self.addresses());
-        let machines = places.map(|place| boot(&self, handle, place, &leader));
+        let leader = RaftLeaderTracker::default();
+        let numbered_addresses = (1..).zip(self.addresses());
+        let machines = numbered_addresses
+            .map(|numbered_address| boot(&self, handle, numbered_address, &leader));
         let members = Members {
             machines: machines.collect(),
             addresses: self.addresses(),
@@ -88,12 +95,12 @@ impl Cluster {
         let administrator = handle
             .create_node()
             .name("etcd-administrator")
-            .ip(self.address(ADMINISTRATOR))
+            .ip(self.address(ADMIN_LAST_OCTET))
             .build();
-        let ways = members.addresses.iter();
-        let ways: Vec<Channel> = ways.map(|address| connect(&[*address], None)).collect();
-        let prepared = administrator.spawn(prepare(ways, self.root));
-        // It ends in no other way: nobody stops its node before.
+        let channels = members.addresses.iter();
+        let channels: Vec<Channel> = channels.map(|address| connect(&[*address], None)).collect();
+        let prepared = administrator.spawn(prepare(channels, self.root));
+        // The task cannot be cancelled, because its node is killed only afterwards.
         let _ = prepared.await;
         handle.kill(administrator.id());
         members
@@ -101,46 +108,52 @@ impl Cluster {
 }
 
 impl Members {
-    /// A way to whichever member answers; when it is gone, to another one. Make one on each node that has clients, which needs an
-    /// address: connections belong to the node of the first call.
+    /// Returns a gRPC channel that connects to any available member. If that member fails, the channel connects to
+    /// another member.
+    ///
+    /// Create a separate channel for each madsim node that acts as a client. The reason is that a channel's connections
+    /// belong to the node on which the channel is first used. That node must have an IP address.
     pub fn channel(&self) -> AnyChannel {
         boxed(connect(&self.addresses, None))
     }
 
-    /// A way to this member alone.
+    /// Returns a channel that connects only to `member`.
     pub fn channel_to(&self, member: u64) -> AnyChannel {
         boxed(self.tonic_channel_to(member))
     }
 
-    /// A way to this member for clients that tonic generates, as those of [`crate::pb`] are.
+    /// Returns a channel to `member` for clients generated by tonic, such as those in [`crate::pb`].
     pub fn tonic_channel_to(&self, member: u64) -> Channel {
         connect(&[self.address(member)], None)
     }
 
-    /// Where a member is.
+    /// Returns the IP address of `member`.
     pub fn address(&self, member: u64) -> IpAddr {
         let _ = self.machine_of(member);
         let mut addresses = (1..).zip(&self.addresses);
         let own = addresses.find(|(id, _)| *id == member);
-        *own.expect("every machine has its address").1
+        *own.expect("every member that has a machine also has an address")
+            .1
     }
 
-    /// Who leads, as far as the members themselves know.
+    /// Returns the member number of the current raft leader, or `None` if no member reports that it is the leader.
     pub fn leader(&self) -> Option<u64> {
         self.leader.known().map(|(_, member)| member)
     }
 
-    /// A member's machine, with its disk and its clock.
+    /// Returns the machine of `member`, which gives access to its disk and clock.
     pub fn machine_of(&self, member: u64) -> &Machine {
-        let place = member
+        let index = member
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
-        let machine = place.and_then(|place| self.machines.get(place));
+        let machine = index.and_then(|index| self.machines.get(index));
         let size = self.machines.len();
-        machine.unwrap_or_else(|| panic!("there is no member {member}: they are 1 to {size}"))
+        machine.unwrap_or_else(|| {
+            panic!("there is no member {member}: members are numbered 1 to {size}")
+        })
     }
 
-    /// Cuts a member's power: what its disk had not made durable is lost. Does nothing to one that is down.
+    /// Cuts a member's power. Data that was not synced is lost. Does nothing if the member is already down.
     pub fn kill(&self, member: u64) {
         let machine = self.machine_of(member);
         if machine.condition() == Condition::Down {
@@ -148,45 +161,46 @@ impl Members {
         }
         machine.cut_power();
         let mut known = self.leader.known();
-        if known.is_some_and(|(_, who)| who == member) {
+        if known.is_some_and(|(_, leader_id)| leader_id == member) {
             *known = None;
         }
     }
 
-    /// Boots a member from what its disk holds, after a power cut if it was still up.
+    /// Restarts a member from the data on its disk. Cuts its power first if it is still running.
     pub fn restart(&self, member: u64) {
         self.kill(member);
         self.machine_of(member).start();
     }
 
-    /// Freezes a member that is up.
+    /// Pauses a member. Does nothing unless the member is up.
     pub fn pause(&self, member: u64) {
         self.machine_of(member).pause();
     }
 
-    /// Lets a frozen member go on.
+    /// Resumes a paused member.
     pub fn resume(&self, member: u64) {
         self.machine_of(member).resume();
     }
 
-    /// Cuts a member off from everybody, clients too.
+    /// Cuts a member off from both its peers and all clients.
     pub fn isolate(&self, member: u64) {
         self.net.clog_node(self.machine_of(member).node());
     }
 
-    /// The end of [`Members::isolate`].
+    /// Reconnects a member to its peers and clients after [`Members::isolate`].
     pub fn rejoin(&self, member: u64) {
         self.net.unclog_node(self.machine_of(member).node());
     }
 
-    /// Lets nothing pass between two members.
+    /// Blocks all traffic between two members, in both directions.
     pub fn cut(&self, one: u64, other: u64) {
         let (one, other) = (self.machine_of(one).node(), self.machine_of(other).node());
         self.net.clog_link(one, other);
         self.net.clog_link(other, one);
     }
 
-    /// The end of [`Members::cut`].
+    /// Joins two members' network link again, after [`Members::cut`] has blocked the traffic between them. This method
+    /// has nothing to do with joining a cluster: the membership does not change.
     pub fn join(&self, one: u64, other: u64) {
         let (one, other) = (self.machine_of(one).node(), self.machine_of(other).node());
         self.net.unclog_link(one, other);
@@ -203,17 +217,17 @@ fn boot(
     cluster: &Cluster,
     handle: &Handle,
     (member, address): (u64, IpAddr),
-    leader: &Leader,
+    leader: &RaftLeaderTracker,
 ) -> Machine {
     let (disk, clock) = (SimDisk::new(madsim::rand::random()), SimClock::new());
     let config = cluster.settings((member, address));
     let leader = leader.clone();
     let (own_disk, own_clock) = (disk.clone(), clock.clone());
-    let served = move || {
+    let serve = move || {
         let parts = Parts {
             disk: Disk::simulated(own_disk.clone()),
             clock: Clock::simulated(own_clock.clone()),
-            observer: Arc::new(Watcher {
+            observer: Arc::new(RaftLeaderObserver {
                 member,
                 leader: leader.clone(),
             }),
@@ -222,34 +236,38 @@ fn boot(
         };
         let (config, disk) = (config.clone(), own_disk.clone());
         async move {
-            // Nobody stops a member gently; the sender stays alive as long as the member runs.
+            // Members are never shut down gracefully. Keep the sender alive for as long as the member runs.
             let (_stop, stopped) = watch::channel(false);
-            let ended = run(config, parts, stopped).await;
-            // A member ends with its disk, as it should. Anything else is no test's fault.
-            if let Err(error) = ended
+            let result = run(config, parts, stopped).await;
+            // A member is expected to stop when its disk fails. Any other error is a bug in the server, not in the
+            // test.
+            if let Err(error) = result
                 && !disk.has_failed()
                 && !disk.has_no_power()
                 && !disk.is_rotten()
             {
-                panic!("n{member} of the simulated etcd stopped: {error}");
+                panic!(
+                    "member n{member} of the simulated etcd cluster stopped unexpectedly: {error}"
+                );
             }
         }
     };
     let name = format!("etcd-{member}");
-    Machine::boot(handle, (name, address), (disk, clock), served)
+    Machine::boot(handle, (name, address), (disk, clock), serve)
 }
 
-/// Returns when there is a leader and, if there is to be a user `root`, authentication is on.
-async fn prepare(ways: Vec<Channel>, root: Option<String>) {
-    let mut ways = ways.iter().cycle().cloned();
-    let mut way = || ways.next().expect("there is a member");
+/// Waits until the cluster has a leader. If `root` holds a password, this function then creates the user `root` with
+/// that password and enables auth.
+async fn prepare(channels: Vec<Channel>, root: Option<String>) {
+    let mut channels = channels.iter().cycle().cloned();
+    let mut next_channel = || channels.next().expect("a cluster has at least one member");
     let read = pb::RangeRequest {
         key: "\0".into(),
         ..pb::RangeRequest::default()
     };
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, read.clone(), |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, read.clone(), |request| async {
             KvClient::new(channel).range(request).await
         })
     })
@@ -261,9 +279,9 @@ async fn prepare(ways: Vec<Channel>, root: Option<String>) {
         password,
         ..pb::AuthUserAddRequest::default()
     };
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, user.clone(), |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, user.clone(), |request| async {
             AuthClient::new(channel).user_add(request).await
         })
     })
@@ -272,24 +290,25 @@ async fn prepare(ways: Vec<Channel>, root: Option<String>) {
         user: root(),
         role: root(),
     };
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, grant.clone(), |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, grant.clone(), |request| async {
             AuthClient::new(channel).user_grant_role(request).await
         })
     })
     .await;
-    until_done(|| {
-        let channel = way();
-        with_deadline(PATIENCE, pb::AuthEnableRequest {}, |request| async {
+    retry_until_done(|| {
+        let channel = next_channel();
+        with_deadline(CALL_TIMEOUT, pb::AuthEnableRequest {}, |request| async {
             AuthClient::new(channel).auth_enable(request).await
         })
     })
     .await;
 }
 
-/// Calls until it is done. One whose answer was lost may have been done before.
-async fn until_done<T, F>(mut call: impl FnMut() -> F)
+/// Retries `call` until it succeeds. An error such as "already exists" also counts as success. Such an error shows that
+/// an earlier attempt took effect, although the response to that attempt was lost.
+async fn retry_until_done<T, F>(mut call: impl FnMut() -> F)
 where
     F: Future<Output = Result<T, Status>>,
 {
@@ -298,6 +317,6 @@ where
         if text.contains("already exists") || text.contains("user name is empty") {
             return;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_BACKOFF).await;
     }
 }

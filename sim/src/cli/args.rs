@@ -1,347 +1,362 @@
-//! The command line as it is typed. What the program needs of it stands in [`crate::cli::checked_args`].
+//! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
-use crate::cli::options::{Compared, Jobs, Kept, Options, Output, Server};
+use crate::cli::options::{
+    CommonOptions, DeterminismOptions, OutputOptions, ParallelismOptions, ReportOptions,
+    SimulationOptions,
+};
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::Object;
-use gatehouse_sim::fuzz::Profile;
+use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::bug_names;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Exit codes, for the help text.
+/// Summary of the exit codes, shown at the end of the help text.
 const EXIT_CODES: &str = "Exit codes: 0 every run ok (with --bug: bug found); 1 safety violation (with --bug: bug not found); \
                           2 wrong usage, bad input or failed output; 3 no progress; 4 nondeterminism; 5 undecided";
 
-/// Runs the complete Gatehouse server in a deterministic simulation and judges every auth decision.
+/// Runs the complete Gatehouse server in a deterministic simulation and checks every auth decision.
 ///
-/// Without a command it runs every scenario on its pinned seeds.
+/// Without a command, it runs every scenario on the seeds that the scenario's file lists.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-sim", version, after_help = EXIT_CODES, args_conflicts_with_subcommands = true)]
-pub(crate) struct Args {
-    /// For a run without a command.
+pub(crate) struct SimulatorArgs {
+    /// Options that apply when no command is given.
     #[command(flatten)]
-    options: Options,
+    options: CommonOptions,
     #[command(subcommand)]
-    pub(crate) command: Option<Command>,
+    pub(crate) command: Option<SimulatorCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
-    /// Runs scenarios on their pinned or the given seeds
+pub(crate) enum SimulatorCommand {
+    /// Runs scenarios on the seeds that their files list, or on the given seeds
     Run {
-        /// Scenarios, by file or by name; none means all of them
+        /// Scenario files or names [default: all scenarios]
         files: Vec<PathBuf>,
         /// Runs every scenario
         #[arg(long, conflicts_with = "files")]
         all: bool,
         #[command(flatten)]
-        seeds: Seeds,
+        seeds: SeedArgs,
         #[command(flatten)]
-        options: Options,
+        options: CommonOptions,
     },
-    /// Searches for failures with plans drawn from seeds; Ctrl-C stops it and keeps the results
-    Fuzz(Session),
-    /// Repeats a run; --verbose adds the log
+    /// Searches for failures with random test plans, one per seed; Ctrl-C stops it and keeps the results
+    Fuzz(FuzzArgs),
+    /// Repeats one run exactly; --verbose also prints its debug log
     Replay {
         #[command(flatten)]
-        what: Selection,
+        what: PlanSelectionArgs,
         /// Logs the run at debug level
         #[arg(long)]
         verbose: bool,
         #[command(flatten)]
-        server: Server,
+        server: SimulationOptions,
         #[command(flatten)]
-        kept: Kept,
+        kept: ReportOptions,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
-    /// Reduces a failing plan to the steps it needs, in scenarios/found (with --bug: in the report directory)
+    /// Minimises a failing test plan. Saves the result in scenarios/found, or in the report directory if --bug is given
     Shrink {
         #[command(flatten)]
-        what: Selection,
-        /// Time limit for shrinking [default: 1]
-        #[arg(long, value_name = "M", value_parser = minutes)]
+        what: PlanSelectionArgs,
+        /// Time limit for shrinking, in minutes [default: 1]
+        #[arg(long, value_name = "M", value_parser = parse_minutes)]
         minutes: Option<Duration>,
         #[command(flatten)]
-        server: Server,
+        server: SimulationOptions,
         #[command(flatten)]
-        jobs: Jobs,
+        jobs: ParallelismOptions,
         #[command(flatten)]
-        kept: Kept,
+        kept: ReportOptions,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
-    /// Checks determinism: runs every seed in two processes and compares the hashes
+    /// Checks determinism: runs every seed in two processes and compares the hashes of their event traces
     Twice {
-        /// Scenarios, by file or by name; none means all of them
+        /// Scenario files or names [default: all scenarios]
         files: Vec<PathBuf>,
         /// Runs every scenario
         #[arg(long, conflicts_with = "files")]
         all: bool,
         #[command(flatten)]
-        seeds: Seeds,
-        #[arg(long, value_name = "P", help = profile_help("Runs the plans drawn from the seeds instead of scenarios"), value_parser = profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
-        profile: Option<Profile>,
+        seeds: SeedArgs,
+        #[arg(long, value_name = "P", help = profile_help("Runs generated plans of this profile instead of scenarios"), value_parser = parse_profile, conflicts_with_all = ["files", "all"], requires = "seeds_given")]
+        profile: Option<FuzzProfile>,
         #[command(flatten)]
-        server: Server,
+        server: SimulationOptions,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
-    /// Looks for every planted bug and says which property found it, and how fast
-    #[command(after_help = known_bugs())]
-    Bugs(Hunt),
-    /// Makes a page from a stored history, or sums up the results of `run` or `fuzz` in a directory
+    /// Enables each planted (deliberate) bug in turn. Reports which correctness property detected the bug, and how
+    /// quickly
+    #[command(after_help = planted_bugs_help())]
+    Bugs(BugsCommandArgs),
+    /// Writes an HTML report for a history file. If given a directory of results from `run` or `fuzz`, summarises them
+    /// instead
     Report {
-        /// The history, or the directory
+        /// History file, or directory of results
         run: PathBuf,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
     /// Lists the scenarios
     Scenarios {
-        /// Writes them into this directory instead, a file each; `run` finds them in a directory called scenarios
+        /// Writes each scenario to a file in this directory, instead of listing the scenarios. Note that the `run`
+        /// command looks for scenario files in a directory named "scenarios"
         #[arg(long, value_name = "DIR")]
         export: Option<PathBuf>,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
-    /// Checks stored histories, of this simulator or recorded by Jepsen
+    /// Checks stored histories, recorded by this simulator or by Jepsen
     Check {
-        /// The files, and folders of them
+        /// History files, or directories that contain them
         #[arg(required = true, value_name = "HISTORY")]
         histories: Vec<PathBuf>,
-        #[arg(long, value_name = "M", help = model_help(), value_parser = model)]
+        #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
         model: Option<Object>,
         #[command(flatten)]
-        output: Output,
+        output: OutputOptions,
     },
 }
 
-/// A session of fuzzing.
+/// Arguments of the `fuzz` command.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Session {
+pub(crate) struct FuzzArgs {
     #[command(flatten)]
-    pub(crate) seeds: Seeds,
-    /// Stops after M minutes; without --seeds, it runs seeds from 1 on
-    #[arg(long, value_name = "M", value_parser = minutes)]
+    pub(crate) seeds: SeedArgs,
+    /// Stops after M minutes. If --seeds is not given, fuzzing starts at seed 1
+    #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
-    /// Continues the session whose results are in the report directory
+    /// Resumes the interrupted fuzz command whose results are in the report directory
     #[arg(long)]
     pub(crate) resume: bool,
-    /// Does not reduce failing plans. By default, the first of each kind are reduced and stored in
-    /// scenarios/found
+    /// Turns off the minimising of failing plans. Without this flag, the first few failing plans for each violated
+    /// property are minimised and saved in scenarios/found
     #[arg(long)]
     pub(crate) no_shrink: bool,
-    #[arg(long, value_name = "P", help = profile_help("Kind of plans to draw"), value_parser = profile, default_value = "default")]
-    pub(crate) profile: Profile,
-    /// Runs the I-th of N equal shares of the seeds
-    #[arg(long, value_name = "I/N", value_parser = shard)]
-    pub(crate) shard: Option<Shard>,
+    #[arg(long, value_name = "P", help = profile_help("Profile of the generated plans"), value_parser = parse_profile, default_value = "default")]
+    pub(crate) profile: FuzzProfile,
+    /// Splits the seeds into N equal shards and runs shard I
+    #[arg(long, value_name = "I/N", value_parser = parse_shard)]
+    pub(crate) shard: Option<SeedShard>,
     #[command(flatten)]
-    options: Options,
+    options: CommonOptions,
 }
 
-/// How planted bugs are looked for.
+/// Arguments of the `bugs` command.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Hunt {
-    /// Planted bugs, by slug; none means all of them
+pub(crate) struct BugsCommandArgs {
+    /// Names of the planted bugs to search for [default: all planted bugs]
     pub(crate) slugs: Vec<String>,
-    /// Looks for them with plans drawn from seeds instead of scenarios [default seeds: 1..10000]
+    /// Searches with generated plans instead of scenarios [default seeds: 1..10000]
     #[arg(long)]
     pub(crate) random: bool,
     #[command(flatten)]
-    pub(crate) seeds: Seeds,
-    /// Shrinks each failing plan and reports how many calls it needs
+    pub(crate) seeds: SeedArgs,
+    /// Minimises each plan that detects a bug, and reports how many calls the minimised plan has
     #[arg(long, requires = "random")]
     pub(crate) shrink: bool,
-    /// Time limit for each bug, with --random
-    #[arg(long, value_name = "M", value_parser = minutes, requires = "random")]
+    /// Time limit for the search for each bug, in minutes; requires --random
+    #[arg(long, value_name = "M", value_parser = parse_minutes, requires = "random")]
     pub(crate) minutes: Option<Duration>,
     #[command(flatten)]
-    server: Server,
+    server: SimulationOptions,
     #[command(flatten)]
-    jobs: Jobs,
+    jobs: ParallelismOptions,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
-/// A plan and its seed.
+/// Command-line arguments of the `replay` and `shrink` commands that select one test plan and the seed to run it with.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Selection {
-    /// A plan file, a scenario's name, or the seed of a drawn plan (or, with --scenario, of that scenario)
+pub(crate) struct PlanSelectionArgs {
+    /// Plan to run: a plan file, a scenario's name or a seed. A seed selects a generated plan, unless --scenario names
+    /// the scenario to run with it
     #[arg(value_name = "SEED|PLAN.toml")]
     pub(crate) what: String,
-    /// Scenario to run if the argument is a seed
+    /// Scenario to run if the positional argument is a seed
     #[arg(long, value_name = "NAME")]
     pub(crate) scenario: Option<String>,
-    #[arg(long, value_name = "P", help = profile_help("Kind of plan to draw if the argument is a seed"), value_parser = profile, conflicts_with = "scenario")]
-    pub(crate) profile: Option<Profile>,
-    /// The seed for a plan file [default: the plan's first]
+    #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
+    pub(crate) profile: Option<FuzzProfile>,
+    /// Seed with which to run a plan file [default: the first seed that the file lists]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
 }
 
-impl Args {
-    /// What was typed of the options that several commands take. Those that a command does not have are as if nobody had
-    /// typed them.
-    pub(crate) fn options(&self) -> Options {
+impl SimulatorArgs {
+    /// Returns the values of the options that several commands share. If the command on the command line does not
+    /// accept one of these options, that option has its default value.
+    pub(crate) fn options(&self) -> CommonOptions {
         let (server, jobs, kept, output) = match &self.command {
             None => return self.options.clone(),
-            Some(Command::Run { options, .. } | Command::Fuzz(Session { options, .. })) => {
+            Some(
+                SimulatorCommand::Run { options, .. }
+                | SimulatorCommand::Fuzz(FuzzArgs { options, .. }),
+            ) => {
                 return options.clone();
             }
-            Some(Command::Replay {
+            Some(SimulatorCommand::Replay {
                 server,
                 kept,
                 output,
                 ..
             }) => (Some(server), None, Some(kept), output),
-            Some(Command::Shrink {
+            Some(SimulatorCommand::Shrink {
                 server,
                 jobs,
                 kept,
                 output,
                 ..
             }) => (Some(server), Some(jobs), Some(kept), output),
-            Some(Command::Twice { server, output, .. }) => (Some(server), None, None, output),
-            Some(Command::Bugs(Hunt {
+            Some(SimulatorCommand::Twice { server, output, .. }) => {
+                (Some(server), None, None, output)
+            }
+            Some(SimulatorCommand::Bugs(BugsCommandArgs {
                 server,
                 jobs,
                 output,
                 ..
             })) => (Some(server), Some(jobs), None, output),
             Some(
-                Command::Check { output, .. }
-                | Command::Report { output, .. }
-                | Command::Scenarios { output, .. },
+                SimulatorCommand::Check { output, .. }
+                | SimulatorCommand::Report { output, .. }
+                | SimulatorCommand::Scenarios { output, .. },
             ) => (None, None, None, output),
         };
-        Options {
+        CommonOptions {
             server: server.cloned().unwrap_or_default(),
             jobs: jobs.cloned().unwrap_or_default(),
             kept: kept.cloned().unwrap_or_default(),
-            compared: Compared::default(),
+            compared: DeterminismOptions::default(),
             output: output.clone(),
         }
     }
 }
 
-/// `what`, and every profile there is.
-fn profile_help(what: &str) -> String {
-    format!("{what}: {}", profile_names())
+/// Returns help text that consists of `description` and the names of all fuzzing profiles.
+fn profile_help(description: &str) -> String {
+    format!("{description}: {}", profile_names())
 }
 
 fn profile_names() -> String {
-    Profile::ALL.map(Profile::name).join(", ")
+    FuzzProfile::ALL.map(FuzzProfile::name).join(", ")
 }
 
-fn profile(name: &str) -> Result<Profile, String> {
+fn parse_profile(name: &str) -> Result<FuzzProfile, String> {
     let names = profile_names();
-    Profile::named(name).ok_or_else(|| format!("there is no such profile, only {names}"))
+    FuzzProfile::named(name).ok_or_else(|| format!("unknown profile; expected one of {names}"))
 }
 
-/// Every model of another system's objects.
+/// Returns the names of the models with which a Jepsen history can be checked, separated by commas.
 fn model_names() -> String {
     Object::ALL.map(Object::name).join(", ")
 }
 
 fn model_help() -> String {
     let names = model_names();
-    format!(
-        "What other systems' histories are judged as, by default what their calls show: {names}"
-    )
+    format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
 }
 
-fn model(name: &str) -> Result<Object, String> {
+fn parse_model(name: &str) -> Result<Object, String> {
     let named = Object::ALL.into_iter().find(|object| object.name() == name);
-    named.ok_or_else(|| format!("there is no such model, only {}", model_names()))
+    named.ok_or_else(|| format!("unknown model; expected one of {}", model_names()))
 }
 
-/// A share of the seeds.
+/// One of several equal parts of a seed range, as given by `--shard I/N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shard {
-    /// From 1 to `of`.
+pub(crate) struct SeedShard {
+    /// Number of this shard, starting at 1. The field `of` holds the total number of shards.
     number: u64,
     of: u64,
 }
 
-/// Seeds that are equally far from each other.
+/// Evenly spaced sequence of seeds: a whole range, or one shard of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Share {
+pub(crate) struct SeedSequence {
     first: u64,
     step: u64,
-    /// How many there are.
+    /// Number of seeds in the sequence.
     pub(crate) count: usize,
 }
 
-impl Share {
-    /// All of `seeds`, or what belongs to `shard`: every n-th, so that shares take equally long.
-    pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<Shard>) -> Share {
-        let Shard { number, of } = shard.unwrap_or(Shard { number: 1, of: 1 });
+impl SeedSequence {
+    /// Returns the seeds in `seeds` that belong to `shard`, or all of `seeds` if `shard` is `None`. If there are n
+    /// shards, each shard gets every n-th seed, so that all shards take about equally long to run.
+    pub(crate) fn of(seeds: &RangeInclusive<u64>, shard: Option<SeedShard>) -> SeedSequence {
+        let SeedShard { number, of } = shard.unwrap_or(SeedShard { number: 1, of: 1 });
         let all = (seeds.end() - seeds.start()).saturating_add(1);
         let count = all.saturating_sub(number - 1).div_ceil(of);
-        Share {
+        SeedSequence {
             first: seeds.start().saturating_add(number - 1),
             step: of,
             count: usize::try_from(count).unwrap_or(usize::MAX),
         }
     }
 
-    /// The seed at this place, counted from 0.
-    pub(crate) fn at(self, place: usize) -> u64 {
-        self.first + self.step * place as u64
+    /// Returns the seed at the zero-based position `index`.
+    pub(crate) fn at(self, index: usize) -> u64 {
+        self.first + self.step * index as u64
     }
 }
 
-impl std::fmt::Display for Shard {
+impl std::fmt::Display for SeedShard {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}-of-{}", self.number, self.of)
     }
 }
 
-fn shard(text: &str) -> Result<Shard, String> {
+fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let parts = text.split_once('/');
     let number = |text: &str| text.parse::<u64>().ok();
-    match parts.and_then(|(one, all)| Some((number(one)?, number(all)?))) {
-        Some((number, of)) if 1 <= number && number <= of => Ok(Shard { number, of }),
-        Some((number, of)) => Err(format!("there is no share {number} of {of}")),
-        None => Err("two numbers with / between them, such as 2/4".to_owned()),
+    match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
+        Some((number, of)) if 1 <= number && number <= of => Ok(SeedShard { number, of }),
+        Some((number, of)) => Err(format!(
+            "there is no shard {number} of {of}: in I/N, I must be from 1 to N"
+        )),
+        None => Err("expected two numbers separated by /, such as 2/4".to_owned()),
     }
 }
 
-/// What `bugs --help` ends with.
-fn known_bugs() -> String {
+/// Returns the list of planted bugs for the end of `bugs --help`.
+fn planted_bugs_help() -> String {
     format!("Planted bugs:\n  {}", bug_names().join("\n  "))
 }
 
-/// Most minutes of one command: ten weeks.
+/// Maximum value of `--minutes`, about ten weeks.
 const MINUTES_MAX: f64 = 100_000.0;
 
-fn minutes(text: &str) -> Result<Duration, String> {
+fn parse_minutes(text: &str) -> Result<Duration, String> {
     let minutes: f64 = text.parse().map_err(|error| format!("{error}"))?;
     if !(0.0..=MINUTES_MAX).contains(&minutes) {
-        return Err(format!("0 to {MINUTES_MAX}, not {minutes}"));
+        return Err(format!(
+            "expected 0 to {MINUTES_MAX} minutes, got {minutes}"
+        ));
     }
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
 
-/// Which seeds.
+/// Arguments that select the seeds to run.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[group(id = "seeds_given", multiple = true)]
-pub(crate) struct Seeds {
-    /// This seed alone
+pub(crate) struct SeedArgs {
+    /// Runs only this seed
     #[arg(long, value_name = "N", conflicts_with = "seeds")]
     pub(crate) seed: Option<u64>,
-    /// These seeds, both ends included: 1..500 are 500 seeds
-    #[arg(long, value_name = "A..B", value_parser = seed_range)]
+    /// Runs this inclusive range of seeds: 1..500 is 500 seeds
+    #[arg(long, value_name = "A..B", value_parser = parse_seed_range)]
     pub(crate) seeds: Option<RangeInclusive<u64>>,
 }
 
-/// Most seeds of one command; a slip of the finger would otherwise run for years.
+/// Maximum number of seeds per command. Without a limit, a typo could start a run that takes years.
 pub(crate) const SEEDS_MAX: u64 = 10_000_000;
 
-fn seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
+fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     let (first, last) = text.split_once("..").unwrap_or((text, text));
     let number = |text: &str| {
         text.parse::<u64>()
@@ -360,8 +375,8 @@ fn seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     Ok(first..=last)
 }
 
-impl Seeds {
-    /// The seeds that were asked for; none if it was left to the scenarios.
+impl SeedArgs {
+    /// Returns the seeds given on the command line, or `None` if neither `--seed` nor `--seeds` was given.
     pub(crate) fn given(&self) -> Option<RangeInclusive<u64>> {
         self.seed
             .map(|seed| seed..=seed)
@@ -377,61 +392,74 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn the_definition_is_sound() {
-        Args::command().debug_assert();
+    fn clap_definition_is_valid() {
+        SimulatorArgs::command().debug_assert();
     }
 
     #[test]
     fn seed_ranges_include_both_ends() {
-        assert_eq!(seed_range("1..500"), Ok(1..=500));
-        assert_eq!(seed_range("7..=9"), Ok(7..=9));
-        assert_eq!(seed_range("3..3"), Ok(3..=3));
-        assert_eq!(seed_range("5..4"), Err("5 is larger than 4".to_owned()));
-        assert_eq!(seed_range("5"), Ok(5..=5));
+        assert_eq!(parse_seed_range("1..500"), Ok(1..=500));
+        assert_eq!(parse_seed_range("7..=9"), Ok(7..=9));
+        assert_eq!(parse_seed_range("3..3"), Ok(3..=3));
         assert_eq!(
-            seed_range("a..4"),
+            parse_seed_range("5..4"),
+            Err("5 is larger than 4".to_owned())
+        );
+        assert_eq!(parse_seed_range("5"), Ok(5..=5));
+        assert_eq!(
+            parse_seed_range("a..4"),
             Err("\"a\": invalid digit found in string".to_owned())
         );
         assert_eq!(
-            seed_range("0..18446744073709551615"),
+            parse_seed_range("0..18446744073709551615"),
             Err("more than 10000000 seeds".to_owned())
         );
     }
 
     #[test]
-    fn minutes_may_be_parts_of_one() {
-        assert_eq!(minutes("0.5"), Ok(Duration::from_secs(30)));
+    fn minutes_flag_accepts_fractions_and_rejects_invalid_values() {
+        assert_eq!(parse_minutes("0.5"), Ok(Duration::from_secs(30)));
         for wrong in ["-1", "NaN", "inf", "1e9", "soon"] {
-            assert!(minutes(wrong).is_err(), "{wrong}");
+            assert!(parse_minutes(wrong).is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn every_seed_is_in_one_share() {
+    fn every_seed_is_in_exactly_one_shard() {
         for of in 1..=7 {
-            let shares = (1..=of).map(|number| Share::of(&(5..=24), Some(Shard { number, of })));
-            let seeds = shares.flat_map(|share| (0..share.count).map(move |place| share.at(place)));
+            let shards =
+                (1..=of).map(|number| SeedSequence::of(&(5..=24), Some(SeedShard { number, of })));
+            let seeds = shards.flat_map(|shard| (0..shard.count).map(move |index| shard.at(index)));
             let mut seeds: Vec<u64> = seeds.collect();
             seeds.sort_unstable();
-            assert_eq!(seeds, Vec::from_iter(5..=24), "{of} shares");
+            assert_eq!(seeds, Vec::from_iter(5..=24), "{of} shards");
         }
-        let last_of_many = Shard { number: 9, of: 9 };
-        assert_eq!(Share::of(&(1..=5), Some(last_of_many)).count, 0);
-        assert_eq!(shard("2/4"), Ok(Shard { number: 2, of: 4 }));
+        let last_of_many = SeedShard { number: 9, of: 9 };
+        assert_eq!(SeedSequence::of(&(1..=5), Some(last_of_many)).count, 0);
+        assert_eq!(parse_shard("2/4"), Ok(SeedShard { number: 2, of: 4 }));
         for (wrong, why) in [
-            ("0/4", "there is no share 0 of 4"),
-            ("5/4", "there is no share 5 of 4"),
-            ("1/0", "there is no share 1 of 0"),
-            ("2", "two numbers with / between them, such as 2/4"),
-            ("a/b", "two numbers with / between them, such as 2/4"),
+            (
+                "0/4",
+                "there is no shard 0 of 4: in I/N, I must be from 1 to N",
+            ),
+            (
+                "5/4",
+                "there is no shard 5 of 4: in I/N, I must be from 1 to N",
+            ),
+            (
+                "1/0",
+                "there is no shard 1 of 0: in I/N, I must be from 1 to N",
+            ),
+            ("2", "expected two numbers separated by /, such as 2/4"),
+            ("a/b", "expected two numbers separated by /, such as 2/4"),
         ] {
-            assert_eq!(shard(wrong), Err(why.to_owned()));
+            assert_eq!(parse_shard(wrong), Err(why.to_owned()));
         }
     }
 
     #[test]
-    fn the_help_of_each_command_shows_exactly_the_options_that_it_takes() {
-        let program = Args::command();
+    fn help_of_each_command_lists_exactly_its_accepted_options() {
+        let program = SimulatorArgs::command();
         let shown = |command: &clap::Command| -> BTreeSet<String> {
             assert!(
                 command
@@ -452,9 +480,9 @@ mod tests {
             let help = command.clone().render_long_help().to_string();
             for option in &all {
                 let option = format!("--{option}");
-                let typed = Args::try_parse_from(["gatehouse-sim", name, &option]);
+                let parsed = SimulatorArgs::try_parse_from(["gatehouse-sim", name, &option]);
                 let is_unknown =
-                    typed.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument);
+                    parsed.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument);
                 let is_shown = help
                     .lines()
                     .any(|line| line.split([' ', ',']).any(|word| word == option));
@@ -469,20 +497,20 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_behind_the_command_or_without_one() {
+    fn misplaced_and_conflicting_options_are_rejected() {
         for line in [
             "gatehouse-sim --jobs 2",
             "gatehouse-sim run --seeds 1..3 --jobs 2",
         ] {
-            let args = Args::try_parse_from(line.split(' ')).unwrap();
+            let args = SimulatorArgs::try_parse_from(line.split(' ')).unwrap();
             assert_eq!(args.options().jobs.jobs, Some(2));
         }
         for line in [
             "gatehouse-sim --jobs 2 run",
             "gatehouse-sim run --seed 1 --seeds 1..3",
         ] {
-            let refused = Args::try_parse_from(line.split(' ')).unwrap_err();
-            assert_eq!(refused.kind(), ErrorKind::ArgumentConflict, "{refused}");
+            let error = SimulatorArgs::try_parse_from(line.split(' ')).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{error}");
         }
     }
 }

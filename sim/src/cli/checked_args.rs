@@ -1,84 +1,87 @@
-//! What the program needs of its arguments and its environment, checked: no clap types, and the only place that reads an
-//! environment variable.
+//! Validated settings from the command line and the environment. They contain no clap types, and no other module of the
+//! CLI reads environment variables.
 
-use crate::cli::options::{Format, Options as Typed};
+use crate::cli::options::{CommonOptions as Typed, OutputFormat};
 use gatehouse::planted::Bug;
 use gatehouse_sim::plan::no_such_bug;
-use gatehouse_sim::run::Options;
+use gatehouse_sim::run::RunOptions;
 use gatehouse_sim::run::log_lines;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Where histories go unless something else was asked for.
-const REPORT: &str = "reports/latest";
+/// Default report directory, where histories are stored.
+const DEFAULT_REPORT_DIRECTORY: &str = "reports/latest";
 
-/// What every command needs.
+/// Validated command-line settings that all commands share.
 #[derive(Clone, Debug)]
-pub(crate) struct CheckedArgs {
-    /// The planted bugs that `--bug` selects; empty for none.
+pub(crate) struct ValidatedArgs {
+    /// Planted bugs selected by `--bug`; empty without that flag.
     pub(crate) bugs: Vec<Bug>,
-    /// What was typed for it, to repeat a run.
+    /// The value of `--bug` exactly as the user typed it. It is passed on to child processes.
     pub(crate) bug_name: Option<String>,
-    /// Leaves the scenarios' own expectations out.
+    /// Whether to check only the general correctness properties, which apply to every run. If true, the expected
+    /// outcomes that a scenario states for its own steps are not checked.
     pub(crate) general: bool,
-    /// Runs at the same time.
+    /// Number of runs to execute in parallel.
     pub(crate) jobs: usize,
-    /// Form of the results.
-    pub(crate) format: Format,
-    /// Directory for histories.
+    /// Output format of the results.
+    pub(crate) format: OutputFormat,
+    /// Directory in which the histories of runs are stored.
     pub(crate) report: PathBuf,
-    /// What to type to start this program again.
+    /// Command that starts this program, for use in printed replay instructions.
     pub(crate) program: String,
-    /// What the log shows, if there is one.
+    /// Log filter directives, or `None` if logging is off.
     pub(crate) log: Option<String>,
-    /// Writes the lines of the trace beside each history.
+    /// Whether to write the event trace of each run to a file, which is stored next to the run's history file.
     pub(crate) keep_trace: bool,
-    /// Makes the runs from the last to the first.
+    /// Whether to execute the runs in reverse order.
     pub(crate) backwards: bool,
-    /// Describes every run, not only those that are not "ok".
+    /// Whether to print the details of every run. If false, details are printed only for runs whose verdict is not
+    /// "ok".
     pub(crate) details: bool,
 }
 
-impl CheckedArgs {
-    /// Checks what several commands take.
+impl ValidatedArgs {
+    /// Validates the shared options and fills in defaults from the environment.
     ///
     /// # Errors
-    /// What is wrong, for the user.
-    pub(crate) fn new(typed: &Typed) -> Result<CheckedArgs, String> {
+    /// Returns a message for the user if the planted bug is unknown or the log level is invalid.
+    pub(crate) fn new(given: &Typed) -> Result<ValidatedArgs, String> {
         let Typed {
             server,
             jobs,
             kept,
             compared,
             output,
-        } = typed;
+        } = given;
         let bugs = match &server.bug {
             None => Vec::new(),
-            Some(slug) => planted(slug)?,
+            Some(slug) => bugs_by_slug(slug)?,
         };
         let level = kept.log_level.clone();
         let level = level.or_else(|| std::env::var("RUST_LOG").ok());
         let cores = || std::thread::available_parallelism().map_or(1, usize::from);
         let report = kept.report.clone();
-        Ok(CheckedArgs {
+        Ok(ValidatedArgs {
             bugs,
             bug_name: server.bug.clone(),
             general: server.general,
             jobs: jobs.jobs.map_or_else(cores, usize::from),
             format: output.format,
-            report: report.unwrap_or_else(|| PathBuf::from(REPORT)),
-            program: program(
+            report: report.unwrap_or_else(|| PathBuf::from(DEFAULT_REPORT_DIRECTORY)),
+            program: program_command(
                 std::env::var_os("CARGO_MANIFEST_DIR"),
                 std::env::args_os().next(),
             ),
-            log: level.as_deref().map_or(Ok(None), directives)?,
+            log: level.as_deref().map_or(Ok(None), log_directives)?,
             keep_trace: compared.keep_trace,
             backwards: compared.backwards,
             details: false,
         })
     }
 
-    /// The bugs to run with: each that was asked for on its own, or none.
+    /// Returns the list of planted bugs to test. All runs are repeated once for each element of the list, with only
+    /// that bug enabled. If `--bug` was not given, the list has the single element `None`, which means no bug.
     pub(crate) fn bug_runs(&self) -> Vec<Option<Bug>> {
         if self.bugs.is_empty() {
             vec![None]
@@ -87,17 +90,19 @@ impl CheckedArgs {
         }
     }
 
-    /// How a run with `bug` goes of which nobody reads the explanation.
-    pub(crate) fn brief_options(&self, bug: Option<Bug>) -> Options {
-        Options {
+    /// Returns the options for a faster run, with the planted bug `bug` enabled if one is given. Such a run does not
+    /// record raft messages, and only the events that the members recorded are checked. Its verdict therefore has no
+    /// detailed explanation.
+    pub(crate) fn brief_options(&self, bug: Option<Bug>) -> RunOptions {
+        RunOptions {
             brief: true,
             ..self.options(bug)
         }
     }
 
-    /// How a run with `bug` goes.
-    pub(crate) fn options(&self, bug: Option<Bug>) -> Options {
-        Options {
+    /// Returns the options for a simulation run. `bug` is the planted bug to enable in that run, if any.
+    pub(crate) fn options(&self, bug: Option<Bug>) -> RunOptions {
+        RunOptions {
             bug,
             general: self.general,
             brief: false,
@@ -107,16 +112,18 @@ impl CheckedArgs {
     }
 }
 
-/// `cargo run --` for what cargo has started, which says so in a variable; else what was typed.
-fn program(cargo: Option<OsString>, typed: Option<OsString>) -> String {
-    match typed {
-        Some(typed) if cargo.is_none() => typed.to_string_lossy().into_owned(),
+/// Returns the command that the user can type to start this program. This is `cargo run --` if `manifest_dir` (the
+/// value of `CARGO_MANIFEST_DIR`) is set. Otherwise it is `argv0`, the name under which the program was started.
+fn program_command(manifest_dir: Option<OsString>, argv0: Option<OsString>) -> String {
+    match argv0 {
+        Some(argv0) if manifest_dir.is_none() => argv0.to_string_lossy().into_owned(),
         _ => "cargo run --".to_owned(),
     }
 }
 
-/// The planted bugs of this name.
-pub(crate) fn planted(slug: &str) -> Result<Vec<Bug>, String> {
+/// Returns the planted bugs that the name `slug` selects. The name of a bug with several variants selects all of those
+/// variants. Returns an error message if no bug has that name.
+pub(crate) fn bugs_by_slug(slug: &str) -> Result<Vec<Bug>, String> {
     let bugs = Bug::named(slug);
     if bugs.is_empty() {
         return Err(no_such_bug(slug));
@@ -124,20 +131,22 @@ pub(crate) fn planted(slug: &str) -> Result<Vec<Bug>, String> {
     Ok(bugs)
 }
 
-/// What the log shows at a level. A bare level is for this project's own code: libraries are held to warnings, because
-/// some trace every byte that passes through them.
-fn directives(level: &str) -> Result<Option<String>, String> {
-    let own = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
-    let all = match level {
+/// Converts the value of `--log-level` to log filter directives. Returns `None` if logging is off.
+///
+/// A plain level such as `debug` applies only to this project's crates. Other crates then log only warnings and errors,
+/// because some of them log every byte at the trace level.
+fn log_directives(level: &str) -> Result<Option<String>, String> {
+    let project_only = |level: &str| Some(format!("warn,gatehouse={level},gatehouse_sim={level}"));
+    let filter = match level {
         "off" | "" => None,
         "error" => Some("error".to_owned()),
-        "warn" | "info" | "debug" | "trace" => own(level),
+        "warn" | "info" | "debug" | "trace" => project_only(level),
         other => Some(other.to_owned()),
     };
-    if let Some(all) = &all {
-        log_lines::check(all).map_err(|error| format!("log level \"{level}\": {error}"))?;
+    if let Some(filter) = &filter {
+        log_lines::check(filter).map_err(|error| format!("log level \"{level}\": {error}"))?;
     }
-    Ok(all)
+    Ok(filter)
 }
 
 #[cfg(test)]
@@ -145,29 +154,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bare_level_is_for_our_own_code() {
-        assert_eq!(directives("off"), Ok(None));
+    fn log_level_without_a_target_applies_only_to_project_crates() {
+        assert_eq!(log_directives("off"), Ok(None));
         assert_eq!(
-            directives("debug"),
+            log_directives("debug"),
             Ok(Some("warn,gatehouse=debug,gatehouse_sim=debug".to_owned()))
         );
-        assert_eq!(directives("raft=info"), Ok(Some("raft=info".to_owned())));
+        assert_eq!(
+            log_directives("raft=info"),
+            Ok(Some("raft=info".to_owned()))
+        );
         assert!(
-            directives("gatehouse=loud")
+            log_directives("gatehouse=loud")
                 .unwrap_err()
                 .starts_with("log level \"gatehouse=loud\"")
         );
     }
 
     #[test]
-    fn a_slug_selects_its_sub_switches() {
-        assert_eq!(planted("authn-changepw-toctou").unwrap().len(), 3);
+    fn planted_bug_name_selects_all_variants_of_the_bug() {
+        assert_eq!(bugs_by_slug("authn-changepw-toctou").unwrap().len(), 3);
         assert_eq!(
-            planted("authn-changepw-toctou/b").unwrap(),
+            bugs_by_slug("authn-changepw-toctou/b").unwrap(),
             [Bug::AuthnChangepwToctouB]
         );
         assert!(
-            planted("none")
+            bugs_by_slug("none")
                 .unwrap_err()
                 .starts_with("there is no planted bug \"none\"; did you mean \"")
         );

@@ -1,6 +1,6 @@
-//! Keeps plans that were made smaller, each in a file of its own: no find is lost to a later one of the same name.
+//! Saves minimised plans, each in its own file. A plan never overwrites a different plan of the same name.
 
-use super::file_error::at;
+use super::file_error::with_path;
 use gatehouse_sim::plan::{Plan, read, text};
 use gatehouse_sim::run::COMMIT;
 use std::fmt::Write as _;
@@ -8,39 +8,50 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Longest line of a comment, characters.
+/// Maximum length of a comment line in a saved plan, in characters.
 const COMMENT_WIDTH: usize = 118;
 
-/// Where a plan may go.
-pub(crate) struct Place {
-    /// Made if only the last part of it is missing: without the rest there is no source tree.
+/// A directory and a file name under which a test plan can be saved.
+pub(crate) struct PlanFileDestination {
+    /// Directory in which to save the plan. If the directory is missing, it is created, but its parent is not. A
+    /// missing parent means that the program is not running in a checkout of the repository.
     pub(crate) directory: PathBuf,
-    /// The plan's name there, unless another plan has it.
+    /// Preferred name of the plan. A number is appended if another plan already has this name.
     pub(crate) name: String,
 }
 
-/// Keeps `plan` in the first of these places that takes it, under the name of its file there; gives the file. `origin` says
-/// where it came from.
+/// Saves `plan` to a file and returns the file's path. The `destinations` are tried in order until one works. The
+/// plan's name is changed to match the file name.
+///
+/// `origin` describes where the plan came from. It is written into the comment at the top of the file.
 ///
 /// # Errors
-/// What is wrong with each of the places.
-pub(crate) fn keep(plan: &mut Plan, origin: &str, places: &[Place]) -> io::Result<PathBuf> {
-    let mut problems = Vec::new();
-    for place in places {
-        match keep_in(plan, origin, place) {
+/// Returns an error if no destination works. The error lists the failure of each destination.
+pub(crate) fn save(
+    plan: &mut Plan,
+    origin: &str,
+    destinations: &[PlanFileDestination],
+) -> io::Result<PathBuf> {
+    let mut errors = Vec::new();
+    for destination in destinations {
+        match save_to(plan, origin, destination) {
             Ok(file) => return Ok(file),
-            Err(problem) => problems.push(problem.to_string()),
+            Err(error) => errors.push(error.to_string()),
         }
     }
-    Err(io::Error::other(problems.join("; ")))
+    Err(io::Error::other(errors.join("; ")))
 }
 
-fn keep_in(plan: &mut Plan, origin: &str, place: &Place) -> io::Result<PathBuf> {
-    let Place { directory, name } = place;
+fn save_to(
+    plan: &mut Plan,
+    origin: &str,
+    destination: &PlanFileDestination,
+) -> io::Result<PathBuf> {
+    let PlanFileDestination { directory, name } = destination;
     if let Err(error) = fs::create_dir(directory)
         && !directory.is_dir()
     {
-        return Err(at(directory)(error));
+        return Err(with_path(directory)(error));
     }
     plan.name.clone_from(name);
     let mut number = 1;
@@ -48,13 +59,13 @@ fn keep_in(plan: &mut Plan, origin: &str, place: &Place) -> io::Result<PathBuf> 
         let file = directory.join(format!("{}.toml", plan.name));
         match File::create_new(&file) {
             Ok(new) => {
-                write(new, &file, &commented(plan, origin))?;
+                write_or_remove(new, &file, &text_with_header(plan, origin))?;
                 return Ok(file);
             }
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(at(&file)(error));
+                return Err(with_path(&file)(error));
             }
-            Err(_) if read(&file).is_ok_and(|older| older == *plan) => return Ok(file),
+            Err(_) if read(&file).is_ok_and(|existing| existing == *plan) => return Ok(file),
             Err(_) => {}
         }
         number += 1;
@@ -62,26 +73,27 @@ fn keep_in(plan: &mut Plan, origin: &str, place: &Place) -> io::Result<PathBuf> 
     }
 }
 
-/// Writes all of it or leaves no file: half a plan would be taken for a scenario.
-fn write(mut new: File, file: &Path, text: &str) -> io::Result<()> {
+/// Writes `text` to `new`, the newly created file at the path `file`. Removes the file if the write fails, because a
+/// truncated plan would later be loaded as a scenario.
+fn write_or_remove(mut new: File, file: &Path, text: &str) -> io::Result<()> {
     new.write_all(text.as_bytes()).map_err(|error| {
-        // What went wrong first is what matters.
+        // The write error is the one to report, so a failed removal is ignored.
         let _ = fs::remove_file(file);
-        at(file)(error)
+        with_path(file)(error)
     })
 }
 
-/// The plan with what a reader must know first.
-fn commented(plan: &Plan, origin: &str) -> String {
+/// Returns the plan as TOML, preceded by a comment that says where the plan came from and how it fails.
+fn text_with_header(plan: &Plan, origin: &str) -> String {
     let commit = COMMIT.map(|commit| format!(", commit {commit}"));
-    let story = format!(
-        "{origin}{}, and made smaller. {}",
+    let header = format!(
+        "{origin}{}, then minimised. {}",
         commit.unwrap_or_default(),
         plan.why
     );
     let mut lines = String::new();
     let mut line = String::from("#");
-    for word in story.split_whitespace() {
+    for word in header.split_whitespace() {
         if line.len() + word.len() >= COMMENT_WIDTH {
             let _ = writeln!(lines, "{line}");
             line = String::from("#");
@@ -94,23 +106,23 @@ fn commented(plan: &Plan, origin: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_sim::fuzz::{self, Profile};
+    use gatehouse_sim::fuzz::{self, FuzzProfile};
 
-    fn place(directory: &Path) -> Place {
-        Place {
+    fn destination_in(directory: &Path) -> PlanFileDestination {
+        PlanFileDestination {
             directory: directory.to_owned(),
             name: "find".to_owned(),
         }
     }
 
     #[test]
-    fn no_plan_takes_the_place_of_another() {
+    fn saved_plan_never_overwrites_a_different_plan() {
         let directory = tempfile::tempdir().unwrap();
         let found = directory.path().join("found");
-        let drawn = |seed| fuzz::plan(Profile::ALL[0], seed);
+        let generate = |seed| fuzz::plan(FuzzProfile::ALL[0], seed);
         for (seed, name) in [(1, "find"), (2, "find-2"), (1, "find"), (2, "find-2")] {
-            let mut plan = drawn(seed);
-            let file = keep(&mut plan, "Drawn", &[place(&found)]).unwrap();
+            let mut plan = generate(seed);
+            let file = save(&mut plan, "Drawn", &[destination_in(&found)]).unwrap();
             assert_eq!(file, found.join(format!("{name}.toml")));
             assert_eq!(plan.name, name);
             assert_eq!(read(&file).unwrap(), plan);
@@ -119,17 +131,21 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_that_cannot_be_kept_goes_elsewhere() {
+    fn saving_a_plan_falls_back_to_the_next_writable_directory() {
         let directory = tempfile::tempdir().unwrap();
-        let gone = directory.path().join("no-source-tree/found");
+        let missing = directory.path().join("no-source-tree/found");
         let no_directory = directory.path().join("file");
         fs::write(&no_directory, "").unwrap();
-        let mut plan = fuzz::plan(Profile::ALL[0], 1);
-        let places = [place(&gone), place(&no_directory), place(directory.path())];
-        let file = keep(&mut plan, "Drawn", &places).unwrap();
+        let mut plan = fuzz::plan(FuzzProfile::ALL[0], 1);
+        let destinations = [
+            destination_in(&missing),
+            destination_in(&no_directory),
+            destination_in(directory.path()),
+        ];
+        let file = save(&mut plan, "Drawn", &destinations).unwrap();
         assert_eq!(file, directory.path().join("find.toml"));
-        let error = keep(&mut plan, "Drawn", &places[..2]).unwrap_err();
-        for path in [&gone, &no_directory] {
+        let error = save(&mut plan, "Drawn", &destinations[..2]).unwrap_err();
+        for path in [&missing, &no_directory] {
             let start = format!("{}: ", path.display());
             assert!(error.to_string().contains(&start), "{error}");
         }

@@ -1,4 +1,4 @@
-//! The command line: what was typed, what it asks for, and what is said of it.
+//! Command line of the simulator: parses the arguments, runs the command and returns its exit code.
 
 mod args;
 mod checked_args;
@@ -13,91 +13,97 @@ mod progress;
 mod report_directory;
 mod results_file;
 
-use args::{Args, Command, Seeds};
-use checked_args::CheckedArgs;
+use args::{SeedArgs, SimulatorArgs, SimulatorCommand};
+use checked_args::ValidatedArgs;
 use clap::Parser as _;
-use commands::{Exit, Failure, bugs, check, fuzz, replay, report, run, scenarios, shrink, twice};
+use commands::{
+    CommandError, ExitStatus, bugs, check, fuzz, replay, report, run, scenarios, shrink, twice,
+};
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
-/// Does what the command line asks for; gives the exit code.
+/// Runs the command given on the command line and returns the exit code.
 pub(crate) fn main() -> ExitCode {
     gatehouse_sim::run::log_lines::report_panics();
     #[cfg(feature = "manual")]
-    if let Some(written) = gatehouse::manual::asked_for(<Args as clap::CommandFactory>::command()) {
+    if let Some(written) =
+        gatehouse::manual::generate_if_requested(<SimulatorArgs as clap::CommandFactory>::command())
+    {
         return written;
     }
-    let args = match Args::try_parse() {
+    let args = match SimulatorArgs::try_parse() {
         Ok(args) => args,
-        Err(answer) => return ExitCode::from(tell(&answer)),
+        Err(clap_error) => return ExitCode::from(print_clap_output(&clap_error)),
     };
     if closed_stdout::was_closed() {
-        return ExitCode::from(complain(&closed()));
+        return ExitCode::from(report_error(&stdout_closed_error()));
     }
     let mut out = BufWriter::new(io::stdout().lock());
-    let ended = execute(args, &mut out).and_then(|exit| Ok(out.flush().map(|()| exit)?));
-    match ended {
+    let result = execute(args, &mut out).and_then(|exit| Ok(out.flush().map(|()| exit)?));
+    match result {
         Ok(exit) => ExitCode::from(exit as u8),
-        Err(failure) => ExitCode::from(complain(&failure)),
+        Err(failure) => ExitCode::from(report_error(&failure)),
     }
 }
 
-/// Says why there is no result; gives the exit code.
-fn complain(failure: &Failure) -> u8 {
-    // Whoever read the results has gone: nobody is to be told, but what was not said may have been a violation, so this
-    // is no success.
-    if !matches!(failure, Failure::Io(error) if error.kind() == io::ErrorKind::BrokenPipe) {
-        // Nothing can be done about a stderr that is gone.
+/// Prints `failure` to stderr and returns the exit code.
+fn report_error(failure: &CommandError) -> u8 {
+    // A broken pipe means that the reader has exited, so no message is printed. The exit code is still non-zero,
+    // because the unread output may have contained a violation.
+    if !matches!(failure, CommandError::Io(error) if error.kind() == io::ErrorKind::BrokenPipe) {
+        // A failed write to stderr cannot be reported.
         let _ = writeln!(io::stderr(), "gatehouse-sim: {failure}");
     }
-    Exit::Usage as u8
+    ExitStatus::Usage as u8
 }
 
-fn closed() -> Failure {
-    Failure::Usage("stdout is closed, so that no result could be told".to_owned())
+fn stdout_closed_error() -> CommandError {
+    CommandError::Usage("cannot print results: stdout is closed".to_owned())
 }
 
-/// Prints what clap answers by itself: help and version to stdout, what it refuses to stderr; gives the exit code.
-fn tell(answer: &clap::Error) -> u8 {
-    if answer.use_stderr() {
-        // As above.
-        let _ = answer.print();
-        return Exit::Usage as u8;
+/// Prints clap's own output (help and version to stdout, usage errors to stderr) and returns the exit code.
+fn print_clap_output(clap_error: &clap::Error) -> u8 {
+    if clap_error.use_stderr() {
+        // A failed write to stderr cannot be reported.
+        let _ = clap_error.print();
+        return ExitStatus::Usage as u8;
     }
     if closed_stdout::was_closed() {
-        return complain(&closed());
+        return report_error(&stdout_closed_error());
     }
-    match answer.print().and_then(|()| io::stdout().flush()) {
-        Ok(()) => Exit::Expected as u8,
-        Err(error) => complain(&Failure::Io(error)),
+    match clap_error.print().and_then(|()| io::stdout().flush()) {
+        Ok(()) => ExitStatus::Success as u8,
+        Err(error) => report_error(&CommandError::Io(error)),
     }
 }
 
-fn execute(args: Args, out: &mut impl Write) -> Result<Exit, Failure> {
-    let checked = CheckedArgs::new(&args.options()).map_err(Failure::Usage)?;
+fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, CommandError> {
+    let checked = ValidatedArgs::new(&args.options()).map_err(CommandError::Usage)?;
     match args.command {
-        None => run::execute(&[], &Seeds::default(), &checked, out),
-        Some(Command::Run { files, seeds, .. }) => run::execute(&files, &seeds, &checked, out),
-        Some(Command::Fuzz(session)) => fuzz::execute(&session, &checked, out),
-        Some(Command::Replay { what, verbose, .. }) => {
+        None => run::execute(&[], &SeedArgs::default(), &checked, out),
+        Some(SimulatorCommand::Run { files, seeds, .. }) => {
+            run::execute(&files, &seeds, &checked, out)
+        }
+        Some(SimulatorCommand::Fuzz(fuzz_args)) => fuzz::execute(&fuzz_args, &checked, out),
+        Some(SimulatorCommand::Replay { what, verbose, .. }) => {
             replay::execute(&what, verbose, checked, out)
         }
-        Some(Command::Shrink { what, minutes, .. }) => {
+        Some(SimulatorCommand::Shrink { what, minutes, .. }) => {
             shrink::execute(&what, minutes, &checked, out)
         }
-        Some(Command::Twice {
+        Some(SimulatorCommand::Twice {
             files,
             seeds,
             profile,
             ..
         }) => twice::execute(&files, profile, &seeds, &checked, out),
-        Some(Command::Bugs(hunt)) => bugs::execute(&hunt, &checked, out),
-        Some(Command::Check {
+        Some(SimulatorCommand::Bugs(bugs_args)) => bugs::execute(&bugs_args, &checked, out),
+        Some(SimulatorCommand::Check {
             histories, model, ..
         }) => check::execute(&histories, model, &checked, out),
-        Some(Command::Scenarios { export, .. }) => {
+        Some(SimulatorCommand::Scenarios { export, .. }) => {
             scenarios::execute(export.as_deref(), &checked, out)
         }
-        Some(Command::Report { run, .. }) => report::execute(&run, &checked, out),
+        Some(SimulatorCommand::Report { run, .. }) => report::execute(&run, &checked, out),
     }
 }

@@ -1,79 +1,84 @@
-//! Options that several commands take, in the parts in which commands have them.
+//! Options that are shared between commands, in groups that each command can include separately.
 
 use clap::ValueEnum;
 use std::path::PathBuf;
 
-/// What several commands take: each has those parts that mean something to it.
+/// All command-line options that several commands share. The options are divided into groups, and some commands accept
+/// only some of the groups.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Options {
+pub(crate) struct CommonOptions {
     #[command(flatten)]
-    pub(crate) server: Server,
+    pub(crate) server: SimulationOptions,
     #[command(flatten)]
-    pub(crate) jobs: Jobs,
+    pub(crate) jobs: ParallelismOptions,
     #[command(flatten)]
-    pub(crate) kept: Kept,
+    pub(crate) kept: ReportOptions,
     #[command(flatten)]
-    pub(crate) compared: Compared,
+    pub(crate) compared: DeterminismOptions,
     #[command(flatten)]
-    pub(crate) output: Output,
+    pub(crate) output: OutputOptions,
 }
 
-/// Which server runs, and what is expected of it.
+/// Command-line options that select which planted bug is enabled, and which checks are applied to a run.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Server {
-    /// Switches a planted bug on: SLUG, or SLUG/x for one of its sub-switches
+pub(crate) struct SimulationOptions {
+    /// Enables a planted (deliberate) bug. SLUG is the bug's name, and selects all variants of the bug. SLUG/x selects
+    /// only variant x
     #[arg(long, value_name = "SLUG[/x]")]
     pub(crate) bug: Option<String>,
-    /// Ignores the scenarios' own expectations; only the properties judge
+    /// Checks only the general correctness properties, which apply to every run. The expected outcomes that a scenario
+    /// states for its own steps are not checked
     #[arg(long)]
     pub(crate) general: bool,
 }
 
-/// How many runs are under way.
+/// Command-line option that sets the number of simulation runs to execute in parallel.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Jobs {
-    /// Runs at the same time [default: number of processors]
+pub(crate) struct ParallelismOptions {
+    /// Number of runs to execute in parallel [default: number of processors]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) jobs: Option<u16>,
 }
 
-/// What is left of runs.
+/// Command-line options that set the report directory and the log level.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Kept {
-    /// Directory for the histories of failing runs, and of each scenario's first run [default: reports/latest]
+pub(crate) struct ReportOptions {
+    /// Directory in which histories are stored. A history is stored for every failing run, and for the first run of
+    /// each scenario [default: reports/latest]
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,
-    /// Logs to stderr, on virtual time: off, error, warn, info, debug, trace, or directives such as gatehouse=debug
-    /// [default: RUST_LOG, else off]
+    /// Level of the log on stderr: off, error, warn, info, debug, trace, or directives such as gatehouse=debug.
+    /// Timestamps are in virtual time [default: RUST_LOG, else off]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
 }
 
-/// What `twice` tells the processes that it compares.
+/// Command-line options that only the determinism check uses. They are hidden from the help text. The `twice` command
+/// starts two child processes, passes these options to them, and compares their runs.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Compared {
-    /// Writes the lines of the trace beside each history
+pub(crate) struct DeterminismOptions {
+    /// Writes the event trace of each run to a file next to the run's history file
     #[arg(long, hide = true)]
     pub(crate) keep_trace: bool,
-    /// Makes the runs from the last to the first
+    /// Executes the runs in reverse order
     #[arg(long, hide = true)]
     pub(crate) backwards: bool,
 }
 
-/// How results are told.
+/// Option for the output format.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct Output {
-    /// Form of the results on stdout: a table, or one JSON object a line
+pub(crate) struct OutputOptions {
+    /// Format of the results on stdout: a table, or one JSON object per line
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) format: Format,
+    pub(crate) format: OutputFormat,
 }
 
-/// Form of the results.
+/// Format of the results on stdout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
-    /// For people.
+pub(crate) enum OutputFormat {
+    /// Human-readable text.
     #[default]
     Text,
-    /// For programs.
+    /// One JSON object per line.
     Json,
 }

@@ -1,18 +1,17 @@
-//! The forms in which results are printed: one JSON object a line, or a table. stdout is data; whatever is talk goes to
-//! stderr.
+//! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
-use gatehouse_judge::marks::Marks;
+use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::{COMMIT, Run};
+use gatehouse_sim::run::{COMMIT, FinishedRun};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
-/// One run, as programs read it.
+/// The result of one simulation run, in the form in which it is printed as a line of JSON.
 #[derive(Serialize)]
-struct RunLine<'r> {
+struct RunJsonLine<'r> {
     scenario: &'r str,
     seed: u64,
     verdict: VerdictKind,
@@ -22,7 +21,7 @@ struct RunLine<'r> {
     virtual_ms: u128,
     wall_ms: u128,
     bug: Option<&'r str>,
-    marks: &'r Marks,
+    marks: &'r CoverageCounts,
     staleness_ms: u64,
     staleness_entries: u64,
     sentence: &'r str,
@@ -32,27 +31,32 @@ struct RunLine<'r> {
     commit: Option<&'static str>,
 }
 
-/// A hash as it is printed everywhere.
-pub(crate) fn hash(hash: u64) -> String {
+/// Formats the hash of a run's event trace as 16 hex digits.
+pub(crate) fn format_hash(hash: u64) -> String {
     format!("{hash:016x}")
 }
 
-/// Prints one object as a line.
+/// Prints `object` as one line of JSON.
 pub(crate) fn json_line(out: &mut impl Write, object: &impl Serialize) -> io::Result<()> {
     serde_json::to_writer(&mut *out, object)?;
     out.write_all(b"\n")
 }
 
-/// Prints one run as a JSON line.
-pub(crate) fn json_run(out: &mut impl Write, run: &Run, history: Option<&Path>) -> io::Result<()> {
+/// Prints the result of one simulation run as a line of JSON. `history` is the path of the run's history file, if it
+/// was stored.
+pub(crate) fn json_run(
+    out: &mut impl Write,
+    run: &FinishedRun,
+    history: Option<&Path>,
+) -> io::Result<()> {
     json_line(
         out,
-        &RunLine {
+        &RunJsonLine {
             scenario: &run.scenario,
             seed: run.seed,
             verdict: run.verdict.kind,
             property: run.verdict.property.as_deref(),
-            trace_hash: hash(run.trace_hash),
+            trace_hash: format_hash(run.trace_hash),
             ops: run.ops,
             virtual_ms: run.virtual_time.as_millis(),
             wall_ms: run.wall_time.as_millis(),
@@ -69,29 +73,29 @@ pub(crate) fn json_run(out: &mut impl Write, run: &Run, history: Option<&Path>) 
     )
 }
 
-/// Prints what explains a verdict, under its line.
-pub(crate) fn explain(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
+/// Prints the explanation of a verdict as indented lines.
+pub(crate) fn print_explanation(out: &mut impl Write, verdict: &Verdict) -> io::Result<()> {
     for line in &verdict.explanation {
         writeln!(out, "    {line}")?;
     }
     Ok(())
 }
 
-/// What a table shows of a run.
-pub(crate) struct Outline<'r> {
+/// Summary of one run, with the fields that the results table needs.
+pub(crate) struct RunSummary<'r> {
     pub(crate) scenario: &'r str,
     pub(crate) bug: Option<&'r str>,
     pub(crate) verdict: VerdictKind,
     pub(crate) ops: u64,
     pub(crate) virtual_time: Duration,
     pub(crate) wall_time: Duration,
-    pub(crate) marks: &'r Marks,
+    pub(crate) marks: &'r CoverageCounts,
 }
 
-impl<'r> Outline<'r> {
-    /// Of this run.
-    pub(crate) fn of(run: &'r Run) -> Outline<'r> {
-        Outline {
+impl<'r> RunSummary<'r> {
+    /// Returns the summary of `run`.
+    pub(crate) fn of(run: &'r FinishedRun) -> RunSummary<'r> {
+        RunSummary {
             scenario: &run.scenario,
             bug: run.bug,
             verdict: run.verdict.kind,
@@ -103,9 +107,9 @@ impl<'r> Outline<'r> {
     }
 }
 
-/// What one row of the table sums up.
+/// One row of the results table: totals over all runs with the same scenario and the same planted bug.
 #[derive(Default)]
-struct Row {
+struct ResultsRow {
     name: String,
     seeds: u64,
     verdicts: BTreeMap<&'static str, u64>,
@@ -114,40 +118,45 @@ struct Row {
     wall: Duration,
 }
 
-/// The table of a batch, a row for each scenario (and planted bug).
+/// Table of the results of a batch of simulation runs. It has one row for each combination of a scenario and a planted
+/// bug.
 #[derive(Default)]
-pub(crate) struct Table {
-    /// Real time is that of each run, whatever ran beside it.
-    adds_up: bool,
-    rows: Vec<Row>,
-    marks: Marks,
-    /// Runs that were not "ok".
+pub(crate) struct ResultsTable {
+    /// Whether the table's time columns show CPU time, which is the sum of the durations of the individual runs. If
+    /// false, they show elapsed time.
+    shows_cpu_time: bool,
+    rows: Vec<ResultsRow>,
+    marks: CoverageCounts,
+    /// Number of runs whose verdict was not "ok".
     failed: u64,
 }
 
-impl Table {
-    /// For runs of any number of sessions and machines: how long all of them took, one after the other.
-    pub(crate) fn of_many() -> Table {
-        Table {
-            adds_up: true,
-            ..Table::default()
+impl ResultsTable {
+    /// Creates a table whose time columns show CPU time instead of elapsed time. CPU time is the sum of the durations
+    /// of the individual runs. Use this table to combine results from several invocations of `fuzz`, or from several
+    /// machines.
+    pub(crate) fn with_cpu_time() -> ResultsTable {
+        ResultsTable {
+            shows_cpu_time: true,
+            ..ResultsTable::default()
         }
     }
 
-    /// Adds a run, one of `jobs` at the same time: so its share of the real time is its own by their number.
-    pub(crate) fn add(&mut self, run: &Outline<'_>, jobs: u32) {
+    /// Adds a run to the table. `jobs` is the number of runs that were executed in parallel. The run's wall time is
+    /// divided by `jobs`, so that the total approximates the elapsed time.
+    pub(crate) fn add(&mut self, run: &RunSummary<'_>, jobs: u32) {
         let bug = run.bug.map(|bug| format!(" +{bug}")).unwrap_or_default();
         let name = format!("{}{bug}", run.scenario);
         if self.rows.last().is_none_or(|row| row.name != name) {
-            self.rows.push(Row {
+            self.rows.push(ResultsRow {
                 name,
-                ..Row::default()
+                ..ResultsRow::default()
             });
         }
         let row = self
             .rows
             .last_mut()
-            .expect("pushed above if there was none");
+            .expect("a row was pushed above if the table was empty");
         row.seeds += 1;
         *row.verdicts.entry(run.verdict.word()).or_default() += 1;
         self.failed += u64::from(run.verdict != VerdictKind::Ok);
@@ -159,27 +168,32 @@ impl Table {
         }
     }
 
-    /// How it stands, in half a line: how fast runs are made, how much they have seen, and what was found.
+    /// Returns the statistics that are appended to the progress line. They are the number of seeds run per minute, the
+    /// number of coverage points reached, and the number of failed runs. A coverage point is a rare situation whose
+    /// occurrences the simulator counts.
     pub(crate) fn summary(&self) -> String {
         let seeds = self.rows.iter().map(|row| row.seeds).sum();
         let wall = self.rows.iter().map(|row| row.wall).sum();
         let seen = self.marks.values().filter(|count| **count > 0).count();
         format!(
-            "; {:.0} seeds/min, {seen} of {} marks, {} failed",
+            "; {:.0} seeds/min, {seen} of {} coverage points reached, {} runs failed",
             per_minute(seeds, wall),
             self.marks.len(),
             self.failed
         )
     }
 
-    /// Windows and marks that no run hit.
+    /// Returns the names of the coverage points and delay windows that no run reached. A coverage point is a rare
+    /// situation whose occurrences the simulator counts. A delay window is a place in the server's code where the
+    /// simulator can add a delay.
     pub(crate) fn missed(&self) -> Vec<&str> {
         let missed = self.marks.iter().filter(|(_, count)| **count == 0);
         missed.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Prints the table and, of runs that should have seen everything, the windows and marks that none hit.
-    pub(crate) fn print(&self, out: &mut impl Write, whole: bool) -> io::Result<()> {
+    /// Prints the table. If `show_missed` is true, also lists the coverage points (rare situations that the simulator
+    /// counts) and the delay injection points that no run reached.
+    pub(crate) fn print(&self, out: &mut impl Write, show_missed: bool) -> io::Result<()> {
         let width = self
             .rows
             .iter()
@@ -187,12 +201,12 @@ impl Table {
             .chain([8])
             .max()
             .unwrap_or(8);
-        let (real, rate) = match self.adds_up {
+        let (time_heading, rate_heading) = match self.shows_cpu_time {
             false => ("wall", "seeds/min"),
             true => ("cpu", "per cpu"),
         };
-        let verdicts: Vec<String> = self.rows.iter().map(Row::verdicts).collect();
-        let wide = verdicts
+        let verdicts: Vec<String> = self.rows.iter().map(ResultsRow::verdicts).collect();
+        let verdicts_width = verdicts
             .iter()
             .map(String::len)
             .chain([8])
@@ -200,13 +214,13 @@ impl Table {
             .unwrap_or(8);
         writeln!(
             out,
-            "{:width$}  {:>6}  {:wide$}  {:>8}  {:>10}  {:>8}  {:>9}",
-            "scenario", "seeds", "verdicts", "calls", "virtual", real, rate
+            "{:width$}  {:>6}  {:verdicts_width$}  {:>8}  {:>10}  {:>8}  {:>9}",
+            "scenario", "seeds", "verdicts", "calls", "virtual", time_heading, rate_heading
         )?;
         for (row, verdicts) in self.rows.iter().zip(&verdicts) {
             writeln!(
                 out,
-                "{:width$}  {:>6}  {verdicts:wide$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>9.0}",
+                "{:width$}  {:>6}  {verdicts:verdicts_width$}  {:>8}  {:>8.1} s  {:>6.2} s  {:>9.0}",
                 row.name,
                 row.seeds,
                 row.ops,
@@ -215,18 +229,22 @@ impl Table {
                 per_minute(row.seeds, row.wall),
             )?;
         }
-        if !whole {
+        if !show_missed {
             return Ok(());
         }
         let missed = self.missed();
         if !missed.is_empty() {
-            writeln!(out, "marks that no run reached: {}", missed.join(", "))?;
+            writeln!(
+                out,
+                "coverage points that no run reached: {}",
+                missed.join(", ")
+            )?;
         }
         Ok(())
     }
 }
 
-impl Row {
+impl ResultsRow {
     fn verdicts(&self) -> String {
         self.verdicts
             .iter()
@@ -237,7 +255,7 @@ impl Row {
 }
 
 fn per_minute(count: u64, wall: Duration) -> f64 {
-    #[expect(clippy::cast_precision_loss, reason = "a figure for people")]
+    #[expect(clippy::cast_precision_loss, reason = "the rate is only displayed")]
     let count = count as f64;
     if wall.is_zero() {
         0.0

@@ -1,15 +1,16 @@
-//! Keeps histories in the report directory: of every failing run, and of the first run of each scenario.
+//! Stores histories in the report directory, for every failing run and for the first run of each scenario.
 
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
 use gatehouse_judge::record::{History, What};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, text};
-use gatehouse_sim::run::Run;
+use gatehouse_sim::run::FinishedRun;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// The directory, and what it already holds of this batch.
+/// The directory in which a command stores the histories of its runs. This type also remembers which histories the
+/// current command has stored there.
 pub(crate) struct ReportDirectory {
     directory: PathBuf,
     seen: BTreeSet<(String, Option<&'static str>)>,
@@ -17,16 +18,16 @@ pub(crate) struct ReportDirectory {
 }
 
 impl ReportDirectory {
-    /// The one at `directory`, which is made if it is not there. It is tried out at once: runs whose histories could not
-    /// be kept would be made in vain.
+    /// Opens the report directory `directory`, creating it if necessary. Also tests that the directory is writable, so
+    /// that the command fails before it spends time on runs whose histories it cannot store.
     ///
     /// # Errors
-    /// The file system's.
+    /// Returns an error if the directory cannot be created or written to.
     pub(crate) fn new(directory: PathBuf) -> Result<ReportDirectory, HistoryError> {
-        let trial = directory.join(format!(".trial-{}", std::process::id()));
+        let probe = directory.join(format!(".trial-{}", std::process::id()));
         std::fs::create_dir_all(&directory)
-            .and_then(|()| File::create(&trial))
-            .and_then(|_| std::fs::remove_file(&trial))
+            .and_then(|()| File::create(&probe))
+            .and_then(|_| std::fs::remove_file(&probe))
             .map_err(|cause| HistoryError::Io {
                 file: directory.clone(),
                 cause,
@@ -38,11 +39,15 @@ impl ReportDirectory {
         })
     }
 
-    /// Keeps the run's history if it is one to keep; gives the file.
+    /// Writes the run's history to a file if the run failed, or if it is the first run of its scenario. Returns the
+    /// path of the file, or `None` if no file was written.
     ///
     /// # Errors
-    /// The file system's.
-    pub(crate) fn offer(&mut self, run: &Run) -> Result<Option<PathBuf>, HistoryError> {
+    /// Returns an error if a file cannot be written.
+    pub(crate) fn store_if_needed(
+        &mut self,
+        run: &FinishedRun,
+    ) -> Result<Option<PathBuf>, HistoryError> {
         let first = self.seen.insert((run.scenario.clone(), run.bug));
         if !first && run.verdict.kind == VerdictKind::Ok {
             return Ok(None);
@@ -52,9 +57,9 @@ impl ReportDirectory {
             .map(|slug| format!("-{}", slug.replace('/', "-")))
             .unwrap_or_default();
         let name = format!("{}-{}{bug}", run.scenario, run.seed);
-        let path = self.free(&name);
-        if load_history(&path).is_ok_and(|stored| is_of_another_plan(&stored, &run.history)) {
-            self.set_aside(&path, &name)?;
+        let path = self.reserve_path(&name);
+        if load_history(&path).is_ok_and(|stored| is_from_different_plan(&stored, &run.history)) {
+            self.back_up(&path, &name)?;
         }
         save_history(&path, &run.history)?;
         if !run.trace.is_empty() {
@@ -65,51 +70,58 @@ impl ReportDirectory {
         Ok(Some(path))
     }
 
-    /// Gives the history that an earlier command stored at `path`, and its plan, the next free number.
-    fn set_aside(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
+    /// Backs up the history file at `path`, which an earlier command wrote, and the plan file next to it. The backups
+    /// are named `<name>.<n>.jsonl` and `<name>.<n>.toml`, where `n` is the first unused number from 2 upwards.
+    fn back_up(&self, path: &Path, name: &str) -> Result<(), HistoryError> {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
-        let aside = paths
+        let backup = paths
             .find(|path| !path.exists())
-            .expect("there is always another number");
+            .expect("an endless sequence of numbered file names contains an unused one");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
-            // A plan stays as well: it may be the very one that somebody has changed and runs.
+            // The plan is copied, not moved, because the user may have edited this very file and be running it.
             if file.exists() {
-                std::fs::copy(&file, aside.with_extension(extension))
+                std::fs::copy(&file, backup.with_extension(extension))
                     .map_err(|cause| HistoryError::Io { file, cause })?;
             }
         }
         Ok(())
     }
 
-    /// Where the next history of this name goes. Two plans may have one name, and each keeps its own.
-    fn free(&mut self, name: &str) -> PathBuf {
+    /// Reserves a file path for a history called `name`. If this command has already used the name, a number is
+    /// appended, so that two plans of the same name get separate files.
+    fn reserve_path(&mut self, name: &str) -> PathBuf {
         let names = (2..).map(|number| format!("{name}.{number}"));
         let names = std::iter::once(name.to_owned()).chain(names);
         let mut paths = names.map(|name| self.directory.join(format!("{name}.jsonl")));
         let path = paths.find(|path| !self.written.contains(path));
-        let path = path.expect("there is always another number");
+        let path = path.expect("an endless sequence of numbered file names contains an unused one");
         self.written.insert(path.clone());
         path
     }
 
-    /// Keeps the history of a failing run, and its plan beside it; gives the plan's file.
+    /// Stores the history of a failing run with its plan next to it, and returns the path of the plan.
     ///
     /// # Errors
-    /// The file system's.
-    pub(crate) fn offer_with_plan(
+    /// Returns an error if a file cannot be written.
+    pub(crate) fn store_with_plan(
         &mut self,
-        run: &Run,
+        run: &FinishedRun,
         plan: &Plan,
     ) -> Result<PathBuf, HistoryError> {
-        let history = self.offer(run)?;
-        let history = history.expect("the history of a failing run is always kept");
+        let history = self.store_if_needed(run)?;
+        let history = history.expect("the history of a failing run is always written to a file");
         write_plan(&history, plan)
     }
 }
 
-/// One build, plan and seed are one run: so if other things happened, the plan was another. Not every command keeps messages.
-fn is_of_another_plan(stored: &History, new: &History) -> bool {
+/// Whether two histories with the same name and seed come from different plans.
+///
+/// A run is fully determined by the simulator's build, the plan and the seed. If both histories come from a build of
+/// the same Git commit but their events differ, the plans must differ.
+///
+/// The comparison ignores raft messages, because not every command records them.
+fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
         history
             .events
@@ -119,10 +131,11 @@ fn is_of_another_plan(stored: &History, new: &History) -> bool {
     stored.header.commit == new.header.commit && !a.eq(b)
 }
 
-/// Writes a plan beside the history of a run of it: whoever wants to cut it down needs no seed for it. Gives its file.
+/// Writes `plan` to a file next to the history file `history`, and returns the path of the new file. With this file,
+/// the plan can be minimised later without being generated again from its seed.
 ///
 /// # Errors
-/// The file system's.
+/// Returns an error if the file cannot be written.
 pub(crate) fn write_plan(history: &Path, plan: &Plan) -> Result<PathBuf, HistoryError> {
     let file = history.with_extension("toml");
     match std::fs::write(&file, text(plan)) {
@@ -136,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_command_replaces_the_history_of_the_same_plan_only() {
+    fn saving_a_history_backs_up_a_same_named_history_of_another_plan() {
         let directory = tempfile::TempDir::new().unwrap();
         for (key, files) in [("a", 1), ("a", 1), ("b", 2)] {
             let text = format!(
@@ -147,7 +160,7 @@ mod tests {
             let mut reports = ReportDirectory::new(directory.path().to_owned()).unwrap();
             assert!(
                 reports
-                    .offer(&run)
+                    .store_if_needed(&run)
                     .unwrap()
                     .unwrap()
                     .ends_with("mine-1.jsonl")
@@ -157,11 +170,11 @@ mod tests {
     }
 
     #[test]
-    fn two_plans_of_one_name_keep_a_history_each() {
+    fn plans_with_the_same_name_get_separate_history_files() {
         let directory = tempfile::TempDir::new().unwrap();
         let mut reports = ReportDirectory::new(directory.path().to_owned()).unwrap();
         let names = ["mine-1", "mine-1", "mine-2", "mine-1"].map(|name| {
-            let path = reports.free(name);
+            let path = reports.reserve_path(name);
             path.file_name().unwrap().to_str().unwrap().to_owned()
         });
         assert_eq!(

@@ -1,24 +1,25 @@
-//! What a fuzzing session has done so far, in the report directory: a JSON line for each run, in the order of the seeds, so
-//! that a session that was broken off can go on.
+//! The results file of a fuzz session (one invocation of `fuzz`), in the report directory. It has one JSON line per
+//! run, in seed order, so that an interrupted session can be resumed.
 
-use super::file_error::at;
-use super::output::{Outline, json_run};
-use gatehouse_judge::marks::{self, Marks};
+use super::file_error::with_path;
+use super::output::{RunSummary, json_run};
+use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Event, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_sim::run::Run;
+use gatehouse_sim::run::FinishedRun;
 use serde::Deserialize;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The file, locked for as long as its session lasts: the lines of two would run into each other.
-pub(crate) struct ResultsFile(File);
+/// The open file in which a `fuzz` command stores the result of each run. The file stays locked until the command ends,
+/// so that two commands cannot interleave their lines.
+pub(crate) struct FuzzResultsFile(File);
 
-/// A run of before, as far as it matters to those that follow.
+/// Result of an earlier run, as read from a results file or rebuilt from its history.
 #[derive(Debug, Deserialize)]
-pub(crate) struct PastRun {
+pub(crate) struct StoredRunResult {
     pub(crate) scenario: String,
     pub(crate) seed: u64,
     #[serde(default)]
@@ -28,31 +29,36 @@ pub(crate) struct PastRun {
     sentence: String,
     calls: Vec<u64>,
     explanation: Vec<String>,
-    /// Its history, where it was kept.
+    /// Path of the run's history, if it was stored.
     pub(crate) history: Option<PathBuf>,
     ops: u64,
     virtual_ms: u64,
     wall_ms: u64,
-    marks: Marks,
-    /// What it was a run of.
+    marks: CoverageCounts,
+    /// Commit of the build that executed the run.
     #[serde(default)]
     commit: Option<String>,
 }
 
-impl PastRun {
-    /// The run of a history that was kept in `file`, judged again.
-    pub(crate) fn count(history: &History, judged: Verdict, file: PathBuf) -> PastRun {
+impl StoredRunResult {
+    /// Builds the result of a run from its history. `file` is the path of the history file, and `verdict` comes from
+    /// checking the history again.
+    pub(crate) fn from_history(
+        history: &History,
+        verdict: Verdict,
+        file: PathBuf,
+    ) -> StoredRunResult {
         let header = &history.header;
         let is_call = |event: &&Event| matches!(event.what, What::Invoke { .. });
-        PastRun {
+        StoredRunResult {
             scenario: header.scenario.clone(),
             seed: header.seed,
             bug: header.bug.clone(),
-            verdict: judged.kind,
-            property: judged.property,
-            sentence: judged.sentence,
-            calls: judged.calls,
-            explanation: judged.explanation,
+            verdict: verdict.kind,
+            property: verdict.property,
+            sentence: verdict.sentence,
+            calls: verdict.calls,
+            explanation: verdict.explanation,
             history: Some(file),
             ops: history.events.iter().filter(is_call).count() as u64,
             virtual_ms: history.events.last().map_or(0, |event| event.at_us / 1_000),
@@ -62,7 +68,7 @@ impl PastRun {
         }
     }
 
-    /// What was said of it.
+    /// Returns the run's full verdict.
     pub(crate) fn verdict(&self) -> Verdict {
         Verdict {
             kind: self.verdict,
@@ -73,14 +79,14 @@ impl PastRun {
         }
     }
 
-    /// What the program was built from that made it.
+    /// Returns the commit of the build that executed the run.
     pub(crate) fn commit(&self) -> Option<&str> {
         self.commit.as_deref()
     }
 
-    /// What a table shows of it.
-    pub(crate) fn outline(&self) -> Outline<'_> {
-        Outline {
+    /// Returns the run's summary for the results table.
+    pub(crate) fn summary(&self) -> RunSummary<'_> {
+        RunSummary {
             scenario: &self.scenario,
             bug: self.bug.as_deref(),
             verdict: self.verdict,
@@ -92,56 +98,58 @@ impl PastRun {
     }
 }
 
-impl ResultsFile {
-    /// An empty file. If there was one with results, they are kept under the name that comes second: they may have taken
-    /// a night.
+impl FuzzResultsFile {
+    /// Starts an empty results file. Existing results may have taken hours to produce, so they are first copied to a
+    /// backup file. Returns the results file and the path of the backup, if one was made.
     ///
     /// # Errors
-    /// The file system's, or another session that writes there.
-    pub(crate) fn begin(path: &Path) -> io::Result<(ResultsFile, Option<PathBuf>)> {
-        let mut file = locked(path)?;
-        let older = set_aside(path, &mut file)?;
-        file.set_len(0).map_err(at(path))?;
-        file.rewind().map_err(at(path))?;
-        Ok((ResultsFile(file), older))
+    /// Returns an error on an I/O failure, or if another `fuzz` process has locked the file.
+    pub(crate) fn create(path: &Path) -> io::Result<(FuzzResultsFile, Option<PathBuf>)> {
+        let mut file = open_locked(path)?;
+        let backup = back_up(path, &mut file)?;
+        file.set_len(0).map_err(with_path(path))?;
+        file.rewind().map_err(with_path(path))?;
+        Ok((FuzzResultsFile(file), backup))
     }
 
-    /// The file that is there, to go on with, and the runs in it; a new one if there is none. A last line that was not
-    /// written to its end is cut off.
+    /// Opens the results file for appending, creating it if necessary, and returns the runs in it. An incomplete last
+    /// line is truncated.
     ///
     /// # Errors
-    /// The file system's, another session that writes there, or a line that is no run.
-    pub(crate) fn go_on(path: &Path) -> io::Result<(ResultsFile, Vec<PastRun>)> {
-        let mut file = locked(path)?;
-        let (runs, whole) = read(path, &file)?;
-        file.set_len(whole)?;
-        file.seek(SeekFrom::Start(whole))?;
-        Ok((ResultsFile(file), runs))
+    /// Returns an error on an I/O failure, if another `fuzz` process has locked the file, or if a line is not a valid
+    /// run.
+    pub(crate) fn resume(path: &Path) -> io::Result<(FuzzResultsFile, Vec<StoredRunResult>)> {
+        let mut file = open_locked(path)?;
+        let (runs, complete_len) = read(path, &file)?;
+        file.set_len(complete_len)?;
+        file.seek(SeekFrom::Start(complete_len))?;
+        Ok((FuzzResultsFile(file), runs))
     }
 
-    /// The runs in a file, which stays as it is.
+    /// Reads the runs in a results file without modifying it.
     ///
     /// # Errors
-    /// The file system's, or a line that is no run.
-    pub(crate) fn read(path: &Path) -> io::Result<Vec<PastRun>> {
+    /// Returns an error on an I/O failure, or if a line is not a valid run.
+    pub(crate) fn read(path: &Path) -> io::Result<Vec<StoredRunResult>> {
         Ok(read(path, &File::open(path)?)?.0)
     }
 
-    /// Adds a run, whole or not at all as far as one write can do that.
+    /// Appends the result of a run to the file, as one line. The line is written with a single write call, so that a
+    /// partly written line is unlikely.
     ///
     /// # Errors
-    /// The file system's.
-    pub(crate) fn add(&mut self, run: &Run, history: Option<&Path>) -> io::Result<()> {
+    /// Returns an error if the write fails.
+    pub(crate) fn add(&mut self, run: &FinishedRun, history: Option<&Path>) -> io::Result<()> {
         let mut line = Vec::new();
         json_run(&mut line, run, history)?;
         self.0.write_all(&line)
     }
 }
 
-/// Leaves each run in once, whichever sessions made it: runs of one scenario, seed and commit are the same run. If they
-/// are not, one that failed stays.
-pub(crate) fn each_once(runs: &mut Vec<PastRun>) {
-    let is_ok = |run: &PastRun| run.verdict == VerdictKind::Ok;
+/// Sorts `runs` and keeps one run for each combination of scenario, seed and commit. If duplicates have different
+/// verdicts, a failing one is kept.
+pub(crate) fn deduplicate(runs: &mut Vec<StoredRunResult>) {
+    let is_ok = |run: &StoredRunResult| run.verdict == VerdictKind::Ok;
     runs.sort_by(|one, other| {
         let one = (&one.scenario, one.seed, &one.commit, is_ok(one));
         one.cmp(&(&other.scenario, other.seed, &other.commit, is_ok(other)))
@@ -151,60 +159,63 @@ pub(crate) fn each_once(runs: &mut Vec<PastRun>) {
     });
 }
 
-/// Opens or makes the file for this session alone.
-fn locked(path: &Path) -> io::Result<File> {
+/// Opens or creates the file and takes an exclusive lock on it.
+fn open_locked(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let options = options.read(true).write(true).create(true).truncate(false);
-    let file = options.open(path).map_err(at(path))?;
+    let file = options.open(path).map_err(with_path(path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::Error(error)) => Err(at(path)(error)),
+        Err(TryLockError::Error(error)) => Err(with_path(path)(error)),
         Err(TryLockError::WouldBlock) => {
-            let problem = io::Error::other("another session writes its results there");
-            Err(at(path)(problem))
+            let problem = io::Error::other("locked by another fuzz session");
+            Err(with_path(path)(problem))
         }
     }
 }
 
-/// Copies what is in the file to the next free name, if there is anything. The file itself must stay where it is, because
-/// the lock is on it.
-fn set_aside(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
-    if file.metadata().map_err(at(path))?.len() == 0 {
+/// Copies the contents of `file` to a new, numbered backup file, and returns the path of the backup. Returns `None` if
+/// `file` is empty.
+///
+/// The file is copied instead of renamed because this process holds a lock on it. After a rename, the lock would be on
+/// the backup.
+fn back_up(path: &Path, file: &mut File) -> io::Result<Option<PathBuf>> {
+    if file.metadata().map_err(with_path(path))?.len() == 0 {
         return Ok(None);
     }
     let mut number = 1;
     loop {
-        let older = path.with_extension(format!("jsonl.{number}"));
-        match File::create_new(&older) {
+        let backup = path.with_extension(format!("jsonl.{number}"));
+        match File::create_new(&backup) {
             Ok(mut copy) => {
-                io::copy(file, &mut copy).map_err(at(&older))?;
-                return Ok(Some(older));
+                io::copy(file, &mut copy).map_err(with_path(&backup))?;
+                return Ok(Some(backup));
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(at(&older)(error)),
+            Err(error) => return Err(with_path(&backup)(error)),
         }
     }
 }
 
-/// The runs in a file, and how many bytes their lines take.
-fn read(path: &Path, file: &File) -> io::Result<(Vec<PastRun>, u64)> {
-    let (mut runs, mut whole, mut number) = (Vec::new(), 0, 0);
+/// Reads a results file. Returns the runs in it, and the file's length in bytes without any incomplete last line.
+fn read(path: &Path, file: &File) -> io::Result<(Vec<StoredRunResult>, u64)> {
+    let (mut runs, mut complete_len, mut number) = (Vec::new(), 0, 0);
     let mut lines = BufReader::new(file);
     let mut line = Vec::new();
     while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
         number += 1;
-        // Editors and people leave empty lines.
+        // Skip empty lines, which editing by hand can leave behind.
         if !line.trim_ascii().is_empty() {
             let run = serde_json::from_slice(&line).map_err(|error| {
-                let place = format!("{}:{number}: {error}", path.display());
-                io::Error::new(io::ErrorKind::InvalidData, place)
+                let message = format!("{}:{number}: {error}", path.display());
+                io::Error::new(io::ErrorKind::InvalidData, message)
             })?;
             runs.push(run);
         }
-        whole += line.len() as u64;
+        complete_len += line.len() as u64;
         line.clear();
     }
-    Ok((runs, whole))
+    Ok((runs, complete_len))
 }
 
 #[cfg(test)]
@@ -220,62 +231,62 @@ mod tests {
     }
 
     #[test]
-    fn a_session_goes_on_after_its_last_whole_line() {
+    fn resuming_truncates_an_incomplete_last_line_of_the_results_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
         let line = |seed| line(seed, "ok", "");
         std::fs::write(&path, format!("{}\n{}{}", line(1), line(2), &line(3)[..20])).unwrap();
-        let (mut file, runs) = ResultsFile::go_on(&path).unwrap();
+        let (mut file, runs) = FuzzResultsFile::resume(&path).unwrap();
         assert_eq!(runs.iter().map(|run| run.seed).collect::<Vec<_>>(), [1, 2]);
         file.0.write_all(line(3).as_bytes()).unwrap();
         drop(file);
-        let (_, runs) = ResultsFile::go_on(&path).unwrap();
+        let (_, runs) = FuzzResultsFile::resume(&path).unwrap();
         assert_eq!(runs.len(), 3);
         std::fs::write(&path, "no run\n").unwrap();
-        let error = ResultsFile::go_on(&path).err().unwrap();
+        let error = FuzzResultsFile::resume(&path).err().unwrap();
         assert!(error.to_string().contains("runs.jsonl:1: "), "{error}");
     }
 
     #[test]
-    fn two_sessions_do_not_write_to_one_file() {
+    fn results_file_cannot_be_opened_by_two_fuzz_commands_at_once() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("runs.jsonl");
-        let first = ResultsFile::begin(&path).unwrap();
-        let refused = [
-            ResultsFile::begin(&path).err().unwrap(),
-            ResultsFile::go_on(&path).err().unwrap(),
+        let first = FuzzResultsFile::create(&path).unwrap();
+        let errors = [
+            FuzzResultsFile::create(&path).err().unwrap(),
+            FuzzResultsFile::resume(&path).err().unwrap(),
         ];
-        for error in refused {
-            let said = error.to_string();
+        for error in errors {
+            let message = error.to_string();
             assert!(
-                said.ends_with("runs.jsonl: another session writes its results there"),
-                "{said}"
+                message.ends_with("runs.jsonl: locked by another fuzz session"),
+                "{message}"
             );
         }
         drop(first);
-        ResultsFile::begin(&path).unwrap();
+        FuzzResultsFile::create(&path).unwrap();
     }
 
     #[test]
-    fn a_new_session_keeps_the_results_of_earlier_ones() {
+    fn new_fuzz_command_backs_up_an_existing_results_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("fuzz.runs.jsonl");
         for seed in 1..=2 {
             std::fs::write(&path, line(seed, "ok", "")).unwrap();
-            let (_, older) = ResultsFile::begin(&path).unwrap();
-            let older = older.unwrap();
+            let (_, backup) = FuzzResultsFile::create(&path).unwrap();
+            let backup = backup.unwrap();
             assert_eq!(
-                older,
+                backup,
                 directory.path().join(format!("fuzz.runs.jsonl.{seed}"))
             );
-            assert_eq!(ResultsFile::read(&older).unwrap()[0].seed, seed);
-            assert!(ResultsFile::read(&path).unwrap().is_empty());
+            assert_eq!(FuzzResultsFile::read(&backup).unwrap()[0].seed, seed);
+            assert!(FuzzResultsFile::read(&path).unwrap().is_empty());
         }
-        assert_eq!(ResultsFile::begin(&path).unwrap().1, None);
+        assert_eq!(FuzzResultsFile::create(&path).unwrap().1, None);
     }
 
     #[test]
-    fn a_run_that_two_sessions_made_counts_once() {
+    fn deduplicating_run_results_prefers_the_failing_duplicate() {
         let (old, new) = (",\"commit\":\"a\"", ",\"commit\":\"b\"");
         let lines = [
             line(2, "ok", new),
@@ -284,11 +295,11 @@ mod tests {
             line(2, "ok", old),
             line(1, "ok", new),
         ];
-        let mut runs: Vec<PastRun> = lines
+        let mut runs: Vec<StoredRunResult> = lines
             .iter()
             .map(|line| serde_json::from_str(line).unwrap())
             .collect();
-        each_once(&mut runs);
+        deduplicate(&mut runs);
         let left: Vec<_> = runs.iter().map(|run| (run.seed, run.verdict)).collect();
         assert_eq!(
             left,

@@ -1,15 +1,16 @@
-//! What the page shows, taken from the events of a run.
+//! Extracts the data for the HTML report from the events of a run.
 
-use gatehouse_judge::marks::{self, Marks};
+use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Everything. Times are microseconds since the start of the run.
+/// Data of one run for the HTML report. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
-pub(super) struct Data {
+pub(super) struct HtmlReportData {
     scenario: String,
     seed: u64,
     bug: Option<String>,
@@ -17,84 +18,96 @@ pub(super) struct Data {
     verdict: VerdictKind,
     property: Option<String>,
     pub(super) sentence: String,
+    headline: String,
+    /// Details of the verdict, which the report shows below its headline. Each element is a caption and its text.
+    details: Vec<(String, String)>,
     explanation: Vec<String>,
-    /// Calls that the sentence names.
+    /// Numbers of the client calls that the checker's verdict names as part of the failure.
     named: Vec<u64>,
     again: Vec<String>,
-    pub(super) calls: Vec<Call>,
-    members: Vec<Member>,
-    entries: Vec<Entry>,
+    pub(super) calls: Vec<HtmlReportCall>,
+    members: Vec<MemberTimeline>,
+    entries: Vec<HtmlReportLogEntry>,
     pub(super) faults: Vec<(u64, String)>,
-    marks: Marks,
-    /// None if the history does not tell of any.
+    marks: CoverageCounts,
+    /// Raft messages between members, or `None` if the history does not record them.
     messages: Option<Vec<Messages>>,
     end: u64,
 }
 
-/// A call of a client.
+/// One client call, as shown in the report.
 #[derive(Serialize)]
-pub(super) struct Call {
+pub(super) struct HtmlReportCall {
     pub(super) number: u64,
     pub(super) client: String,
     pub(super) member: u64,
-    /// The login whose token went with it.
+    /// Call number of the login that issued the auth token used by this call.
     pub(super) token: Option<u64>,
     pub(super) from: u64,
-    /// None if its client never heard of it again.
+    /// Time at which the call returned, or `None` if it never did.
     pub(super) to: Option<u64>,
     pub(super) op: String,
-    /// `ok`, `refused` or `unknown`.
+    /// Kind of outcome: `ok`, `refused` or `unknown`.
     end: &'static str,
     pub(super) outcome: String,
-    /// Where it stands in the log, or index of the view from which it was answered.
+    /// Log index that belongs to the call. If the call has a raft log entry, this is the index of that entry.
+    /// Otherwise, as for a read, it is the applied index of the state from which the call was answered.
     index: Option<u64>,
 }
 
-/// One member over time.
+/// Changes of one member's state and leadership over time.
 #[derive(Default, Serialize)]
-struct Member {
-    /// Applied index and auth revision (0 while auth is off), each time that one of them changes.
+struct MemberTimeline {
+    /// One tuple per change of the member's state: the time, the applied index, and the auth revision (0 while auth is
+    /// disabled).
     states: Vec<(u64, u64, u64)>,
-    /// When it became leader, or stopped being it, and the term.
+    /// One tuple per change of the member's raft role: the time, whether the member is now the leader, and the term.
     leads: Vec<(u64, bool, u64)>,
 }
 
-/// One entry of the log.
+/// One raft log entry and its outcome, as shown in the report.
 #[derive(Serialize)]
-struct Entry {
+struct HtmlReportLogEntry {
     index: u64,
     term: u64,
     call: Option<u64>,
     kind: String,
     user: String,
-    /// Auth revision under which its user was looked up, and the one after it.
+    /// Auth revision that was current when the proposing member looked up the caller. It is taken from the request
+    /// header of the log entry.
+    ///
+    /// It can differ from the field `revision`, which is the auth revision after the entry was applied.
     header: u64,
     revision: u64,
     decision: String,
-    /// Members that decided otherwise than the first one.
+    /// Members that disagree about the result of this log entry, each with the result that it got. Results are compared
+    /// with that of the first member that applied the entry.
     others: Vec<(u64, String)>,
 }
 
-impl Data {
-    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> Data {
+impl HtmlReportData {
+    pub(super) fn of(history: &History, verdict: &Verdict, again: &[String]) -> HtmlReportData {
         let header = &history.header;
-        let mut reading = Reading::default();
-        reading.members.resize_with(
+        let mut builder = HtmlReportDataBuilder::default();
+        builder.members.resize_with(
             usize::try_from(header.members).unwrap_or(0),
-            Member::default,
+            MemberTimeline::default,
         );
         for event in &history.events {
-            reading.take(event.at_us, &event.what);
+            builder.add_event(event.at_us, &event.what);
         }
-        let Reading {
+        let HtmlReportDataBuilder {
             calls,
             members,
             entries,
             faults,
             messages,
             ..
-        } = reading;
-        Data {
+        } = builder;
+        let summary = Summary::new(verdict, history);
+        HtmlReportData {
+            headline: summary.headline,
+            details: summary.details,
             scenario: header.scenario.clone(),
             seed: header.seed,
             bug: header.bug.clone(),
@@ -116,20 +129,21 @@ impl Data {
     }
 }
 
-impl Call {
-    /// A call that has no answer yet.
-    fn begun(at: u64, what: &What) -> Option<Call> {
+impl HtmlReportCall {
+    /// Builds the report's entry for a call from the `Invoke` event that starts the call. The entry has no outcome yet.
+    /// Returns `None` if `event` is of another kind.
+    fn from_invoke(at: u64, event: &What) -> Option<HtmlReportCall> {
         let What::Invoke {
             call,
             client,
             member,
             token,
             op,
-        } = what
+        } = event
         else {
             return None;
         };
-        Some(Call {
+        Some(HtmlReportCall {
             number: *call,
             client: client.to_string(),
             member: *member,
@@ -144,22 +158,22 @@ impl Call {
     }
 }
 
-/// What has been read so far.
+/// Accumulates the report's data while the events of a history are read.
 #[derive(Default)]
-struct Reading {
-    calls: Vec<Call>,
-    /// Calls by the ids of their entries.
-    proposed: BTreeMap<u64, u64>,
-    members: Vec<Member>,
-    entries: BTreeMap<u64, Entry>,
+struct HtmlReportDataBuilder {
+    calls: Vec<HtmlReportCall>,
+    /// Maps each request id found in the raft log to the number of the client call that caused that log entry.
+    calls_by_request_id: BTreeMap<u64, u64>,
+    members: Vec<MemberTimeline>,
+    entries: BTreeMap<u64, HtmlReportLogEntry>,
     faults: Vec<(u64, String)>,
     messages: Option<Vec<Messages>>,
 }
 
-impl Reading {
-    fn take(&mut self, at: u64, what: &What) {
-        match what {
-            What::Invoke { .. } => self.calls.extend(Call::begun(at, what)),
+impl HtmlReportDataBuilder {
+    fn add_event(&mut self, at: u64, event: &What) {
+        match event {
+            What::Invoke { .. } => self.calls.extend(HtmlReportCall::from_invoke(at, event)),
             What::Return { call, outcome } => {
                 if let Some(call) = self.call(*call) {
                     call.to = Some(at);
@@ -174,21 +188,21 @@ impl Reading {
             What::Proposed {
                 call, request_id, ..
             } => {
-                self.proposed.insert(*request_id, *call);
+                self.calls_by_request_id.insert(*request_id, *call);
             }
             What::Served { call, index, .. } => {
                 if let Some(call) = self.call(*call) {
                     call.index.get_or_insert(*index);
                 }
             }
-            What::Applied(applied) => self.applied(at, applied),
+            What::Applied(applied) => self.add_applied(at, applied),
             What::Installed(state) => {
                 let revision = if state.auth_enabled {
                     state.auth_revision
                 } else {
                     0
                 };
-                self.state(at, state.member, state.index, revision);
+                self.add_state(at, state.member, state.index, revision);
                 self.faults.push((
                     at,
                     format!(
@@ -210,7 +224,7 @@ impl Reading {
                     member.leads.push((at, *leader, *term));
                 }
             }
-            What::Fault { what } => self.fault(at, what),
+            What::Fault { what: event } => self.add_fault(at, event),
             What::Healed => self.faults.push((at, "everything is healed".to_owned())),
             What::Over { failure } => {
                 let failure = failure.iter().map(|failure| (at, failure.sentence.clone()));
@@ -224,56 +238,59 @@ impl Reading {
         }
     }
 
-    fn fault(&mut self, at: u64, what: &str) {
-        // A member without power cannot report that it does not lead any more.
-        let killed = what
+    fn add_fault(&mut self, at: u64, description: &str) {
+        // A killed member cannot report that it lost its leadership, so the loss is recorded here.
+        let killed = description
             .strip_prefix("kill n")
             .and_then(|number| number.parse().ok());
         if let Some(member) = killed.and_then(|number| self.member(number)) {
             member.leads.push((at, false, 0));
         }
-        self.faults.push((at, what.to_owned()));
+        self.faults.push((at, description.to_owned()));
     }
 
-    fn call(&mut self, number: u64) -> Option<&mut Call> {
-        // They are numbered as they begin.
-        let place = self.calls.binary_search_by_key(&number, |call| call.number);
-        self.calls.get_mut(place.ok()?)
+    fn call(&mut self, number: u64) -> Option<&mut HtmlReportCall> {
+        // Calls are numbered in the order in which they start, so the list is sorted.
+        let position = self.calls.binary_search_by_key(&number, |call| call.number);
+        self.calls.get_mut(position.ok()?)
     }
 
-    fn member(&mut self, number: u64) -> Option<&mut Member> {
-        let place = usize::try_from(number.checked_sub(1)?).ok()?;
-        self.members.get_mut(place)
+    fn member(&mut self, number: u64) -> Option<&mut MemberTimeline> {
+        let position = usize::try_from(number.checked_sub(1)?).ok()?;
+        self.members.get_mut(position)
     }
 
-    fn state(&mut self, at: u64, member: u64, index: u64, revision: u64) {
+    fn add_state(&mut self, at: u64, member: u64, index: u64, revision: u64) {
         if let Some(member) = self.member(member) {
             member.states.push((at, index, revision));
         }
     }
 
-    fn applied(&mut self, at: u64, applied: &Applied) {
+    fn add_applied(&mut self, at: u64, applied: &Applied) {
         let revision = if applied.auth_enabled {
             applied.auth_revision
         } else {
             0
         };
-        self.state(at, applied.member, applied.index, revision);
-        let number = self.proposed.get(&applied.request_id).copied();
+        self.add_state(at, applied.member, applied.index, revision);
+        let number = self.calls_by_request_id.get(&applied.request_id).copied();
         if let Some(call) = number.and_then(|number| self.call(number)) {
             call.index = Some(applied.index);
         }
-        let entry = self.entries.entry(applied.index).or_insert_with(|| Entry {
-            index: applied.index,
-            term: applied.term,
-            call: number,
-            kind: applied.kind.to_string(),
-            user: applied.user.to_string(),
-            header: applied.header_auth_revision,
-            revision: applied.auth_revision,
-            decision: applied.decision.to_string(),
-            others: Vec::new(),
-        });
+        let entry = self
+            .entries
+            .entry(applied.index)
+            .or_insert_with(|| HtmlReportLogEntry {
+                index: applied.index,
+                term: applied.term,
+                call: number,
+                kind: applied.kind.to_string(),
+                user: applied.user.to_string(),
+                header: applied.header_auth_revision,
+                revision: applied.auth_revision,
+                decision: applied.decision.to_string(),
+                others: Vec::new(),
+            });
         if *entry.decision != *applied.decision {
             entry
                 .others

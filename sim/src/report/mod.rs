@@ -1,5 +1,5 @@
-//! The report of a run for people: one HTML file that holds everything it shows and asks no network. It is made of a history
-//! and of what the judge says about it, so it can be built again at any time.
+//! HTML report of a run: one self-contained file that makes no network requests. It is built from a history and the
+//! checker's verdict, so it can be regenerated at any time.
 
 mod data;
 mod story;
@@ -7,64 +7,66 @@ mod story;
 #[cfg(test)]
 mod tests;
 
-use data::Data;
+use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use story::Step;
+use story::RunSummaryEvent;
 
-/// The page without its data, which stands where [`PLACE`] does, and without its view of messages.
-const PAGE: &str = include_str!("page.html");
-const PLACE: &str = "{{data}}";
-const MESSAGES: &str = include_str!("messages.js");
-const MESSAGES_PLACE: &str = "{{messages}}";
+/// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`]. The script that displays raft messages
+/// replaces `MESSAGES_PLACEHOLDER`.
+const PAGE_TEMPLATE: &str = include_str!("page.html");
+const DATA_PLACEHOLDER: &str = "{{data}}";
+const MESSAGES_SCRIPT: &str = include_str!("messages.js");
+const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
 
-/// All that stands on it.
+/// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
-struct Content<'p> {
+struct HtmlReportContent<'p> {
     #[serde(flatten)]
-    data: Data,
-    story: Vec<Step>,
-    /// The text of the plan that was run, if it is known.
+    data: HtmlReportData,
+    story: Vec<RunSummaryEvent>,
+    /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
 }
 
-impl<'p> Content<'p> {
+impl<'p> HtmlReportContent<'p> {
     fn of(
         history: &History,
         verdict: &Verdict,
         again: &[String],
         plan: Option<&'p str>,
-    ) -> Content<'p> {
-        let data = Data::of(history, verdict, again);
-        let story = story::of(&data, &verdict.calls);
-        Content { data, story, plan }
+    ) -> HtmlReportContent<'p> {
+        let data = HtmlReportData::of(history, verdict, again);
+        let story = story::summary_events(&data, &verdict.calls);
+        HtmlReportContent { data, story, plan }
     }
 }
 
-/// The page for `history`, which the judge has answered with `verdict`; `again` are the commands that make the run again.
+/// Returns the HTML report for `history` and its `verdict`. `again` holds the command lines that reproduce the run.
 pub fn page(history: &History, verdict: &Verdict, again: &[String]) -> String {
     page_with_plan(history, verdict, again, None)
 }
 
-/// Likewise, with the text of the plan beside what happened.
+/// Returns the same HTML report as the function `page`, with one addition. The report shows `plan`, the TOML text of
+/// the plan, next to the summary of the run's main events.
 pub fn page_with_plan(
     history: &History,
     verdict: &Verdict,
     again: &[String],
     plan: Option<&str>,
 ) -> String {
-    let content = Content::of(history, verdict, again, plan);
-    let data = serde_json::to_string(&content).expect("it holds nothing that JSON lacks");
-    let page = PAGE.replacen(MESSAGES_PLACE, MESSAGES, 1);
-    // A value that closes the script would end the data there.
-    page.replacen(PLACE, &data.replace('<', "\\u003c"), 1)
+    let content = HtmlReportContent::of(history, verdict, again, plan);
+    let data = serde_json::to_string(&content).expect("the page content can be serialised as JSON");
+    let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
+    // Escape `<`, so that a value containing `</script>` cannot end the data element.
+    page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
 }
 
-/// What happened, in at most a dozen lines.
+/// Returns a summary of the run's most important calls and faults, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
-    let content = Content::of(history, verdict, &[], None);
-    let line = |step: &Step| format!("{:>9}  {}", step.at, step.what);
+    let content = HtmlReportContent::of(history, verdict, &[], None);
+    let line = |step: &RunSummaryEvent| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
 }

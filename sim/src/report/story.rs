@@ -1,71 +1,82 @@
-//! What a reader must know of a run, in a dozen steps.
+//! Selects the most important calls and faults of a run, at most twelve, for the summary ("story") in the report.
 
-use super::data::{Call, Data};
+use super::data::{HtmlReportCall, HtmlReportData};
 use gatehouse_judge::words;
 use serde::Serialize;
 
-/// Most steps of a story.
-const STEPS_MAX: usize = 12;
+/// Maximum number of events in a run's summary.
+const SUMMARY_EVENTS_MAX: usize = 12;
 
-/// Most faults, auth changes and writes, each, in the story of a long run.
-const EACH_MAX: usize = 3;
+/// Maximum number of events of each kind (faults, auth changes, writes) in the summary of a long run.
+const SUMMARY_EVENTS_PER_KIND_MAX: usize = 3;
 
-/// One of them.
+/// One event in the summary of a run: a call or a fault.
 #[derive(Serialize)]
-pub(super) struct Step {
-    /// Virtual time, as it is told.
+pub(super) struct RunSummaryEvent {
+    /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
-    /// Whether the verdict names it.
+    /// Whether the checker's verdict names this event as part of the failure.
     named: bool,
 }
 
-/// The calls that the verdict names, and what came closest before their end: faults, auth changes and writes, then other calls.
-pub(super) fn of(data: &Data, named: &[u64]) -> Vec<Step> {
-    let (blamed, mut others): (Vec<&Call>, Vec<&Call>) = data
+/// Selects the events for the short summary of a run, and returns them in time order.
+///
+/// The summary contains the calls that the verdict names; `named` holds their numbers. It also contains the last few
+/// faults, auth changes and writes that began before those calls ended. If the run has only a few other calls, they are
+/// included too.
+pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<RunSummaryEvent> {
+    let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls
         .iter()
         .partition(|call| named.contains(&call.number));
-    let ends = blamed.iter().map(|call| call.to.unwrap_or(call.from));
+    let ends = verdict_calls
+        .iter()
+        .map(|call| call.to.unwrap_or(call.from));
     let last = ends.max().unwrap_or(u64::MAX);
-    others.retain(|call| call.from <= last && is_planned(call));
-    // Without a call to blame, the verdict is about a member, and the story is what happened to that one.
+    others.retain(|call| call.from <= last && is_from_plan_client(call));
+    // A verdict that names no call is about a member, so only that member's faults are shown.
     let member = data
         .sentence
         .split(' ')
         .next()
-        .filter(|word| blamed.is_empty() && is_member(word));
+        .filter(|word| verdict_calls.is_empty() && is_member(word));
     let faults = data.faults.iter().filter(|(at, what)| {
-        // The first start of each member is none of it.
+        // The initial start of a member is not of interest.
         *at <= last
             && !what.ends_with("starts at index 0")
             && member.is_none_or(|member| what.contains(member))
     });
     let mut faults = faults.rev().map(|(at, what)| {
-        let step = Step {
+        let step = RunSummaryEvent {
             at: words::seconds(*at),
             what: what.clone(),
             named: *what == data.sentence,
         };
         (*at, step)
     });
-    let mut steps: Vec<(u64, Step)> = blamed.iter().map(|call| step(call, true)).collect();
-    steps.extend(faults.by_ref().take(if blamed.is_empty() {
-        STEPS_MAX
+    let mut steps: Vec<(u64, RunSummaryEvent)> = verdict_calls
+        .iter()
+        .map(|call| call_event(call, true))
+        .collect();
+    steps.extend(faults.by_ref().take(if verdict_calls.is_empty() {
+        SUMMARY_EVENTS_MAX
     } else {
-        EACH_MAX
+        SUMMARY_EVENTS_PER_KIND_MAX
     }));
     others.reverse();
-    for matters in [changes_auth, changes_keys] {
-        let closest = others.extract_if(.., |call| matters(call)).take(EACH_MAX);
-        steps.extend(closest.map(|call| step(call, false)));
+    for is_relevant in [changes_auth, changes_keys] {
+        let closest = others
+            .extract_if(.., |call| is_relevant(call))
+            .take(SUMMARY_EVENTS_PER_KIND_MAX);
+        steps.extend(closest.map(|call| call_event(call, false)));
     }
-    // A plan that was made smaller is told in full.
-    if others.len() <= STEPS_MAX {
-        steps.extend(others.iter().map(|call| step(call, false)));
+    // A small plan, such as a minimised one, is shown in full.
+    if others.len() <= SUMMARY_EVENTS_MAX {
+        steps.extend(others.iter().map(|call| call_event(call, false)));
         steps.extend(faults);
     }
-    steps.truncate(STEPS_MAX);
+    steps.truncate(SUMMARY_EVENTS_MAX);
     steps.sort_by_key(|(at, _)| *at);
     steps.into_iter().map(|(_, step)| step).collect()
 }
@@ -75,13 +86,16 @@ fn is_member(word: &str) -> bool {
         .is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
-/// Whether a client of the plan made it: not the set-up, the final check, or a member for a client that waits for a lock.
-fn is_planned(call: &Call) -> bool {
+/// Whether the call was made by one of the clients that the plan defines.
+///
+/// This is false for the simulator's own calls, which set up the cluster and check its liveness. It is also false for
+/// the internal requests that a member makes while it executes a client's lock call.
+fn is_from_plan_client(call: &HtmlReportCall) -> bool {
     call.client != "setup" && !call.client.starts_with("liveness") && !call.client.contains(" by n")
 }
 
-/// Whether it is a write that took place.
-fn changes_keys(call: &Call) -> bool {
+/// Whether the call is a successful write.
+fn changes_keys(call: &HtmlReportCall) -> bool {
     let kinds = [
         "put",
         "delete",
@@ -94,8 +108,8 @@ fn changes_keys(call: &Call) -> bool {
     call.outcome.starts_with("done") && kinds.iter().any(|kind| call.op.starts_with(kind))
 }
 
-/// Whether it is an auth change that took place.
-fn changes_auth(call: &Call) -> bool {
+/// Whether the call is a successful auth change.
+fn changes_auth(call: &HtmlReportCall) -> bool {
     let kinds = ["user-", "role-", "grant-", "revoke-", "change-", "auth-"];
     let reads = [
         "user-get",
@@ -109,11 +123,11 @@ fn changes_auth(call: &Call) -> bool {
         && !reads.iter().any(|kind| call.op.starts_with(kind))
 }
 
-fn step(call: &Call, named: bool) -> (u64, Step) {
+fn call_event(call: &HtmlReportCall, named: bool) -> (u64, RunSummaryEvent) {
     let token = call.token.map(|login| format!(", token of call {login}"));
     let end = call.to.map(|to| format!(", until {}", words::seconds(to)));
     let what = format!(
-        "{} asks n{}: {} (call {}{}{}): {}",
+        "{} sends to n{}: {} (call {}{}{}): {}",
         call.client,
         call.member,
         call.op,
@@ -123,5 +137,5 @@ fn step(call: &Call, named: bool) -> (u64, Step) {
         call.outcome
     );
     let at = words::seconds(call.from);
-    (call.from, Step { at, what, named })
+    (call.from, RunSummaryEvent { at, what, named })
 }

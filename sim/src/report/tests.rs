@@ -1,7 +1,7 @@
-//! The page of a failing run says what went wrong, needs nothing from elsewhere, and cannot be broken by what it shows.
+//! Tests that the HTML report explains a failure, is self-contained, and escapes the data that it shows.
 
 use super::*;
-use crate::run::{Options, run};
+use crate::run::{RunOptions, run};
 use gatehouse::planted::Bug;
 use gatehouse_clients::plan::{Plan, scenarios};
 use gatehouse_judge::history_file::load_history_from;
@@ -9,10 +9,10 @@ use gatehouse_judge::verdict_of;
 use std::path::Path;
 use std::sync::Arc;
 
-fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::Run) {
-    let options = Options {
+fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::FinishedRun) {
+    let options = RunOptions {
         bug: Some(bug),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let run = run(plan, 1, &options);
     let again = ["cargo run -- replay x".to_owned()];
@@ -20,12 +20,12 @@ fn page_of(bug: Bug, plan: &Arc<Plan>) -> (String, crate::run::Run) {
 }
 
 #[test]
-fn a_page_is_one_file_with_everything_in_it() {
+fn html_report_is_self_contained_and_embeds_the_run_data() {
     let scenario = scenarios::named("login-vs-change-password").unwrap();
     let (page, run) = page_of(Bug::AuthnChangepwToctouA, &scenario.plan);
-    assert!(!page.contains(PLACE));
-    for elsewhere in ["http://", "https://", "src=", "@import"] {
-        assert!(!page.contains(elsewhere), "{elsewhere}");
+    assert!(!page.contains(DATA_PLACEHOLDER));
+    for external_reference in ["http://", "https://", "src=", "@import"] {
+        assert!(!page.contains(external_reference), "{external_reference}");
     }
     let start =
         page.find("type=\"application/json\">").unwrap() + "type=\"application/json\">".len();
@@ -48,7 +48,7 @@ fn a_page_is_one_file_with_everything_in_it() {
 }
 
 #[test]
-fn a_history_without_messages_has_its_page() {
+fn html_report_is_built_for_a_history_without_raft_messages() {
     let bytes = include_bytes!("../../judge/src/history_file/testdata/short.jsonl");
     let read = load_history_from(Path::new("old"), bytes.as_slice(), &|_| None);
     let history = read.unwrap();
@@ -57,7 +57,7 @@ fn a_history_without_messages_has_its_page() {
 }
 
 #[test]
-fn what_a_client_wrote_stays_data() {
+fn html_report_escapes_markup_in_client_data() {
     let text = r#"
 version = 1
 name = "t"
@@ -72,16 +72,16 @@ steps = [{ do = "put", key = "</script><b>", value = "1" }]
 }
 
 #[test]
-fn a_story_has_the_cause_of_the_failure() {
+fn report_summary_includes_the_event_that_caused_the_failure() {
     for (scenario, bug, cause) in [
-        // Both happen while the failing call is under way.
+        // In the first two cases, the cause occurs while the failing call is in flight.
         (
             "lock-revoked",
             Bug::LockOutlivesPermission,
             "grant-permission app read",
         ),
         ("new-enemy", Bug::SerializableNoRecheckA, "put s/"),
-        // No call is to blame.
+        // This verdict names no call.
         ("restless-leaders", Bug::VoteNotStored, "kill n3"),
     ] {
         let (_, run) = page_of(bug, &scenarios::named(scenario).unwrap().plan);

@@ -1,39 +1,44 @@
-//! Many runs: plans times seeds, on several threads, with the results in the order in which they were asked for. Each run
-//! is on a thread of its own, so how many go at once changes nothing but the time it takes.
+//! Executes a batch of runs in parallel and delivers the results in the requested order. Each run has its own thread,
+//! so the degree of parallelism affects only the elapsed time, never a result.
 
-use crate::run::{Options, Run, run};
+use crate::run::{FinishedRun, RunOptions, run};
 use gatehouse_clients::plan::Plan;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 
-/// One run to be made.
+/// Plan, seed and options of one run in a batch.
 #[derive(Clone)]
-pub struct Work {
-    /// Scenario or drawn plan.
+pub struct RunSpec {
+    /// Scenario or generated plan to run.
     pub plan: Arc<Plan>,
-    /// Number that decides everything the plan leaves open.
+    /// Seed from which all random choices of the run are derived.
     pub seed: u64,
-    /// Bug, log, and what is expected of it.
-    pub options: Options,
+    /// Options of the run: the planted bug to enable, the logging, and the checks to make.
+    pub options: RunOptions,
 }
 
-/// Makes the runs, `jobs` at a time, and hands each to `each` in order, until `each` breaks off.
-pub fn run_all(work: &[Work], jobs: usize, each: impl FnMut(Run) -> ControlFlow<()>) {
+/// Executes the runs in `work`, with up to `jobs` of them in parallel. Calls `each` with every result, in the order of
+/// `work`, and stops when `each` returns `Break`.
+pub fn run_all(work: &[RunSpec], jobs: usize, each: impl FnMut(FinishedRun) -> ControlFlow<()>) {
     run_each(work.len(), |number| work[number].clone(), jobs, each);
 }
 
-/// The same for `count` runs, each of which is thought of when its turn comes.
+/// Executes `count` simulation runs, up to `jobs` of them in parallel, and passes each result to `each`.
+///
+/// Unlike `run_all`, it takes no prepared list of runs. It calls `work` with an index from `0..count` whenever it needs
+/// the next run.
 pub fn run_each(
     count: usize,
-    work: impl Fn(usize) -> Work + Sync,
+    work: impl Fn(usize) -> RunSpec + Sync,
     jobs: usize,
-    mut each: impl FnMut(Run) -> ControlFlow<()>,
+    mut each: impl FnMut(FinishedRun) -> ControlFlow<()>,
 ) {
     let next = AtomicUsize::new(0);
     let stop = AtomicBool::new(false);
-    // A bound keeps workers from running far ahead of whoever takes the results, each of which holds a history.
+    // The channel is bounded so that workers cannot get far ahead of the consumer, since each result holds a whole
+    // history.
     let (done, results) = mpsc::sync_channel(2 * jobs.max(1));
     std::thread::scope(|scope| {
         for _ in 0..jobs.clamp(1, count.max(1)) {
@@ -44,8 +49,8 @@ pub fn run_each(
                     if number >= count {
                         break;
                     }
-                    let one = work(number);
-                    let result = run(&one.plan, one.seed, &one.options);
+                    let spec = work(number);
+                    let result = run(&spec.plan, spec.seed, &spec.options);
                     if done.send((number, result)).is_err() {
                         break;
                     }
@@ -54,12 +59,12 @@ pub fn run_each(
         }
         drop(done);
         let mut waiting = BTreeMap::new();
-        let mut due = 0;
-        // Moved in, so that it is gone when this ends early and no worker waits for a place in it.
+        let mut next_to_deliver = 0;
+        // The loop owns the receiver, so an early return drops it and unblocks workers that are waiting to send.
         for (number, result) in results {
             waiting.insert(number, result);
-            while let Some(result) = waiting.remove(&due) {
-                due += 1;
+            while let Some(result) = waiting.remove(&next_to_deliver) {
+                next_to_deliver += 1;
                 if each(result).is_break() {
                     stop.store(true, Ordering::Relaxed);
                     return;

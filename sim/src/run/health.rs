@@ -1,5 +1,6 @@
-//! The properties of a healthy cluster, however slow it is: it answers every call and keeps its leader (P22), also during maintenance
-//! (P23). [`Plan::is_healthy`] decides to which plans they apply.
+//! Checks that a fault-free cluster, however slow, serves every call and keeps its leader (property P22), and that
+//! compaction and defragmentation cause no leader election (P23). [`Plan::is_healthy`] selects the plans to which these
+//! properties apply.
 
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::{Event, Op, Outcome, What};
@@ -7,20 +8,25 @@ use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A healthy slow cluster makes progress.
+/// Id of the property "a slow but fault-free cluster makes progress".
 pub(super) const SLOW_PROGRESS: &str = "P22";
 
-/// Maintenance causes no election.
+/// Id of the property "compaction and defragmentation cause no leader election".
 const MAINTENANCE: &str = "P23";
 
-/// Returns the first violation in the `events` of a plan's run.
+/// Checks two properties of a run without faults, and returns the first violation in `events`. P22 says that the
+/// cluster serves every call and keeps its leader. P23 says that compaction and defragmentation cause no leader
+/// election.
+///
+/// Returns `None` if neither is violated, or if the properties do not apply, for example because the plan injects
+/// faults.
 pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     if !plan.is_healthy() {
         return None;
     }
-    let mut open = BTreeMap::new();
+    let mut pending = BTreeMap::new();
     let (mut leader, mut maintenance) = (None, None);
-    // The cluster has formed once a member has served a call of a client.
+    // The cluster counts as formed once any member has served a client call.
     let mut has_served = BTreeSet::new();
     let mut defragmented = BTreeSet::new();
     for Event { at_us, what } in events {
@@ -32,21 +38,21 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 op,
                 ..
             } if plan.clients.iter().any(|planned| planned.is_called(client)) => {
-                open.insert(*call, (*member, &**op));
+                pending.insert(*call, (*member, &**op));
                 if matches!(**op, Op::Compact { .. } | Op::Defragment {}) {
                     maintenance = Some((*call, &**op));
                 }
                 if matches!(**op, Op::Defragment {}) {
                     // `docs/server.md`: "The member serves nobody meanwhile, so move the leadership away first".
                     defragmented.insert(*member);
-                    let majority_left = 2 * (defragmented.len() as u64) < plan.cluster.members;
-                    if leader == Some(*member) || !majority_left {
+                    let quorum_left = 2 * (defragmented.len() as u64) < plan.cluster.members;
+                    if leader == Some(*member) || !quorum_left {
                         return None;
                     }
                 }
             }
             What::Return { call, outcome } => {
-                let Some((member, op)) = open.remove(call) else {
+                let Some((member, op)) = pending.remove(call) else {
                     continue;
                 };
                 if matches!(outcome, Outcome::Ok(_)) {
@@ -57,23 +63,23 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 if is_unanswered(outcome) && !is_starting && !defragmented.contains(&member) {
                     let (op, outcome) = (words::describe_op(op), words::outcome(outcome));
                     let sentence = format!(
-                        "nothing has failed, yet n{member} did not serve call {call}, {op}: {outcome}"
+                        "no fault was injected, but n{member} did not serve call {call}, {op}: {outcome}"
                     );
                     return Some(Verdict::violation(SLOW_PROGRESS, sentence, vec![*call]));
                 }
             }
             What::Role {
                 member,
-                leader: leads,
+                leader: is_leader,
                 ..
             } => {
                 if let Some(former) = leader.filter(|_| !has_served.is_empty()) {
-                    return Some(lost_leader(former, *at_us, maintenance));
+                    return Some(leadership_loss_verdict(former, *at_us, maintenance));
                 }
-                leader = if *leads {
+                leader = if *is_leader {
                     Some(*member)
                 } else {
-                    leader.filter(|it| it != member)
+                    leader.filter(|current| current != member)
                 };
             }
             _ => {}
@@ -90,9 +96,9 @@ fn is_unanswered(outcome: &Outcome) -> bool {
     }
 }
 
-fn lost_leader(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
+fn leadership_loss_verdict(leader: u64, at_us: u64, maintenance: Option<(u64, &Op)>) -> Verdict {
     let ms = at_us / 1_000;
-    let lost = format!("nothing has failed, yet n{leader} lost its leadership at {ms} ms");
+    let lost = format!("no fault was injected, but n{leader} lost leadership at {ms} ms");
     match maintenance {
         Some((call, op)) => {
             let sentence = format!("{lost}, after call {call}, {}", words::describe_op(op));

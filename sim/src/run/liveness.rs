@@ -1,17 +1,20 @@
-//! The second half of a run: the faults are healed, and from now on the cluster owes progress. On every voter a fresh login and a
-//! permitted write must succeed within [`Limits::service`]; then all voters must reach one applied index, at which their hashes are
-//! read for the judge, and learners must catch up with that index. The plan's costs stay in force, and the limits grow with them.
+//! The liveness check, which runs after all faults are healed and verifies that the cluster makes progress again.
 //!
-//! A member that has been removed, or whose data is damaged or gone, owes nothing. `docs/server.md`: "A member that was removed
-//! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory cannot start
-//! again under its old identity".
+//! On every voter, a fresh login and a permitted write must succeed within [`LivenessCheckTimeouts::service`]. All voters must
+//! then reach the same applied index, and the hashes of their state at that index are recorded for the checker. All
+//! learners must catch up with that index. The plan's simulated costs (latency, bandwidth, disk sync time and CPU time)
+//! still apply, and the time limits grow with them.
+//!
+//! A member that was removed, or whose data is damaged or lost, is exempt. `docs/server.md`: "A member that was removed
+//! stops by itself"; "It refuses to start with a damaged or outdated store"; "A member that has lost its data directory
+//! cannot start again under its old identity".
 
 use crate::run::cluster::client_keepalive;
-use crate::run::world::World;
+use crate::run::context::RunContext;
 use gatehouse::pb::etcdserverpb::HashKvResponse;
-use gatehouse_clients::calls::{Call, Called, Caller, code_name};
-use gatehouse_clients::plan::{Issue, Liveness, Plan, SignedTokens, Tokens};
-use gatehouse_clients::token::Token;
+use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
+use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
+use gatehouse_clients::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome, What};
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
@@ -21,49 +24,65 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
-/// Time from healing to service with election timeouts of up to a second. Measured over 20 seeds for each kind of fault: at worst
-/// 3.0 s to the first write when both ends of a connection ping.
+/// Time within which a member must serve requests again after all faults are healed, in milliseconds. If the election
+/// timeout is longer than one second, this time is increased in proportion.
+///
+/// The value is based on a measurement with 20 seeds for each kind of fault, and with keepalive pings from both ends of
+/// each connection. The first write after the faults took at most 3.0 s.
 const RECOVERY_MS: u64 = 5_000;
 
-/// Time in which members that answer must be seen at one applied index. The index moves while short-lived tokens are used and links
-/// are slow: within 7 s, one of 6,000 generated plans had no such moment.
+/// Time allowed for all members to report the same applied index, in milliseconds. It applies as long as the members
+/// keep responding.
+///
+/// The limit is generous because the applied index can keep advancing. This happens when short-lived auth tokens are in
+/// use and the network is slow. With a limit of 7 s, one of 6,000 generated plans failed.
 const SAME_INDEX_MS: u64 = 60_000;
 
-/// Time after which a single call is repeated.
+/// Base timeout of a single call of the liveness check, in milliseconds. Extra time is added if the plan has a slow
+/// network or slow disks. A call that times out is retried.
 const CALL_MS: u64 = 2_000;
 
-/// Round trips, each with a sync, of a login and a write on a new connection to a follower.
+/// Number of network round trips that a client needs to connect to a follower, log in and write a key. When the
+/// liveness check computes its time limits, it adds the time of one disk sync to each round trip.
 const CALL_ROUND_TRIPS: u64 = 8;
 
-/// Round trips to reconnect, elect a leader and find the end of a follower's log, and then make those calls.
+/// Number of network round trips that a cluster may need to recover from faults and serve a client. The members
+/// reconnect and elect a leader, and the leader finds the end of a follower's log. Then the client logs in and writes.
 const RECOVERY_ROUND_TRIPS: u64 = 12 + CALL_ROUND_TRIPS;
 
-/// Time limits of the final check, in virtual time.
+/// Time limits of the liveness check, in virtual time.
 #[derive(Clone, Copy)]
-struct Limits {
-    /// From healing until a member serves.
+struct LivenessCheckTimeouts {
+    /// Maximum time that a member may take to serve requests again, counted from the moment at which all faults were
+    /// healed.
     service: Duration,
-    /// Until all members have been seen at one applied index.
+    /// Maximum time that the liveness check waits for all members to report the same applied index.
     same_index: Duration,
-    /// For one call.
+    /// Timeout of a single call.
     call: Duration,
 }
 
-impl Limits {
-    fn of(plan: &Plan) -> Limits {
-        // The constants include the round trips of a local network.
-        let is_far = plan.long_round_trip_ms().is_some();
-        let round_trip = plan.sync_ms() + if is_far { plan.round_trip_ms() } else { 0 };
-        // A member may have to fetch everything, in a snapshot whose parts take a round trip each, apply it, and compact it.
+impl LivenessCheckTimeouts {
+    fn of(plan: &Plan) -> LivenessCheckTimeouts {
+        // The constants already cover the round trips of a local network.
+        let is_high_latency = plan.long_round_trip_ms().is_some();
+        let round_trip = plan.sync_ms()
+            + if is_high_latency {
+                plan.round_trip_ms()
+            } else {
+                0
+            };
+        // In the worst case a member must fetch all data as a snapshot, at one round trip per part, then apply and
+        // compact it.
         let work = plan.total_work();
         let parts = work.bytes / plan.cluster.snapshot_part_bytes as u64;
-        let parts = if is_far { parts } else { 0 };
+        let parts = if is_high_latency { parts } else { 0 };
         let catch_up = 2 * plan.transfer_ms(work) + 3 * plan.apply_ms(work) + parts * round_trip;
         let recovery = RECOVERY_MS.max(RECOVERY_MS * plan.cluster.election_ms / 1_000);
         let service = recovery + RECOVERY_ROUND_TRIPS * round_trip + catch_up;
-        // A client may first have to notice that its own connection is dead.
+        // A client may first have to detect that its own connection is dead.
         let service = Duration::from_millis(service) + 2 * client_keepalive(plan);
-        Limits {
+        LivenessCheckTimeouts {
             service,
             same_index: Duration::from_millis(SAME_INDEX_MS).max(2 * service),
             call: Duration::from_millis(CALL_MS + CALL_ROUND_TRIPS * round_trip),
@@ -71,99 +90,106 @@ impl Limits {
     }
 }
 
-/// Pause between two tries.
-const PAUSE: Duration = Duration::from_millis(50);
+/// Delay before the liveness check retries a failed attempt.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
-/// A login while the cluster has as many tokens as it may have.
-const TOO_MANY: &str = "etcdserver: too many requests";
+/// Error message for a login when the cluster has reached its token limit.
+const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
 
-/// A signed token that was given just before the last late change of auth.
+/// etcd's error message for a JWT with an outdated auth revision. The liveness check can receive this error if a
+/// delayed auth change takes effect just after the check has obtained its JWT.
 const OLD_REVISION: &str = "etcdserver: revision of auth store is old";
 
-/// How long a token lives that is signed for the proof: longer than that, whatever the members' clocks have come to show.
+/// TTL in seconds of the JWTs that the liveness check signs itself. It is long enough that they do not expire during
+/// the check, even if member clocks are skewed.
 const ISSUED_TTL_S: u64 = 3_600;
 
-/// Why progress was not proven.
+/// Reason why the liveness check did not pass.
 #[derive(PartialEq)]
-pub(crate) enum Failure {
-    /// What was not achieved in time, in one sentence.
-    Late(String),
-    /// The plan's own limit of tokens keeps a proof from logging in. `docs/etcd-users.md`: "At that limit, a login that does not
-    /// end one of its own user's tokens is refused with `too many requests`."
-    NoRoom,
+pub(crate) enum LivenessFailure {
+    /// The cluster did not recover in time. The string describes the step that failed.
+    TimedOut(String),
+    /// The liveness check cannot log in, because the cluster already holds as many auth tokens as the plan allows.
+    /// `docs/etcd-users.md` describes this limit: "At that limit, a login that does not end one of its own user's
+    /// tokens is refused with `too many requests`."
+    TokenLimitReached,
 }
 
-/// Proves that every member serves again, and reads their hashes.
+/// Runs the liveness check at the end of a run, after all faults are healed. It checks that every voter serves requests
+/// again. Then it records a hash of each member's state, all taken at the same applied index.
 ///
 /// # Errors
-/// What was not achieved in time.
-pub(crate) async fn prove(world: &Arc<World>) -> Result<(), Failure> {
-    let healed = Instant::now();
-    let members: Vec<_> = (1..=world.cluster.size())
+/// Returns an error if a step does not succeed within its time limit, or if the plan's token limit prevents a login.
+pub(crate) async fn check(context: &Arc<RunContext>) -> Result<(), LivenessFailure> {
+    let healed_at = Instant::now();
+    let members: Vec<_> = (1..=context.cluster.size())
         .map(|member| {
-            let world = Arc::clone(world);
-            world
-                .cluster
-                .clients()
-                .clone()
-                .spawn(async move { Prover::new(&world, member, healed).serve().await })
+            let context = Arc::clone(context);
+            context.cluster.clients().clone().spawn(async move {
+                LivenessCheckClient::new(&context, member, healed_at)
+                    .log_in_and_write()
+                    .await
+            })
         })
         .collect();
     let mut token = None;
     let mut failures = Vec::new();
     for member in members {
-        // Each proof ends by itself at the bound, so all are awaited: none is cut off in the middle of a call.
+        // Every task stops at its own deadline. Await all of them, so that none is aborted in the middle of a call.
         match member.await {
             Ok(Ok(login)) => token = login.or(token),
             Ok(Err(failure)) => failures.push(failure),
-            Err(error) => failures.push(Failure::Late(format!(
-                "a proof of liveness ended early: {error}"
+            Err(error) => failures.push(LivenessFailure::TimedOut(format!(
+                "a task of the liveness check failed: {error}"
             ))),
         }
     }
-    // A member that is stuck comes before one that could not be tried.
+    // Report a stuck member in preference to a member that could not be checked.
     match failures
         .into_iter()
-        .min_by_key(|failure| *failure == Failure::NoRoom)
+        .min_by_key(|failure| *failure == LivenessFailure::TokenLimitReached)
     {
         Some(failure) => Err(failure),
         None => {
-            let world = Arc::clone(world);
-            let clients = world.cluster.clients().clone();
-            let probed = clients.spawn(async move { probe(&world, token).await });
+            let context = Arc::clone(context);
+            let clients = context.cluster.clients().clone();
+            let probed = clients.spawn(async move { record_hashes(&context, token).await });
             probed
                 .await
-                .unwrap_or_else(|error| Err(format!("reading the hashes ended early: {error}")))
-                .map_err(Failure::Late)
+                .unwrap_or_else(|error| {
+                    Err(format!("cannot read the members' state hashes: {error}"))
+                })
+                .map_err(LivenessFailure::TimedOut)
         }
     }
 }
 
-/// The client that proves one member's service.
-struct Prover {
-    world: Arc<World>,
+/// Client that the liveness check uses to test one member. After all faults are healed, it checks that the member
+/// serves a login and a write.
+struct LivenessCheckClient {
+    context: Arc<RunContext>,
     member: u64,
-    user: Option<Liveness>,
-    caller: Caller,
-    healed: Instant,
-    limits: Limits,
+    user: Option<LivenessCheck>,
+    caller: RecordingClient,
+    healed_at: Instant,
+    limits: LivenessCheckTimeouts,
 }
 
-impl Prover {
-    fn new(world: &Arc<World>, member: u64, healed: Instant) -> Prover {
-        Prover {
-            world: Arc::clone(world),
+impl LivenessCheckClient {
+    fn new(context: &Arc<RunContext>, member: u64, healed_at: Instant) -> LivenessCheckClient {
+        LivenessCheckClient {
+            context: Arc::clone(context),
             member,
-            user: world.plan.liveness.clone(),
-            caller: world.caller(format!("liveness-{member}"), None),
-            healed,
-            limits: Limits::of(&world.plan),
+            user: context.plan.liveness.clone(),
+            caller: context.new_client(format!("liveness-{member}"), None),
+            healed_at,
+            limits: LivenessCheckTimeouts::of(&context.plan),
         }
     }
 
-    async fn serve(mut self) -> Result<Option<Token>, Failure> {
+    async fn log_in_and_write(mut self) -> Result<Option<ClientToken>, LivenessFailure> {
         let key = match &self.user {
             None => "liveness".to_owned(),
             Some(user) => user.key.clone(),
@@ -177,245 +203,276 @@ impl Prover {
         loop {
             let mut token = None;
             if let Some(user) = self.user.clone() {
-                let op = match self.outside_issuer() {
+                let op = match self.external_jwt_config() {
                     Some(_) => Op::AuthStatus {},
-                    None => login(&user),
+                    None => login_op(&user),
                 };
-                match self.until_done(&op, None).await? {
-                    Some(called) => token = called.token,
+                match self.call_with_retries(&op, None).await? {
+                    Some(completed) => token = completed.token,
                     None => return Ok(None),
                 }
             }
-            let called = self.until_done(&put, token.as_ref()).await?;
-            if called.is_none_or(|called| matches!(called.outcome, Outcome::Ok(_))) {
+            let completed = self.call_with_retries(&put, token.as_ref()).await?;
+            if completed.is_none_or(|completed| matches!(completed.outcome, Outcome::Ok(_))) {
                 return Ok(token);
             }
         }
     }
 
-    /// How long a login may be overtaken by those of the other proofs. Where a user may not have a token for each of them, they
-    /// end each other's, and that goes on for as long as several are left. `docs/etcd-users.md`: "The next login ends the
-    /// token of this user that has been unused for longest".
-    fn patience(&self) -> Duration {
-        if self.world.plan.tokens.per_user_max < self.world.cluster.size() {
+    /// Returns how long this client keeps logging in again when its auth token is rejected. The time is counted from
+    /// the moment at which all faults were healed.
+    ///
+    /// A rejection can be legitimate. The liveness check runs one client per member, and all of these clients log in as
+    /// the same user. If that user may hold fewer tokens than there are members, each login can evict another client's
+    /// token. This goes on for as long as several clients are running, so the time is longer in that case.
+    ///
+    /// `docs/etcd-users.md` describes the eviction: "The next login ends the token of this user that has been unused
+    /// for longest".
+    fn relogin_timeout(&self) -> Duration {
+        if self.context.plan.tokens.per_user_max < self.context.cluster.size() {
             self.limits.same_index
         } else {
             self.limits.service
         }
     }
 
-    /// How tokens are signed for a member that cannot sign them itself.
-    fn outside_issuer(&self) -> Option<&SignedTokens> {
-        let signed = self.world.plan.cluster.signed_tokens.as_ref();
+    /// Returns the JWT settings if this client has to sign its own JWT instead of logging in. That is the case if the
+    /// member under test can verify JWTs but has no key to sign them. Otherwise returns `None`.
+    fn external_jwt_config(&self) -> Option<&JwtConfig> {
+        let signed = self.context.plan.cluster.signed_tokens.as_ref();
         signed.filter(|signed| signed.verify_only.contains(&self.member))
     }
 
-    /// Repeats a call until it is done, or the member is lost. A login while auth is off is as done as it can be.
-    async fn until_done(
+    /// Sends `op` to this client's member, retries until the call succeeds, and returns the completed call. Returns
+    /// `None` if the member no longer has to serve requests, for example because it was removed from the cluster.
+    ///
+    /// Two errors also end the retries and are returned as a completed call. One is "authentication is not enabled".
+    /// The other is a rejected auth token, after which the caller of this function logs in again.
+    async fn call_with_retries(
         &mut self,
         op: &Op,
-        token: Option<&Token>,
-    ) -> Result<Option<Called>, Failure> {
-        while self.world.cluster.owes_service(self.member) {
-            let call = Call {
+        token: Option<&ClientToken>,
+    ) -> Result<Option<CompletedCall>, LivenessFailure> {
+        while self.context.cluster.must_serve(self.member) {
+            let call = CallParams {
                 member: self.member,
                 op,
                 token,
                 timeout: self.limits.call,
             };
-            let called = match (self.outside_issuer(), op, &self.user) {
+            let completed = match (self.external_jwt_config(), op, &self.user) {
                 (Some(_), Op::AuthStatus {}, Some(user)) => {
-                    self.caller.issue(call, &issue(user)).await
+                    self.caller.issue(call, &jwt_params(user)).await
                 }
                 _ => self.caller.call(call).await,
             };
-            let last = match &called.outcome {
-                Outcome::Ok(_) => return Ok(Some(called)),
+            let last_error = match &completed.outcome {
+                Outcome::Ok(_) => return Ok(Some(completed)),
                 Outcome::Refused { message, .. }
                     if message == "etcdserver: authentication is not enabled" =>
                 {
-                    return Ok(Some(called));
+                    return Ok(Some(completed));
                 }
-                // Other proofs log in as the same user, and may have made room for themselves at the limit of its tokens.
-                // Whether this token could end is the judge's question; here a new login must do.
+                // The other liveness clients log in as the same user and may have evicted this token at the per-user
+                // limit. The checker decides whether the rejection was legitimate; here it is enough to log in again.
                 Outcome::Refused { message, .. }
                     if (message == INVALID_TOKEN || message == OLD_REVISION)
                         && token.is_some()
-                        && self.healed.elapsed() < self.patience() =>
+                        && self.healed_at.elapsed() < self.relogin_timeout() =>
                 {
-                    sleep(PAUSE).await;
-                    return Ok(Some(called));
+                    sleep(RETRY_DELAY).await;
+                    return Ok(Some(completed));
                 }
                 Outcome::Refused { code, message } | Outcome::Unknown { code, message } => {
                     format!("{code} \"{message}\"")
                 }
             };
-            if self.healed.elapsed() >= self.limits.service {
-                let is_limited = self.world.plan.tokens.total_max < Tokens::default().total_max;
-                if is_limited && matches!(op, Op::Login { .. }) && last.contains(TOO_MANY) {
-                    return Err(Failure::NoRoom);
+            if self.healed_at.elapsed() >= self.limits.service {
+                let is_limited =
+                    self.context.plan.tokens.total_max < SimpleTokenConfig::default().total_max;
+                if is_limited
+                    && matches!(op, Op::Login { .. })
+                    && last_error.contains(TOO_MANY_REQUESTS)
+                {
+                    return Err(LivenessFailure::TokenLimitReached);
                 }
-                return Err(Failure::Late(format!(
-                    "n{} does not serve \"{}\" {} s after everything was healed; call {} was the last to fail: {last}",
+                return Err(LivenessFailure::TimedOut(format!(
+                    "n{} did not serve \"{}\" within {} s after all faults were healed; the last attempt, call {}, failed with {last_error}",
                     self.member,
                     words::describe_op(op),
                     self.limits.service.as_secs(),
-                    called.number
+                    completed.number
                 )));
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
         Ok(None)
     }
 }
 
-/// Reads every member's hashes at one applied index, not necessarily at one time: the cluster has work of its own (it
-/// reports and expires tokens), so an index may be over before the last member has been asked. All are asked at once, since
-/// asking is itself a use of a token, which the cluster reports.
-async fn probe(world: &Arc<World>, mut token: Option<Token>) -> Result<(), String> {
-    let mut seen: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
-    let (start, limits) = (Instant::now(), Limits::of(&world.plan));
-    // When all members were last known to answer.
-    let mut alive = start;
-    let mut callers: BTreeMap<u64, Caller> = BTreeMap::new();
+/// Collects a hash of each voter's state, all taken at the same applied index, and records the hashes in the history.
+/// Then waits until the learners have applied that index too.
+///
+/// The voters need not be at that index at the same moment. This matters because the cluster keeps proposing log
+/// entries of its own, to refresh and expire tokens. The applied index may therefore advance before the last voter is
+/// queried.
+///
+/// The voters are queried concurrently. Each query uses an auth token, and so causes another refresh entry.
+async fn record_hashes(
+    context: &Arc<RunContext>,
+    mut token: Option<ClientToken>,
+) -> Result<(), String> {
+    let mut hashes_by_index: BTreeMap<u64, BTreeMap<u64, HashKvResponse>> = BTreeMap::new();
+    let (start, limits) = (Instant::now(), LivenessCheckTimeouts::of(&context.plan));
+    // Last time at which all members responded.
+    let mut all_responded_at = start;
+    let mut callers: BTreeMap<u64, RecordingClient> = BTreeMap::new();
     loop {
-        let mut last = Vec::new();
-        let (mut answered, mut refused) = (0, None);
-        // One may be lost only now.
-        let all = 1..=world.cluster.size();
+        let mut statuses = Vec::new();
+        let (mut answered, mut login_member) = (0, None);
+        // Recompute the list in every round, since a member can go out of service at any time.
+        let all = 1..=context.cluster.size();
         let members: Vec<u64> = all
-            .filter(|member| world.cluster.owes_service(*member))
+            .filter(|member| context.cluster.must_serve(*member))
             .collect();
         let by_member = members.iter().map(|member| {
             let caller = callers.remove(member);
-            (*member, caller.unwrap_or_else(|| prober(world)))
+            (*member, caller.unwrap_or_else(|| hash_client(context)))
         });
-        for asked in ask_all(by_member, token.as_ref(), limits.call) {
-            let (member, caller, hashes) = asked
+        for task in request_hashes(by_member, token.as_ref(), limits.call) {
+            let (member, caller, hashes) = task
                 .await
-                .map_err(|error| format!("reading the hashes ended early: {error}"))?;
+                .map_err(|error| format!("cannot read the members' state hashes: {error}"))?;
             callers.insert(member, caller);
             match hashes {
                 Ok(hashes) => {
-                    last.push(format!("n{member} {}", hashes.applied_index));
+                    statuses.push(format!("n{member} {}", hashes.applied_index));
                     answered += 1;
-                    let at_index = seen.entry(hashes.applied_index).or_default();
+                    let at_index = hashes_by_index.entry(hashes.applied_index).or_default();
                     at_index.insert(member, hashes);
                 }
                 Err(status) => {
                     let (code, message) = (code_name(&status), status.message());
-                    last.push(format!("n{member}: {code} \"{message}\""));
-                    // Without one: auth may have been off at the last login, and be on now.
+                    statuses.push(format!("n{member}: {code} \"{message}\""));
+                    // A missing token also needs a login: auth may have been enabled since the last attempt.
                     let needs_login = message == INVALID_TOKEN || token.is_none();
-                    refused = needs_login.then_some(member).or(refused);
+                    login_member = needs_login.then_some(member).or(login_member);
                 }
             }
         }
-        let is_whole = |(_, probes): &(&u64, &BTreeMap<u64, HashKvResponse>)| {
+        let is_complete = |(_, probes): &(&u64, &BTreeMap<u64, HashKvResponse>)| {
             members.iter().all(|member| probes.contains_key(member))
         };
-        if let Some((index, probes)) = seen.iter().find(is_whole) {
+        if let Some((index, probes)) = hashes_by_index.iter().find(is_complete) {
             for (member, hashes) in probes {
-                world.recorder.event(probed(*member, hashes));
+                context.recorder.event(probe_event(*member, hashes));
             }
-            return await_learners(world, *index, limits.service).await;
+            return await_learners(context, *index, limits.service).await;
         }
         if answered == members.len() {
-            alive = Instant::now();
+            all_responded_at = Instant::now();
         }
-        if alive.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
+        if all_responded_at.elapsed() >= limits.service || start.elapsed() >= limits.same_index {
             return Err(format!(
-                "the members were not seen at one applied index within {} s without work ({})",
+                "the members did not report the same applied index within {} s after the workload ended ({})",
                 start.elapsed().as_secs(),
-                last.join(", ")
+                statuses.join(", ")
             ));
         }
-        if let (Some(member), Some(user)) = (refused, &world.plan.liveness) {
-            token = log_in(world, member, user).await;
+        if let (Some(member), Some(user)) = (login_member, &context.plan.liveness) {
+            token = log_in(context, member, user).await;
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// Waits until every learner has applied `index`. Learners are not asked for more, because of `docs/behaviours.md`: "Until then it
-/// answers only Status and serializable reads".
-async fn await_learners(world: &World, index: u64, limit: Duration) -> Result<(), String> {
+/// Waits until every learner has applied the log entry at `index`.
+///
+/// The liveness check requires nothing else of a learner, because a learner does not serve writes before it is
+/// promoted. `docs/behaviours.md` says: "Until then it answers only Status and serializable reads".
+async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {
-        world.cluster.is_running_learner(*member) && world.recorder.applied_index(*member) < index
+        context.cluster.is_running_learner(*member)
+            && context.recorder.applied_index(*member) < index
     };
-    while let Some(learner) = (1..=world.cluster.size()).find(lags) {
+    while let Some(learner) = (1..=context.cluster.size()).find(lags) {
         if start.elapsed() >= limit {
             let seconds = limit.as_secs();
             return Err(format!(
-                "the learner n{learner} has not applied index {index} {seconds} s after the voters"
+                "learner n{learner} did not apply log index {index} within {seconds} s after the voters had applied it"
             ));
         }
-        sleep(PAUSE).await;
+        sleep(RETRY_DELAY).await;
     }
     Ok(())
 }
 
-fn prober(world: &Arc<World>) -> Caller {
-    world.caller("liveness", None)
+fn hash_client(context: &Arc<RunContext>) -> RecordingClient {
+    context.new_client("liveness", None)
 }
 
-type Asked = (u64, Caller, Result<HashKvResponse, Status>);
+type HashResponse = (u64, RecordingClient, Result<HashKvResponse, Status>);
 
-/// Asks every member for its hashes, each over connections of its own.
-fn ask_all(
-    callers: impl Iterator<Item = (u64, Caller)>,
-    token: Option<&Token>,
+/// Spawns one task per member that requests the hashes of that member's state. Each task uses its own connections.
+fn request_hashes(
+    callers: impl Iterator<Item = (u64, RecordingClient)>,
+    token: Option<&ClientToken>,
     timeout: Duration,
-) -> Vec<JoinHandle<Asked>> {
-    let asked = callers.map(|(member, mut caller)| {
+) -> Vec<JoinHandle<HashResponse>> {
+    let tasks = callers.map(|(member, mut caller)| {
         let token = token.cloned();
         tokio::spawn(async move {
             let hashes = caller.hashes(member, token.as_ref(), timeout).await;
             (member, caller, hashes)
         })
     });
-    asked.collect()
+    tasks.collect()
 }
 
-async fn log_in(world: &Arc<World>, member: u64, user: &Liveness) -> Option<Token> {
-    let is_signed = world.plan.cluster.signed_tokens.is_some();
-    let op = if is_signed {
+async fn log_in(
+    context: &Arc<RunContext>,
+    member: u64,
+    user: &LivenessCheck,
+) -> Option<ClientToken> {
+    let uses_jwt = context.plan.cluster.signed_tokens.is_some();
+    let op = if uses_jwt {
         Op::AuthStatus {}
     } else {
-        login(user)
+        login_op(user)
     };
-    let call = Call {
+    let call = CallParams {
         member,
         op: &op,
         token: None,
-        timeout: Limits::of(&world.plan).call,
+        timeout: LivenessCheckTimeouts::of(&context.plan).call,
     };
-    let mut prober = prober(world);
-    if is_signed {
-        // One token for all members, whose clocks may differ by more than a login's lives.
-        prober.issue(call, &issue(user)).await.token
+    let mut client = hash_client(context);
+    if uses_jwt {
+        // Sign one long-lived JWT for all members, because their clocks may differ by more than the TTL of a login's
+        // JWT.
+        client.issue(call, &jwt_params(user)).await.token
     } else {
-        prober.call(call).await.token
+        client.call(call).await.token
     }
 }
 
-fn issue(user: &Liveness) -> Issue {
-    Issue {
+fn jwt_params(user: &LivenessCheck) -> ExternalJwt {
+    ExternalJwt {
         user: user.user.clone(),
         ttl_s: ISSUED_TTL_S,
-        ..Issue::default()
+        ..ExternalJwt::default()
     }
 }
 
-fn login(user: &Liveness) -> Op {
+fn login_op(user: &LivenessCheck) -> Op {
     Op::Login {
         user: user.user.as_str().into(),
         password: user.password.as_str().into(),
     }
 }
 
-fn probed(member: u64, hashes: &HashKvResponse) -> What {
+fn probe_event(member: u64, hashes: &HashKvResponse) -> What {
     What::Probe {
         member,
         index: hashes.applied_index,

@@ -1,5 +1,5 @@
-//! The log of a run, on virtual time. It goes to stderr, belongs to the run's own thread, and changes nothing: the trace
-//! hash is the same with and without it.
+//! Logging for a run, with timestamps in virtual time. The subscriber writes to stderr and is installed only on the
+//! run's thread. Logging does not affect the run: the trace hash is the same with and without it.
 
 use madsim::time::TimeHandle;
 use std::fmt;
@@ -11,10 +11,10 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::layer::SubscriberExt as _;
 
-/// Prints the virtual time since the start of the run.
-struct VirtualTime;
+/// Log timestamp formatter that prints the virtual time since the start of the run.
+struct VirtualTimeFormatter;
 
-impl FormatTime for VirtualTime {
+impl FormatTime for VirtualTimeFormatter {
     fn format_time(&self, writer: &mut Writer<'_>) -> fmt::Result {
         match TimeHandle::try_current() {
             Some(time) => write!(writer, "[{:>12.6}]", time.elapsed().as_secs_f64()),
@@ -23,10 +23,10 @@ impl FormatTime for VirtualTime {
     }
 }
 
-/// Checks what `--log-level` or `RUST_LOG` says: a level, or directives such as `gatehouse=debug,raft=info`.
+/// Validates the value of `--log-level` or `RUST_LOG`: a level, or directives such as `gatehouse=debug,raft=info`.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns the parser's message if `directives` is malformed.
 pub fn check(directives: &str) -> Result<(), String> {
     targets(directives).map(drop)
 }
@@ -37,16 +37,19 @@ fn targets(directives: &str) -> Result<Targets, String> {
         .map_err(|error: tracing_subscriber::filter::ParseError| error.to_string())
 }
 
-/// A subscriber that writes to stderr. Make it outside the simulation's thread: its own tables must not take part in
-/// the order in which that thread seeds hash tables.
+/// Creates a log subscriber that writes to stderr.
+///
+/// Call this function outside the simulation thread. The subscriber contains hash tables, and each new hash table
+/// changes the random seeds of those that the same thread creates later. On the simulation thread, that would affect
+/// the run.
 pub fn to_stderr(directives: &str) -> Dispatch {
-    to(directives, || Lossy(std::io::stderr()))
+    to(directives, || ErrorIgnoringWriter(std::io::stderr()))
 }
 
-/// Drops what cannot be written: a log that nobody reads any more must not change what happens.
-struct Lossy<W>(W);
+/// Writer that ignores I/O errors, so that a closed log pipe cannot affect a run.
+struct ErrorIgnoringWriter<W>(W);
 
-impl<W: Write> Write for Lossy<W> {
+impl<W: Write> Write for ErrorIgnoringWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         let _ = self.0.write_all(bytes);
         Ok(bytes.len())
@@ -58,53 +61,56 @@ impl<W: Write> Write for Lossy<W> {
     }
 }
 
-/// A subscriber that writes to `writer`.
+/// Creates a log subscriber that writes to `writer`, filtered by `directives`.
 pub fn to<W>(directives: &str, writer: W) -> Dispatch
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
     let lines = tracing_subscriber::fmt::layer()
-        .with_timer(VirtualTime)
+        .with_timer(VirtualTimeFormatter)
         .with_ansi(false)
         .with_writer(writer);
-    // What `check` would have refused shows nothing.
+    // Invalid directives, which `check` rejects, disable all output.
     let targets = targets(directives).unwrap_or_default();
     Dispatch::new(tracing_subscriber::registry().with(lines).with(targets))
 }
 
-/// How the simulated runtime's panic begins when the run's time is over.
-pub(crate) const TIME_IS_OVER: &str = "time limit exceeded";
+/// Prefix of madsim's panic message when a run exceeds its virtual time limit.
+pub(crate) const TIME_LIMIT_PANIC: &str = "time limit exceeded";
 
-/// How it begins when everybody waits and nothing can happen any more.
-pub(crate) const NOTHING_CAN_HAPPEN: &str = "no events";
+/// Prefix of madsim's panic message on a deadlock, when all tasks are blocked and no timer is pending.
+pub(crate) const DEADLOCK_PANIC: &str = "no events";
 
-/// Whether the simulated runtime itself ended the run.
-fn is_the_runtimes(panic: &str) -> bool {
-    panic.starts_with(TIME_IS_OVER) || panic.starts_with(NOTHING_CAN_HAPPEN)
+/// Whether `panic` is one of the two panic messages with which madsim aborts a run: one for an exceeded time limit, and
+/// one for a deadlock.
+fn is_runtime_abort(panic: &str) -> bool {
+    panic.starts_with(TIME_LIMIT_PANIC) || panic.starts_with(DEADLOCK_PANIC)
 }
 
-/// Replaces the panic message by one line with the virtual time: inside a run, file and line of a panic say less than the
-/// moment, and the whole report follows with the verdict.
+/// Installs a panic hook for simulations. The hook prints a panic as a single line that includes the virtual time.
+///
+/// One line is enough, because the full report follows with the verdict. The virtual time is included because it helps
+/// more than the source location does. A panic outside a simulation is passed to the previous hook.
 pub fn report_panics() {
-    let usual = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match TimeHandle::try_current() {
-        // The runtime's way of saying that a run is not over in time, or never will be: the verdict says it better.
-        Some(_) if panic.payload_as_str().is_some_and(is_the_runtimes) => {}
+        // madsim panics to signal a time limit or a deadlock. The verdict reports both more clearly.
+        Some(_) if panic.payload_as_str().is_some_and(is_runtime_abort) => {}
         Some(time) => {
             let thread = std::thread::current();
             let name = thread.name().unwrap_or("run");
-            let at = panic
+            let location = panic
                 .location()
                 .map(ToString::to_string)
                 .unwrap_or_default();
             let text = panic.payload_as_str().unwrap_or("no message");
-            // Nothing can be done about a stderr that is gone.
+            // There is no way to report a failure to write to stderr.
             let _ = writeln!(
                 std::io::stderr(),
-                "{name}: panic at {:.6} s virtual time, {at}: {text}",
+                "{name}: panic at {:.6} s virtual time, {location}: {text}",
                 time.elapsed().as_secs_f64()
             );
         }
-        None => usual(panic),
+        None => previous_hook(panic),
     }));
 }

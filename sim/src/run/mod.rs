@@ -1,103 +1,122 @@
-//! One run: a plan and a seed, on a thread of its own, to a verdict.
+//! Executes one run: simulates a plan with a seed on a dedicated thread, and returns the verdict.
 //!
-//! A run is a safety phase (clients work, faults strike), a healing, and a liveness phase. Then the judge reads the
-//! history; what the run itself noticed (a panic, no progress, too little seen) comes after the judge's objections.
+//! A run starts with a safety phase, in which clients make calls while faults are injected. All faults are then healed,
+//! and a liveness phase checks that the cluster serves requests again. Finally the checker reads the recorded history.
+//! A violation that the checker finds takes precedence over failures that the simulator detects itself (a panic, no
+//! progress, insufficient coverage).
 
 mod batch;
 mod cluster;
+mod context;
 mod credentials;
-mod expect;
+mod delay_windows;
+mod expectations;
 mod faults;
 mod health;
 mod liveness;
 pub mod log_lines;
 mod recorder;
-mod window_passages;
-mod world;
 
-pub use batch::{Work, run_all, run_each};
+pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
 
-use cluster::{Cluster, travel};
-use expect::{Seen, longest_gap};
+use cluster::{SimulatedCluster, latency_range};
+use context::RunContext;
+use delay_windows::InjectedDelayTracker;
+use expectations::{CallOutcomeCounts, longest_gap};
 use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
-use gatehouse_clients::labels::Labels;
+use gatehouse_clients::labels::StepLabels;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::Staleness;
 use gatehouse_judge::marks;
-use gatehouse_judge::marks::Marks;
+use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::record::{Header, History, What};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
-use log_lines::{NOTHING_CAN_HAPPEN, TIME_IS_OVER};
-use recorder::{EVENTS_MAX, Record, Recorder, StopReason};
+use log_lines::{DEADLOCK_PANIC, TIME_LIMIT_PANIC};
+use recorder::{EVENTS_MAX, HistoryRecorder, MemberStopReason, RecordedRun};
 use std::any::Any;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tracing::Dispatch;
-use window_passages::Passages;
-use world::World;
 
-/// Stack of the thread that simulates: the whole cluster runs on it, deep futures included.
+pub use crate::deprecated::run::*;
+
+/// Stack size of the simulation thread. The whole cluster runs on it, including deeply nested futures.
 const SIMULATION_STACK: usize = 8 << 20;
 
-/// Stack of the thread that judges: its search goes deep.
-const JUDGE_STACK: usize = 64 << 20;
+/// Stack size of the checker thread. The checker's linearizability search recurses deeply.
+const CHECKER_STACK: usize = 64 << 20;
 
-/// What a run depends on besides plan and seed. None of it but the bug may change the trace hash.
+/// Settings of a simulation run, apart from its plan and seed.
+///
+/// Only the field `bug` may change what happens in the run. The other fields must not affect the run's events or its
+/// trace hash (the hash of those events).
 #[derive(Clone, Default)]
-pub struct Options {
-    /// The planted bug; the plan's own with `None`.
+pub struct RunOptions {
+    /// Planted bug to enable. With `None`, the plan's own bug is used, if it has one.
     pub bug: Option<Bug>,
-    /// Leaves the scenario's own expectations out, so that only the properties judge.
+    /// Whether to ignore the expectations that are specific to the scenario. If this is true, only the general
+    /// properties are checked, which apply to every run.
     pub general: bool,
-    /// Judges by the members' records alone, and keeps no messages between them, for whoever makes many runs and reads no
-    /// explanation.
+    /// Whether to check the run's history in the checker's fast mode. That mode relies on the events that the members
+    /// report, and skips the linearizability search. The raft messages of the run are not recorded either.
+    ///
+    /// Use it when you execute many runs and need no explanation of a failure.
     pub brief: bool,
-    /// Keeps the lines of the trace, to see where two of them part.
+    /// Whether to keep a readable trace of the run, with one line of text for every input to the trace hash (the hash
+    /// of the run's events). Comparing two such traces shows where two runs diverge.
     pub keep_trace: bool,
-    /// Where the log goes, if anywhere.
+    /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
 }
 
-/// The commit that this program was built from, as [`Header::commit`] has it: one build, plan and seed are one run, so
-/// whoever repeats a run needs it. The trace hash does not cover it.
+/// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
+///
+/// To reproduce a run, you need the same commit as well as the same plan and seed. The commit is not an input to the
+/// trace hash (the hash of a run's events).
 pub const COMMIT: Option<&str> = option_env!("GATEHOUSE_COMMIT");
 
-/// A run that is over.
+/// Result of a finished run, with its verdict and history.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct FinishedRun {
     /// Name of the plan.
     pub scenario: String,
-    /// Number that decided everything the plan left open.
+    /// Seed from which all random choices of the run were derived.
     pub seed: u64,
-    /// Slug of the planted bug, if one was on.
+    /// Slug of the planted bug, if one was enabled.
     pub bug: Option<&'static str>,
-    /// Whether anything was wrong, by the judge or by the run itself.
+    /// Verdict of the run. It comes from the history checker, or from the simulator if the simulator noticed a failure
+    /// itself.
     pub verdict: Verdict,
-    /// Hash over everything that happened.
+    /// Hash of all events of the run. Two runs with the same plan and seed must have the same hash.
     pub trace_hash: u64,
-    /// Calls that clients made.
+    /// Number of calls that the clients made.
     pub ops: u64,
     /// Virtual time of the last event.
     pub virtual_time: Duration,
-    /// Real time, judging included.
+    /// Real duration of the run, including the checker.
     pub wall_time: Duration,
-    /// What went into the hash, a line each, if it was to be kept.
+    /// Readable trace of the run, with one line of text for each input to the trace hash (the hash of the run's
+    /// events). It is empty unless the option `keep_trace` was set.
     pub trace: Vec<String>,
-    /// How often each named window was passed, and each mark of [`marks`] is in the history.
-    pub marks: Marks,
-    /// How long revocations took to reach every member, as far as local reads showed it.
+    /// Counters that show what the run exercised. There is one for each delay window (a point in the server where a
+    /// delay can be added), and one for each coverage point (a rare situation listed in [`marks`]). Each counts how
+    /// often the run reached that point.
+    pub marks: CoverageCounts,
+    /// Measures how long a caller could still make serializable reads on a lagging member after the caller's access had
+    /// been revoked.
     pub staleness: Staleness,
-    /// All that the judge has read.
+    /// Recorded history of the run, which is the checker's input.
     pub history: History,
 }
 
-impl Run {
-    /// Whether the judge found the planted bug: an objection of a property, not a crash and not a lack of progress.
+impl FinishedRun {
+    /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a
+    /// property. A run that only panicked or stopped making progress does not count.
     pub fn found_bug(&self) -> bool {
         self.bug.is_some()
             && self.verdict.kind == VerdictKind::Violation
@@ -105,37 +124,39 @@ impl Run {
     }
 }
 
-/// Names of what a run itself objects to, where a property of the judge would stand.
+/// Value of a verdict's `property` field if the run panicked. That field usually holds the id of a checker property,
+/// such as `P6`. For some failures that the simulator detects itself, it holds a word like this one instead.
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const DURABILITY: &str = "P11";
 const SCENARIO: &str = "scenario";
 const COVERAGE: &str = "coverage";
 
-/// How the simulation ended, if it came to its end.
-struct Ended {
+/// Results of two phases of a simulation that ran to its end: the initial setup of the cluster, and the final check
+/// that the cluster serves requests again (the liveness check).
+struct SetupAndLivenessResults {
     setup: Result<(), SetupFailure>,
-    liveness: Result<(), liveness::Failure>,
+    liveness: Result<(), liveness::LivenessFailure>,
 }
 
-/// Runs `plan` with `seed`.
-pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
+/// Simulates `plan` with `seed`, checks the history, and returns the result.
+pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     syscall_shim::install();
     let start = Instant::now();
-    let planned = || {
+    let plan_bug = || {
         plan.bug
             .as_deref()
             .and_then(|slug| Bug::named(slug).first().copied())
     };
-    let bug = options.bug.or_else(planned);
-    let recorder = Recorder::default();
+    let bug = options.bug.or_else(plan_bug);
+    let recorder = HistoryRecorder::default();
     if options.keep_trace {
         recorder.keep_trace();
     }
     if !options.brief {
         recorder.keep_messages();
     }
-    let (ended, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
+    let (phase_results, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut header = Header::new(&plan.name, plan.cluster.machines());
@@ -146,23 +167,23 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     header.signed = plan.signed_rules();
     header.retention = plan.cluster.retention;
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
-    let own = own_objection(plan, &ended, &record);
-    let unmet = unmet(options, &record);
+    let run_failure = simulator_failure(plan, &phase_results, &record);
+    let step_failure = unmet_step_expectation(options, &record);
     let mut history = record.into_history(header);
-    history.events.push(history.ending(own.as_ref()));
+    history.events.push(history.ending(run_failure.as_ref()));
     marks.extend(marks::count(&history));
     let Judgement {
-        verdict: judged,
+        verdict: checker_verdict,
         staleness,
-    } = judged(&history, options.brief);
-    let verdict = match judged.kind {
-        VerdictKind::Violation => judged,
-        _ => own
-            .or(unmet)
-            .or_else(|| own_expectations(plan, options, &history, &marks))
-            .unwrap_or(judged),
+    } = run_checker(&history, options.brief);
+    let verdict = match checker_verdict.kind {
+        VerdictKind::Violation => checker_verdict,
+        _ => run_failure
+            .or(step_failure)
+            .or_else(|| unmet_run_expectation(plan, options, &history, &marks))
+            .unwrap_or(checker_verdict),
     };
-    Run {
+    FinishedRun {
         scenario: plan.name.clone(),
         seed,
         bug: bug.map(Bug::slug),
@@ -178,31 +199,32 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &Options) -> Run {
     }
 }
 
-/// Simulates on a fresh thread: thread-local generators and hash tables of an earlier run would shift this one.
+/// Runs the simulation on a fresh thread. On a reused thread, the thread-local RNGs and hash tables left by an earlier
+/// run would affect this run.
 fn simulate(
     plan: &Arc<Plan>,
     seed: u64,
     bug: Option<Bug>,
     log: Option<Dispatch>,
-    recorder: &Recorder,
-) -> (thread::Result<Ended>, Marks) {
-    let (marked, marks) = std::sync::mpsc::channel();
+    recorder: &HistoryRecorder,
+) -> (thread::Result<SetupAndLivenessResults>, CoverageCounts) {
+    let (tracker_sender, marks) = std::sync::mpsc::channel();
     let (plan, recorder) = (Arc::clone(plan), recorder.clone());
     let simulation = move || {
         plant(bug);
-        let passages = Passages::install(&plan, seed, recorder.clone());
-        // The receiver outlives the thread.
-        let _ = marked.send(passages.clone());
-        recorder.watch_mail();
+        let tracker = InjectedDelayTracker::install(&plan, seed, recorder.clone());
+        // The send cannot fail, because the receiver outlives the thread.
+        let _ = tracker_sender.send(tracker.clone());
+        recorder.observe_messages();
         let mut config = madsim::Config::default();
-        config.net.send_latency = travel(plan.network.latency_ms);
+        config.net.send_latency = latency_range(plan.network.latency_ms);
         config.net.packet_loss_rate = plan.network.loss;
         let simulate = || {
             let mut runtime = madsim::runtime::Runtime::with_seed_and_config(seed, config);
             runtime.set_time_limit(Duration::from_millis(plan.limit_ms));
-            runtime.block_on(phases(plan, seed, recorder, passages))
+            runtime.block_on(run_phases(plan, seed, recorder, tracker))
         };
-        // The runtime is made under the log, since it makes spans that later ones belong to.
+        // The runtime is created with the subscriber installed, because it opens the parent spans of later spans.
         match log {
             Some(log) => tracing::dispatcher::with_default(&log, simulate),
             None => simulate(),
@@ -211,52 +233,62 @@ fn simulate(
     let thread = thread::Builder::new()
         .name(format!("seed-{seed}"))
         .stack_size(SIMULATION_STACK);
-    let ended = match thread.spawn(simulation) {
+    let phase_results = match thread.spawn(simulation) {
         Ok(running) => running.join(),
-        Err(error) => {
-            Err(Box::new(format!("no thread for the simulation: {error}")) as Box<dyn Any + Send>)
-        }
+        Err(error) => Err(
+            Box::new(format!("cannot start the simulation thread: {error}")) as Box<dyn Any + Send>,
+        ),
     };
     let marks = marks
         .try_recv()
-        .map(|passages| passages.marks())
+        .map(|tracker| tracker.hit_counts())
         .unwrap_or_default();
-    (ended, marks)
+    (phase_results, marks)
 }
 
-async fn phases(plan: Arc<Plan>, seed: u64, recorder: Recorder, passages: Passages) -> Ended {
-    let world = Arc::new(World {
-        cluster: Cluster::boot(&plan, seed, &recorder),
-        labels: Labels::new(&plan),
+async fn run_phases(
+    plan: Arc<Plan>,
+    seed: u64,
+    recorder: HistoryRecorder,
+    tracker: InjectedDelayTracker,
+) -> SetupAndLivenessResults {
+    let context = Arc::new(RunContext {
+        cluster: SimulatedCluster::boot(&plan, seed, &recorder),
+        labels: StepLabels::new(&plan),
         plan,
         seed,
         recorder,
     });
-    let clients = world.cluster.clients().clone();
-    let setup = clients.spawn(client::set_up(world.site())).await;
+    let clients = context.cluster.clients().clone();
+    let setup = clients
+        .spawn(client::set_up(context.client_environment()))
+        .await;
     let setup = setup.unwrap_or_else(|error| Err(SetupFailure::Stuck(error.to_string())));
     if setup.is_ok() {
-        safety(&world).await;
+        run_safety_phase(&context).await;
     }
-    world.cluster.heal();
-    passages.heal().await;
-    world.recorder.event(What::Healed);
+    context.cluster.heal();
+    tracker.heal().await;
+    context.recorder.event(What::Healed);
     let liveness = if setup.is_ok() {
-        liveness::prove(&world).await
+        liveness::check(&context).await
     } else {
         Ok(())
     };
-    world.recorder.facts(&world.cluster.facts());
-    world.recorder.facts(&[madsim::rand::random()]);
-    world.cluster.switch_off().await;
-    Ended { setup, liveness }
+    context
+        .recorder
+        .add_to_trace(&context.cluster.io_counters());
+    context.recorder.add_to_trace(&[madsim::rand::random()]);
+    context.cluster.shut_down().await;
+    SetupAndLivenessResults { setup, liveness }
 }
 
-/// Clients work and faults strike, until every client is done.
-async fn safety(world: &Arc<World>) {
-    let faults = faults::start(world);
-    let machine = world.cluster.clients();
-    let planned = world.plan.clients.iter().enumerate();
+/// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
+/// finished.
+async fn run_safety_phase(context: &Arc<RunContext>) {
+    let faults = faults::start(context);
+    let machine = context.cluster.clients();
+    let planned = context.plan.clients.iter().enumerate();
     let named = planned.flat_map(|(planned, client)| {
         let names = client.names().into_iter();
         names.map(move |name| (planned, name))
@@ -264,11 +296,16 @@ async fn safety(world: &Arc<World>) {
     let clients: Vec<_> = (1..)
         .zip(named)
         .map(|(number, (planned, name))| {
-            machine.spawn(client::run(world.site(), planned, name, number))
+            machine.spawn(client::run(
+                context.client_environment(),
+                planned,
+                name,
+                number,
+            ))
         })
         .collect();
     for client in clients {
-        // Nothing aborts a client, and one that panics ends the whole simulation.
+        // The result can be ignored: clients are never aborted, and a client's panic ends the whole simulation.
         let _ = client.await;
     }
     for fault in faults {
@@ -276,141 +313,160 @@ async fn safety(world: &Arc<World>) {
     }
 }
 
-/// What the run itself noticed, whatever the scenario expects.
-fn own_objection(plan: &Plan, ended: &thread::Result<Ended>, record: &Record) -> Option<Verdict> {
-    let ended = match ended {
-        Ok(ended) => ended,
-        Err(payload) => return Some(panicked(plan, payload.as_ref())),
+/// Returns a verdict if the simulator itself noticed a failure during the run, such as a panic or a cluster that made
+/// no progress. This function does not run the history checker, and it does not check the expectations in the scenario
+/// file.
+fn simulator_failure(
+    plan: &Plan,
+    phase_results: &thread::Result<SetupAndLivenessResults>,
+    record: &RecordedRun,
+) -> Option<Verdict> {
+    let phase_results = match phase_results {
+        Ok(phase_results) => phase_results,
+        Err(payload) => return Some(panic_verdict(plan, payload.as_ref())),
     };
-    if let Some(sentence) = &record.votes.forgotten {
-        return Some(objection(
+    if let Some(sentence) = &record.votes.first_lost_vote {
+        return Some(failure_verdict(
             VerdictKind::Violation,
             DURABILITY,
             sentence.clone(),
         ));
     }
-    if let Some((member, stop, cause)) = record.stopped.first() {
-        let sentence = format!("n{member} stopped by itself: {cause}");
+    if let Some((member, stop, cause)) = record.unexpected_stops.first() {
+        let sentence = format!("n{member} stopped unexpectedly: {cause}");
         return Some(match stop {
-            // Nothing but time and power cuts has touched its disk, so the member has not kept what it promised to keep.
-            StopReason::Store => objection(VerdictKind::Violation, DURABILITY, sentence),
-            StopReason::Disk | StopReason::Other => {
-                objection(VerdictKind::Stuck, PROGRESS, sentence)
+            // The disk suffered nothing but delays and power losses, so an inconsistent store is a durability
+            // violation.
+            MemberStopReason::Store => {
+                failure_verdict(VerdictKind::Violation, DURABILITY, sentence)
+            }
+            MemberStopReason::Disk | MemberStopReason::Other => {
+                failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
             }
         });
     }
     if let Some(violation) = health::check(plan, &record.events) {
         return Some(violation);
     }
-    match &ended.setup {
+    match &phase_results.setup {
         Ok(()) => {}
         Err(SetupFailure::Refused(sentence)) => {
-            return Some(objection(VerdictKind::Undecided, "setup", sentence.clone()));
+            return Some(failure_verdict(
+                VerdictKind::Undecided,
+                "setup",
+                sentence.clone(),
+            ));
         }
         Err(SetupFailure::Stuck(sentence)) => {
             let mut sentence = sentence.clone();
             if !plan.windows.is_empty() {
-                sentence.push_str("; the plan's windows delay the set-up too");
+                sentence.push_str("; note that the delays in the plan's [[window]] sections also apply during setup");
             }
-            return Some(no_progress(plan, sentence));
+            return Some(no_progress_verdict(plan, sentence));
         }
     }
-    match &ended.liveness {
+    match &phase_results.liveness {
         Ok(()) => {}
-        Err(liveness::Failure::Late(sentence)) => {
-            return Some(no_progress(plan, sentence.clone()));
+        Err(liveness::LivenessFailure::TimedOut(sentence)) => {
+            return Some(no_progress_verdict(plan, sentence.clone()));
         }
-        Err(liveness::Failure::NoRoom) => {
+        Err(liveness::LivenessFailure::TokenLimitReached) => {
             let sentence = format!(
-                "the final check needs a token for each member, and tokens.total_max = {} leaves no room for them",
+                "the liveness check needs one token per member, but tokens.total_max = {} is too low",
                 plan.tokens.total_max
             );
-            return Some(objection(VerdictKind::Undecided, PROGRESS, sentence));
+            return Some(failure_verdict(VerdictKind::Undecided, PROGRESS, sentence));
         }
     }
     if record.overflowed {
-        let sentence = format!("more than {EVENTS_MAX} events");
-        return Some(objection(VerdictKind::Undecided, "history", sentence));
+        let sentence =
+            format!("the run recorded more than {EVENTS_MAX} events, which is too many to check");
+        return Some(failure_verdict(VerdictKind::Undecided, "history", sentence));
     }
     None
 }
 
-/// The verdict on a cluster that did not serve although no fault was in force.
-fn no_progress(plan: &Plan, sentence: String) -> Verdict {
+/// Returns the verdict for a cluster that did not serve requests although no fault was active.
+fn no_progress_verdict(plan: &Plan, sentence: String) -> Verdict {
     let round_trip_ms = plan.network.latency_ms.low + plan.network.latency_ms.high;
     if 2 * round_trip_ms > plan.cluster.election_ms {
         // `docs/server.md`: "A cluster whose round trips take more than half of the election timeout may never keep a leader."
-        let sentence =
-            format!("{sentence}; election_ms is too short for round trips of {round_trip_ms} ms");
-        objection(VerdictKind::Undecided, PROGRESS, sentence)
+        let sentence = format!(
+            "{sentence}; the plan's election timeout (election_ms) is too short for network round trips of \
+             {round_trip_ms} ms"
+        );
+        failure_verdict(VerdictKind::Undecided, PROGRESS, sentence)
     } else if plan.is_healthy() {
-        objection(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)
+        failure_verdict(VerdictKind::Violation, health::SLOW_PROGRESS, sentence)
     } else {
-        objection(VerdictKind::Stuck, PROGRESS, sentence)
+        failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
     }
 }
 
-/// The first answer that a step of the scenario does not expect.
-fn unmet(options: &Options, record: &Record) -> Option<Verdict> {
-    match record.unmet.first() {
+/// Returns a violation if a call had a different outcome than its step in the plan expects (the step's `expect` field).
+/// Only the first such call is reported.
+fn unmet_step_expectation(options: &RunOptions, record: &RecordedRun) -> Option<Verdict> {
+    match record.unmet_expectations.first() {
         Some((call, sentence)) if !options.general => Some(Verdict {
             calls: vec![*call],
-            ..objection(VerdictKind::Violation, SCENARIO, sentence.clone())
+            ..failure_verdict(VerdictKind::Violation, SCENARIO, sentence.clone())
         }),
         _ => None,
     }
 }
 
-/// A run that ended in a panic: no progress if the runtime itself gave up, a violation if the server or the harness broke.
-fn panicked(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
+/// Returns the verdict for a run that panicked. The verdict is "stuck" if madsim panicked because of its time limit or
+/// a deadlock, and "violation" if the server or the simulator's own code panicked.
+fn panic_verdict(plan: &Plan, payload: &(dyn Any + Send)) -> Verdict {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text
         .or_else(|| payload.downcast_ref::<&str>().copied())
         .unwrap_or("a panic without a message");
-    if text.starts_with(TIME_IS_OVER) {
+    if text.starts_with(TIME_LIMIT_PANIC) {
         let sentence = format!(
-            "the run was not over after {} ms of virtual time",
+            "the run did not finish within {} ms of virtual time",
             plan.limit_ms
         );
-        objection(VerdictKind::Stuck, PROGRESS, sentence)
-    } else if text.starts_with(NOTHING_CAN_HAPPEN) {
-        objection(
+        failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
+    } else if text.starts_with(DEADLOCK_PANIC) {
+        failure_verdict(
             VerdictKind::Stuck,
             PROGRESS,
-            "everybody waits and nothing will ever happen".to_owned(),
+            "deadlock: all tasks are blocked and no timer is pending".to_owned(),
         )
     } else {
-        objection(VerdictKind::Violation, PANIC, format!("panic: {text}"))
+        failure_verdict(VerdictKind::Violation, PANIC, format!("panic: {text}"))
     }
 }
 
-/// What the scenario expects of a run to which nobody else objects.
-fn own_expectations(
+/// Checks a run against the `[expect]` section of its scenario file. Returns a failing verdict if an expectation is not
+/// met, and `None` otherwise. This check is made only if the run has not failed for another reason.
+fn unmet_run_expectation(
     plan: &Plan,
-    options: &Options,
+    options: &RunOptions,
     history: &History,
-    marks: &Marks,
+    marks: &CoverageCounts,
 ) -> Option<Verdict> {
-    if let Some(most) = plan.expect.max_gap_ms.filter(|_| !options.general)
+    if let Some(max_gap_ms) = plan.expect.max_gap_ms.filter(|_| !options.general)
         && let Some(gap) = longest_gap(plan, history)
-        && gap.lasted > Duration::from_millis(most)
+        && gap.duration > Duration::from_millis(max_gap_ms)
     {
         let sentence = format!(
-            "client \"{}\" got no answer for {} ms from call {} on; the scenario allows {most} ms",
+            "client \"{}\" got no definite response for {} ms, starting at call {}; the scenario allows {max_gap_ms} ms",
             gap.client,
-            gap.lasted.as_millis(),
+            gap.duration.as_millis(),
             gap.call
         );
         return Some(Verdict {
             calls: vec![gap.call],
-            ..objection(VerdictKind::Stuck, PROGRESS, sentence)
+            ..failure_verdict(VerdictKind::Stuck, PROGRESS, sentence)
         });
     }
-    let shortfall = Seen::count(plan, history).shortfall(&plan.expect, marks)?;
-    Some(objection(VerdictKind::Undecided, COVERAGE, shortfall))
+    let shortfall = CallOutcomeCounts::count(plan, history).shortfall(&plan.expect, marks)?;
+    Some(failure_verdict(VerdictKind::Undecided, COVERAGE, shortfall))
 }
 
-fn objection(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
+fn failure_verdict(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
     Verdict {
         kind,
         property: Some(property.to_owned()),
@@ -420,22 +476,23 @@ fn objection(kind: VerdictKind, property: &str, sentence: String) -> Verdict {
     }
 }
 
-/// The judge's verdict and figures, on a thread with room for its search. A judge that panics has not decided.
-fn judged(history: &History, brief: bool) -> Judgement {
-    let judge = if brief { assess_briefly } else { assess };
+/// Runs the checker on a thread whose stack is large enough for the linearizability search. If the checker panics, the
+/// verdict is "undecided".
+fn run_checker(history: &History, brief: bool) -> Judgement {
+    let check = if brief { assess_briefly } else { assess };
     let failed = |sentence: String| Judgement {
-        verdict: objection(VerdictKind::Undecided, "judge", sentence),
+        verdict: failure_verdict(VerdictKind::Undecided, "judge", sentence),
         staleness: Staleness::default(),
     };
     thread::scope(|scope| {
         let thread = thread::Builder::new()
             .name("judge".to_owned())
-            .stack_size(JUDGE_STACK);
-        match thread.spawn_scoped(scope, || judge(history)) {
-            Ok(judging) => judging
+            .stack_size(CHECKER_STACK);
+        match thread.spawn_scoped(scope, || check(history)) {
+            Ok(handle) => handle
                 .join()
-                .unwrap_or_else(|_| failed("the judge panicked; see stderr".to_owned())),
-            Err(error) => failed(format!("no thread for the judge: {error}")),
+                .unwrap_or_else(|_| failed("the checker panicked; see stderr".to_owned())),
+            Err(error) => failed(format!("cannot start the checker thread: {error}")),
         }
     })
 }

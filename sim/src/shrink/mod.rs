@@ -1,44 +1,52 @@
-//! Makes a failing plan smaller, for as long as a run of it still fails in the same way: the largest cuts first, then ever
-//! smaller ones, and what is left is made plainer. What a reader finds then is what the failure needs, and little else.
+//! Minimises a failing plan while preserving its failure.
 //!
-//! A cut shifts what the seed draws, so that a race may be missed by the same seed and still be there. Each smaller plan is
-//! therefore tried with a few seeds, first with one and later, when runs are short, with more; the plan keeps the one that
-//! fails.
+//! The minimiser first removes large chunks of the plan, then ever smaller ones, and then simplifies what is left. The
+//! result contains little more than is needed to cause the failure.
+//!
+//! Removing a part of the plan shifts the random values that a seed produces, so the same seed may miss a race that
+//! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
+//! The minimised plan stores the seed with which it fails.
 
-mod cuts;
-mod plainer;
-mod way;
+mod removal;
+mod signature;
+mod simplification;
 
 #[cfg(test)]
 mod tests;
 
-use crate::run::{self, Options, Run, Work, run_each};
-use gatehouse_clients::plan::{Expect, Plan};
+use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
+use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_judge::verdict::VerdictKind;
+use signature::FailureSignature;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use way::Way;
 
-/// Seeds with which a smaller plan is tried: first one, until that leads no further, then more.
-const SEEDS: [u64; 2] = [1, 5];
+pub use crate::deprecated::shrink::*;
 
-/// How long a plan is made smaller unless something else is asked for. Most need less.
+/// Number of seeds with which the minimiser runs each candidate plan, for each of its two phases. The first phase tries
+/// one seed per candidate. When that cannot make the plan any smaller, the second phase tries five.
+const SEEDS_PER_PHASE: [u64; 2] = [1, 5];
+
+/// Default time limit for minimising a plan. Most plans need less.
 pub const LONGEST: Duration = Duration::from_secs(60);
 
-/// What is left of a plan.
-pub struct Shrunk {
-    /// The plan, with the seed that fails and, if one was on, the planted bug.
+/// Result of minimising a failing plan.
+pub struct MinimisedPlan {
+    /// The minimised plan. It also records the seed with which it fails, and the planted bug if one was enabled.
     pub plan: Plan,
-    /// The run that shows it.
-    pub run: Run,
-    /// Runs that were made on the way.
+    /// Failing run of the minimised plan.
+    pub run: FinishedRun,
+    /// Number of simulation runs that the minimiser executed to test smaller plans.
     pub runs: u64,
 }
 
-/// Whether there is anything in a failing run that could be kept while the plan gets smaller. That it saw too little is no
-/// such thing: the smaller, the less.
-pub fn can_shrink(run: &Run) -> bool {
+/// Whether the plan of `run` can be minimised. This is true if the checker found a violation, if the cluster got stuck,
+/// or if the checker itself failed.
+///
+/// It is false for a run that failed only because it exercised too few situations (insufficient coverage). A smaller
+/// plan would exercise even fewer.
+pub fn can_shrink(run: &FinishedRun) -> bool {
     match run.verdict.kind {
         VerdictKind::Violation | VerdictKind::Stuck => true,
         VerdictKind::Undecided => run.verdict.property.as_deref() == Some("judge"),
@@ -46,140 +54,161 @@ pub fn can_shrink(run: &Run) -> bool {
     }
 }
 
-/// Tells whether `longest` has passed since now.
-pub fn after(longest: Duration) -> impl Fn() -> bool {
+/// Returns a closure that tests for a timeout. The closure returns `true` once `limit` has passed since `after` was
+/// called.
+pub fn after(limit: Duration) -> impl Fn() -> bool {
     let start = Instant::now();
-    move || start.elapsed() >= longest
+    move || start.elapsed() >= limit
 }
 
-/// Makes `plan` smaller, of which `run` is a failing run, with `jobs` runs at a time, until `is_over` says that there is no
-/// more time. `None` if the failure does not come again in the end: plan and seed decide a run, so that this is
-/// nondeterminism, and no smaller plan could be trusted.
+/// Minimises the failing plan `plan`, that is, searches for a smaller plan that fails in the same way. `run` is the run
+/// in which `plan` failed. The search executes `jobs` runs in parallel, and stops early once `is_out_of_time` returns
+/// `true`.
+///
+/// At the end the resulting plan is run once more, and `None` is returned if it does not fail. The same plan and seed
+/// must always give the same run. `None` therefore means that the simulator is nondeterministic, so that no minimised
+/// plan can be trusted.
 pub fn shrink(
     plan: &Plan,
-    run: Run,
-    options: &Options,
+    run: FinishedRun,
+    options: &RunOptions,
     jobs: usize,
-    is_over: &dyn Fn() -> bool,
-) -> Option<Shrunk> {
+    is_out_of_time: &dyn Fn() -> bool,
+) -> Option<MinimisedPlan> {
     let mut plan = plan.clone();
     plan.bug = run.bug.map(ToOwned::to_owned);
     plan.shows = Vec::new();
     plan.seeds = vec![run.seed];
-    // It is for runs that are "ok".
-    plan.expect = Expect {
+    // Drop the minimum counts, which apply only to passing runs.
+    plan.expect = RunExpectations {
         max_gap_ms: plan.expect.max_gap_ms,
-        ..Expect::default()
+        ..RunExpectations::default()
     };
-    let mut shrinking = Shrinking {
-        way: Way::of(&run),
+    let mut minimiser = PlanMinimiser {
+        signature: FailureSignature::of(&run),
         plan,
         run,
         options: options.clone(),
         jobs,
-        is_over,
+        is_out_of_time,
         runs: 0,
     };
-    if !is_over() {
-        shrinking.judge_briefly();
+    if !is_out_of_time() {
+        minimiser.use_brief_check_if_sufficient();
     }
-    for seeds in SEEDS {
-        while shrinking.round(seeds) {}
+    for seeds in SEEDS_PER_PHASE {
+        while minimiser.try_all_reductions(seeds) {}
     }
-    let Shrinking {
+    let PlanMinimiser {
         plan, run, runs, ..
-    } = shrinking;
-    // The explanation is for the reader, and only this run has one.
+    } = minimiser;
+    // Run the final plan with the caller's options, because the brief candidate runs have no explanation.
     let run = run::run(&Arc::new(plan.clone()), run.seed, options);
-    can_shrink(&run).then_some(Shrunk { plan, run, runs })
+    can_shrink(&run).then_some(MinimisedPlan { plan, run, runs })
 }
 
-struct Shrinking<'s> {
-    /// The smallest plan so far.
+struct PlanMinimiser<'s> {
+    /// Smallest failing plan found so far.
     plan: Plan,
-    /// A run of it, which fails.
-    run: Run,
-    /// In which way the first plan failed, and every smaller one does.
-    way: Way,
-    options: Options,
+    /// A run of `plan` in which the failure occurred.
+    run: FinishedRun,
+    /// Signature of the original failure: its kind of verdict, its violated property, and the call or message that it
+    /// concerns. A smaller plan is accepted only if its failure has the same signature.
+    signature: FailureSignature,
+    options: RunOptions,
     jobs: usize,
-    /// Asked after each run.
-    is_over: &'s dyn Fn() -> bool,
+    /// Returns `true` when the time limit is reached. Called after each run.
+    is_out_of_time: &'s dyn Fn() -> bool,
     runs: u64,
 }
 
-impl Shrinking<'_> {
-    /// Spares the search for an order of the calls, unless it is what found the failure.
-    fn judge_briefly(&mut self) {
-        let brief = Options {
+impl PlanMinimiser<'_> {
+    /// Speeds up minimisation by switching to the checker's fast mode, which skips the linearizability search. The
+    /// switch is made only if the fast mode still detects the failure.
+    fn use_brief_check_if_sufficient(&mut self) {
+        let brief = RunOptions {
             brief: true,
             ..self.options.clone()
         };
         let run = run::run(&Arc::new(self.plan.clone()), self.run.seed, &brief);
-        if self.is_same(&run) {
+        if self.has_same_failure(&run) {
             self.options = brief;
         }
     }
 
-    /// Tries every kind of cut; false if none was possible.
-    fn round(&mut self, seeds: u64) -> bool {
-        let mut smaller = false;
-        for part in cuts::PARTS {
-            let mut size = part.len(&self.plan);
+    /// Makes one pass over all ways to make the current plan smaller or simpler. Each candidate plan is run with up to
+    /// `seeds` seeds.
+    ///
+    /// Returns whether another pass is worthwhile. That is the case if this pass reduced the plan and the time limit
+    /// has not been reached.
+    fn try_all_reductions(&mut self, seeds: u64) -> bool {
+        let mut progressed = false;
+        for section in removal::SECTIONS {
+            let mut size = section.len(&self.plan);
             while size > 0 {
-                smaller |= self.pass(seeds, |plan| part.without_each(plan, size));
+                progressed |= self
+                    .adopt_failing_candidates(seeds, |plan| section.without_each_chunk(plan, size));
                 size /= 2;
             }
         }
-        for kind in plainer::KINDS {
-            smaller |= self.pass(seeds, kind);
+        for simplifier in simplification::SIMPLIFIERS {
+            progressed |= self.adopt_failing_candidates(seeds, simplifier);
         }
-        smaller && !(self.is_over)()
+        progressed && !(self.is_out_of_time)()
     }
 
-    /// Takes one smaller plan after the other, each made of the last; false if there was none.
-    fn pass(&mut self, seeds: u64, smaller: impl Fn(&Plan) -> Vec<Plan>) -> bool {
+    /// Makes the current plan smaller for as long as it still fails. `candidates` derives smaller variants from the
+    /// current plan. Each variant is run with up to `seeds` seeds, and a variant that reproduces the failure becomes
+    /// the current plan. The search continues from there until no variant is left. Returns whether the current plan was
+    /// replaced at least once.
+    fn adopt_failing_candidates(
+        &mut self,
+        seeds: u64,
+        candidates: impl Fn(&Plan) -> Vec<Plan>,
+    ) -> bool {
         let mut from = 0;
-        let mut any = false;
-        // What was cut out is gone: the next cut has moved to its place.
-        while !(self.is_over)()
-            && let Some(at) = self.first_failing(&smaller(&self.plan), from, seeds)
+        let mut progressed = false;
+        // Continue at the same index: after a removal, the next candidate has moved into that position.
+        while !(self.is_out_of_time)()
+            && let Some(at) = self.adopt_first_failing(&candidates(&self.plan), from, seeds)
         {
             from = at;
-            any = true;
+            progressed = true;
         }
-        any
+        progressed
     }
 
-    /// Goes on with the first of `plans`, from number `from` on, that fails as well, and gives its number.
-    fn first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
-        let sound = plans.iter().enumerate().skip(from);
-        let sound = sound.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
-        let sound: Vec<(usize, Arc<Plan>)> = sound
+    /// Runs the candidate plans in `plans[from..]`, each with up to `seeds` seeds, until one reproduces the failure.
+    /// Makes that candidate the current plan and returns its index in `plans`.
+    fn adopt_first_failing(&mut self, plans: &[Plan], from: usize, seeds: u64) -> Option<usize> {
+        let valid = plans.iter().enumerate().skip(from);
+        let valid = valid.filter(|(_, plan)| **plan != self.plan && plan.check().is_ok());
+        let valid: Vec<(usize, Arc<Plan>)> = valid
             .map(|(number, plan)| (number, Arc::new(plan.clone())))
             .collect();
-        let each = usize::try_from(seeds).expect("a few");
-        let first = self.run.seed;
-        let work = |number: usize| Work {
-            plan: Arc::clone(&sound[number / each].1),
-            seed: first.wrapping_add((number % each) as u64),
+        let seeds_per_plan =
+            usize::try_from(seeds).expect("the number of seeds per candidate plan fits in usize");
+        let first_seed = self.run.seed;
+        let work = |number: usize| RunSpec {
+            plan: Arc::clone(&valid[number / seeds_per_plan].1),
+            seed: first_seed.wrapping_add((number % seeds_per_plan) as u64),
             options: self.options.clone(),
         };
-        let (mut made, mut found) = (0, None);
-        run_each(sound.len() * each, work, self.jobs, |run| {
-            made += 1;
-            if self.is_same(&run) {
+        let (mut run_count, mut found) = (0, None);
+        run_each(valid.len() * seeds_per_plan, work, self.jobs, |run| {
+            run_count += 1;
+            if self.has_same_failure(&run) {
                 found = Some(run);
             }
-            if found.is_some() || (self.is_over)() {
+            if found.is_some() || (self.is_out_of_time)() {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
             }
         });
-        self.runs += made as u64;
+        self.runs += run_count as u64;
         let run = found?;
-        let (number, plan) = &sound[(made - 1) / each];
+        let (number, plan) = &valid[(run_count - 1) / seeds_per_plan];
         self.plan = Plan {
             seeds: vec![run.seed],
             ..Plan::clone(plan)
@@ -188,8 +217,10 @@ impl Shrinking<'_> {
         Some(*number)
     }
 
-    /// Whether a run fails in the way that is looked for.
-    fn is_same(&self, run: &Run) -> bool {
-        Way::of(run) == self.way
+    /// Whether `run` fails in the same way as the run that is being minimised. The two verdicts must be of the same
+    /// kind and name the same property. They must also concern the same kind of call or, if they name no call, have the
+    /// same kind of message.
+    fn has_same_failure(&self, run: &FinishedRun) -> bool {
+        FailureSignature::of(run) == self.signature
     }
 }

@@ -1,10 +1,11 @@
-//! A failing plan comes out smaller, and fails in the same way.
+//! Tests that minimisation makes a failing plan smaller and preserves its failure.
 
 use super::*;
 use gatehouse::planted::Bug;
 use std::cell::Cell;
 
-/// One call is refused for lack of a right, among much that has nothing to do with it.
+/// A plan for the minimiser to work on. Only one of its steps matters: a nested transaction that the server must deny
+/// for lack of permission. The many other steps are unrelated.
 const PLAN: &str = r#"
 version = 1
 name = "small"
@@ -41,23 +42,23 @@ for_ms = 200
 "#;
 
 #[test]
-fn what_has_nothing_to_do_with_the_failure_goes() {
+fn minimisation_removes_steps_and_faults_unrelated_to_the_failure() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
     plan.check().unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: Some(Bug::NestedTxnUncheckedA),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
     assert!(can_shrink(&first), "{}", first.verdict.sentence);
     let property = first.verdict.property.clone();
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST));
-    let Shrunk { plan, run, .. } = shrunk.expect("it fails each time");
+    let MinimisedPlan { plan, run, .. } = shrunk.expect("the failure is reproducible");
     assert_eq!(run.verdict.property, property);
     assert_eq!(plan.bug.as_deref(), Some("nested-txn-unchecked/a"));
     let [alice] = &plan.clients[..] else {
         panic!(
-            "one client is enough: {}",
+            "expected exactly one client: {}",
             gatehouse_clients::plan::text(&plan)
         );
     };
@@ -66,49 +67,55 @@ fn what_has_nothing_to_do_with_the_failure_goes() {
         .iter()
         .map(|step| format!("{:?}", step.op))
         .collect();
-    assert_eq!(steps.len(), 2, "a login and a transaction: {steps:#?}");
+    assert_eq!(
+        steps.len(),
+        2,
+        "expected only a login and a transaction: {steps:#?}"
+    );
     assert!(plan.faults.is_empty());
-    // The plan says it all: read again, it makes the same run.
+    // The plan is self-contained: after a round trip through TOML, it reproduces the same run.
     let again: Plan = toml::from_str(&gatehouse_clients::plan::text(&plan)).unwrap();
     assert_eq!(again, plan);
-    let again = crate::run::run(&Arc::new(again), run.seed, &Options::default());
+    let again = crate::run::run(&Arc::new(again), run.seed, &RunOptions::default());
     assert_eq!(again.trace_hash, run.trace_hash);
 }
 
 #[test]
-fn whoever_has_no_more_time_gets_the_smallest_plan_so_far() {
+fn minimiser_returns_its_best_plan_when_time_runs_out() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: Some(Bug::NestedTxnUncheckedA),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
-    for (patience, is_smaller) in [(0, false), (12, true)] {
-        let asked = Cell::new(0);
-        let is_over = || {
-            asked.set(asked.get() + 1);
-            asked.get() > patience
+    for (max_polls, is_smaller) in [(0, false), (12, true)] {
+        let polls = Cell::new(0);
+        let is_out_of_time = || {
+            polls.set(polls.get() + 1);
+            polls.get() > max_polls
         };
-        let shrunk = shrink(&plan, first.clone(), &options, 1, &is_over).unwrap();
-        assert!(shrunk.runs <= patience, "{} runs", shrunk.runs);
+        let shrunk = shrink(&plan, first.clone(), &options, 1, &is_out_of_time).unwrap();
+        assert!(shrunk.runs <= max_polls, "{} runs", shrunk.runs);
         assert!(can_shrink(&shrunk.run));
         assert_eq!(shrunk.plan.calls() < plan.calls(), is_smaller);
     }
 }
 
 #[test]
-fn a_failure_that_does_not_come_again_gives_no_plan() {
+fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
     let plan: Plan = toml::from_str(PLAN).unwrap();
-    let options = Options::default();
+    let options = RunOptions::default();
     let mut run = crate::run::run(&Arc::new(plan.clone()), 1, &options);
     assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
     run.verdict.kind = VerdictKind::Violation;
     assert!(shrink(&plan, run, &options, 1, &|| true).is_none());
 }
 
-/// A role is deleted, and members still let its holder write and delete: two failures of one property.
+/// With the planted bug, a user keeps a permission after the role that granted it is deleted. The plan shows this
+/// twice, once with a put and once with a delete. Both violate the same property, and the minimiser must not switch
+/// from one to the other.
 #[test]
-fn a_failure_does_not_become_another_of_the_same_property() {
+fn minimiser_preserves_the_original_violation_when_a_plan_has_two() {
     let text = r#"
 version = 1
 name = "two-ways"
@@ -140,13 +147,18 @@ steps = [
 ]
 "#;
     let plan: Plan = toml::from_str(text).unwrap();
-    let options = Options {
+    let options = RunOptions {
         bug: Some(Bug::RoleDeleteKeepsCache),
-        ..Options::default()
+        ..RunOptions::default()
     };
     let first = crate::run::run(&Arc::new(plan.clone()), 1, &options);
-    let way = Way::of(&first);
+    let signature = FailureSignature::of(&first);
     let shrunk = shrink(&plan, first, &options, 2, &after(LONGEST)).unwrap();
-    assert_eq!(Way::of(&shrunk.run), way, "{}", shrunk.run.verdict);
+    assert_eq!(
+        FailureSignature::of(&shrunk.run),
+        signature,
+        "{}",
+        shrunk.run.verdict
+    );
     assert!(shrunk.plan.calls() < plan.calls());
 }

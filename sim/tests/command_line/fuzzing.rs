@@ -1,10 +1,10 @@
-//! Drawn plans on the command line: run, replayed, gone on with, made smaller, summed up.
+//! Command-line tests for generated plans: running, replaying, resuming, minimising and reporting.
 
-use super::{SINGLE, command, is_refused, json_lines, simulate, stderr, stdout};
+use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::path::Path;
 
 #[test]
-fn drawn_plans_are_run_replayed_and_compared() {
+fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
     let report = tempfile::tempdir().unwrap();
     let fuzz = "fuzz --seeds 1..3 --profile disk --format json";
     let fuzz: Vec<&str> = fuzz.split(' ').collect();
@@ -12,10 +12,10 @@ fn drawn_plans_are_run_replayed_and_compared() {
     assert_eq!(runs.status.code(), Some(0), "{}", stdout(&runs));
     let lines = json_lines(&runs);
     assert_eq!(lines.len(), 3);
-    let share = [&fuzz[..], &["--shard", "2/2"]].concat();
-    let share = json_lines(&simulate(report.path(), &share));
-    assert_eq!(share.len(), 1);
-    assert_eq!(share[0]["trace_hash"], lines[1]["trace_hash"]);
+    let shard = [&fuzz[..], &["--shard", "2/2"]].concat();
+    let shard = json_lines(&simulate(report.path(), &shard));
+    assert_eq!(shard.len(), 1);
+    assert_eq!(shard[0]["trace_hash"], lines[1]["trace_hash"]);
     let replay = ["replay", "2", "--profile", "disk", "--format", "json"];
     let again = simulate(report.path(), &replay);
     assert_eq!(json_lines(&again)[0]["trace_hash"], lines[1]["trace_hash"]);
@@ -27,7 +27,7 @@ fn drawn_plans_are_run_replayed_and_compared() {
 }
 
 #[test]
-fn a_drawn_plan_that_fails_is_kept_and_needs_no_seed_any_more() {
+fn saved_plan_of_a_failing_fuzz_run_replays_without_a_seed_argument() {
     let report = tempfile::tempdir().unwrap();
     let bug = ["--bug", "stale-member-check/a", "--format", "json"];
     let fuzz = [&["fuzz", "--seeds", "1..40", "--profile", "auth"], &bug[..]].concat();
@@ -45,56 +45,57 @@ fn a_drawn_plan_that_fails_is_kept_and_needs_no_seed_any_more() {
     assert_eq!(json_lines(&again)[0]["trace_hash"], found["trace_hash"]);
 }
 
-/// What `docs/v2.md` says that can happen in etcd, as the judge calls it.
-const OVER_V2: [&str; 7] = [
+/// `docs/v2.md` lists the auth anomalies that etcd's v2 API can show. This array holds, for each anomaly, the phrase
+/// that appears in the checker's verdict when it finds that anomaly.
+const V2_ANOMALIES: [&str; 7] = [
     "a read was decided by outdated permissions",
     "a write was decided by outdated permissions",
-    "a member had not heard that authentication is on",
-    "a member had not heard that the password was changed",
-    "a check combined a user's roles and their permissions from different moments",
+    "a member used an outdated auth setting or guest role",
+    "a member used an outdated password",
+    "a check combined a user's roles and their permissions from different states",
     "a change of a user or a role was overwritten by a concurrent one",
-    "a watch went on after its permission was revoked",
+    "a watch continued after its permission was revoked",
 ];
 
 #[test]
-fn drawn_plans_meet_all_that_goes_wrong_where_members_decide_alone() {
+fn fuzzing_finds_all_known_auth_anomalies_of_etcd_v2_api() {
     let report = tempfile::tempdir().unwrap();
-    let mut missing = OVER_V2.to_vec();
+    let mut missing = V2_ANOMALIES.to_vec();
     for first in (1..500).step_by(20) {
         let seeds = format!("{first}..{}", first + 19);
         let fuzz = ["fuzz", "--profile", "v2", "--seeds", &seeds, "--no-shrink"];
         let bug = ["--bug", "v2-decided-by-receiver", "--format", "json"];
         let runs = json_lines(&simulate(report.path(), &[&fuzz[..], &bug].concat()));
-        let said = runs.iter().filter_map(|run| run["sentence"].as_str());
-        let said: Vec<&str> = said.collect();
-        missing.retain(|name| !said.iter().any(|said| said.contains(name)));
+        let sentences = runs.iter().filter_map(|run| run["sentence"].as_str());
+        let sentences: Vec<&str> = sentences.collect();
+        missing.retain(|name| !sentences.iter().any(|sentences| sentences.contains(name)));
         if missing.is_empty() {
             return;
         }
     }
-    panic!("not within 500 seeds: {missing:?}");
+    panic!("anomalies not found within 500 seeds: {missing:?}");
 }
 
 #[test]
-fn what_no_plan_can_be_drawn_from_is_exit_2() {
+fn commands_exit_2_on_invalid_fuzzing_arguments() {
     let report = tempfile::tempdir().unwrap();
     let rows: [(&[&str], &str); 7] = [
         (
             &["fuzz"],
-            "say which seeds (--seeds A..B or --seed N), or for how long (--minutes M)",
+            "specify the seeds (--seeds A..B or --seed N) or a time limit (--minutes M)",
         ),
         (
             &["fuzz", "--seed", "1", "--profile", "disc"],
-            "there is no such profile, only default, auth, disk",
+            "unknown profile; expected one of default, auth, disk",
         ),
         (
             &["replay", SINGLE, "--profile", "disk"],
-            "--profile belongs to a bare seed; a plan file says everything",
+            "--profile requires a seed as the argument, not a plan file",
         ),
         (&["fuzz", "--minutes", "soon"], "invalid float"),
         (
             &["shrink", "1", "--profile", "auth"],
-            "fuzz-auth seed 1 does not fail, so there is nothing to reduce: ok",
+            "fuzz-auth seed 1 does not fail, so there is nothing to minimise: ok",
         ),
         (&["twice", "--profile", "disk"], "--seed"),
         (
@@ -103,15 +104,16 @@ fn what_no_plan_can_be_drawn_from_is_exit_2() {
         ),
     ];
     for (arguments, reason) in rows {
-        is_refused(report.path(), arguments, reason);
+        assert_rejected(report.path(), arguments, reason);
     }
 }
 
-/// Many drawn plans show it.
-const BUG: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
+/// Command-line arguments that enable a planted bug and select JSON output. The bug is one that many generated plans
+/// detect.
+const BUG_ARGS: [&str; 4] = ["--bug", "range-merge-edges/b", "--format", "json"];
 
 #[test]
-fn a_session_that_was_broken_off_goes_on() {
+fn fuzz_resumes_from_a_truncated_results_file() {
     let report = tempfile::tempdir().unwrap();
     let fuzz = |seeds: &str, more: &[&str]| {
         let arguments = [&["fuzz", "--seeds", seeds, "--format", "json"], more].concat();
@@ -122,9 +124,9 @@ fn a_session_that_was_broken_off_goes_on() {
     let text = std::fs::read_to_string(&results).unwrap();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     assert_eq!(lines.len(), 4);
-    // The third was being written.
-    let broken = [lines[0], lines[1], &lines[2][..lines[2].len() / 2]].concat();
-    std::fs::write(&results, broken).unwrap();
+    // Simulate a crash while the third result was being written.
+    let truncated = [lines[0], lines[1], &lines[2][..lines[2].len() / 2]].concat();
+    std::fs::write(&results, truncated).unwrap();
     let rest = json_lines(&fuzz("1..4", &["--resume"]));
     let hashes = |lines: &[serde_json::Value]| -> Vec<serde_json::Value> {
         lines
@@ -137,49 +139,52 @@ fn a_session_that_was_broken_off_goes_on() {
         std::fs::read_to_string(&results).unwrap().lines().count(),
         4
     );
-    let refused = |seeds, reason| {
+    let assert_resume_rejected = |seeds, reason| {
         let arguments = ["fuzz", "--seeds", seeds, "--format", "json", "--resume"];
-        is_refused(report.path(), &arguments, reason);
+        assert_rejected(report.path(), &arguments, reason);
     };
-    refused("2..4", "has the results of other seeds, such as 1");
+    assert_resume_rejected("2..4", "has the results of other seeds, such as 1");
     let fewer = fuzz("1..2", &["--resume"]);
     assert!(json_lines(&fewer).is_empty(), "{}", stdout(&fewer));
     let text = std::fs::read_to_string(&results).unwrap();
     let mut first: serde_json::Value = serde_json::from_str(lines[0]).unwrap();
     first["commit"] = "abc1234".into();
     std::fs::write(&results, text.replace(lines[0], &format!("{first}\n"))).unwrap();
-    refused("1..4", "has the results of commit abc1234, and this is");
+    assert_resume_rejected(
+        "1..4",
+        "has the results of commit abc1234, but this build is from commit",
+    );
     std::fs::write(&results, text).unwrap();
-    // The session as a whole: no find, but four seeds have not seen everything.
-    let sum = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
-    assert_eq!(sum.status.code(), Some(5), "{}", stderr(&sum));
+    // The report on the whole session has no failure, but four seeds do not reach every coverage point.
+    let summary = simulate(report.path(), &["report", report.path().to_str().unwrap()]);
+    assert_eq!(summary.status.code(), Some(5), "{}", stderr(&summary));
     assert!(
-        stdout(&sum).contains("fuzz-default       4  ok 4"),
+        stdout(&summary).contains("fuzz-default       4  ok 4"),
         "{}",
-        stdout(&sum)
+        stdout(&summary)
     );
     assert!(
-        stdout(&sum).contains("marks that no run reached: "),
+        stdout(&summary).contains("coverage points that no run reached: "),
         "{}",
-        stdout(&sum)
+        stdout(&summary)
     );
 }
 
 #[test]
-fn a_second_session_on_the_same_results_is_exit_2() {
+fn fuzz_command_exits_2_if_another_process_locked_its_results_file() {
     let report = tempfile::tempdir().unwrap();
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();
     first.lock().unwrap();
-    let reason = "fuzz-default.runs.jsonl: another session writes its results there";
+    let reason = "fuzz-default.runs.jsonl: locked by another fuzz session";
     for more in [&["--format", "json"][..], &["--resume"]] {
         let fuzz = [&["fuzz", "--seed", "1"], more].concat();
-        is_refused(report.path(), &fuzz, reason);
+        assert_rejected(report.path(), &fuzz, reason);
     }
 }
 
 #[test]
-fn an_interrupted_session_ends_with_what_it_has() {
+fn fuzz_saves_its_results_and_exits_0_on_sigint() {
     use std::io::BufRead as _;
     use std::process::Stdio;
     let report = tempfile::tempdir().unwrap();
@@ -199,31 +204,31 @@ fn an_interrupted_session_ends_with_what_it_has() {
         .status()
         .unwrap();
     assert!(sent.success());
-    let told = 1 + lines.map(Result::unwrap).count();
+    let printed = 1 + lines.map(Result::unwrap).count();
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     assert!(
-        stderr(&output).contains("the same command with --resume goes on"),
+        stderr(&output).contains("run the same command with --resume to continue"),
         "{}",
         stderr(&output)
     );
     let results = std::fs::read_to_string(report.path().join("fuzz-default.runs.jsonl")).unwrap();
-    assert_eq!(results.lines().count(), told);
+    assert_eq!(results.lines().count(), printed);
 }
 
 #[test]
-fn a_planted_bug_is_found_by_chance_and_its_plan_made_smaller() {
+fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
     let report = tempfile::tempdir().unwrap();
     let found = simulate(
         report.path(),
-        &["bugs", "--random", BUG[1], "--format", "json"],
+        &["bugs", "--random", BUG_ARGS[1], "--format", "json"],
     );
     assert_eq!(found.status.code(), Some(0), "{}", stdout(&found));
     let line = &json_lines(&found)[0];
     assert_eq!(line["property"], "P14");
     assert_eq!(line["seeds_to_find"], line["seed"]);
     let seed = line["seed"].to_string();
-    let shrink = [&["shrink", &seed, "--profile", "auth"], &BUG[..]].concat();
+    let shrink = [&["shrink", &seed, "--profile", "auth"], &BUG_ARGS[..]].concat();
     let shrunk = simulate(report.path(), &shrink);
     assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
     let line = &json_lines(&shrunk)[0];
@@ -231,7 +236,7 @@ fn a_planted_bug_is_found_by_chance_and_its_plan_made_smaller() {
     let plan = Path::new(line["plan"].as_str().unwrap());
     assert!(
         plan.starts_with(report.path()),
-        "a planted bug is no real find"
+        "the plan for a planted bug must be saved in the report directory"
     );
     let replay = ["replay", plan.to_str().unwrap(), "--format", "json"];
     let again = simulate(report.path(), &replay);

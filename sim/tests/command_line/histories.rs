@@ -1,22 +1,27 @@
-//! Histories of other systems on the command line: what they are taken for, and what becomes of many at once.
+//! Command-line tests for the checking of history files, including those of other systems. They cover the detection of
+//! the data model (such as a register) and the checking of many files at once.
 
-use super::{SINGLE, command, is_refused, json_lines, simulate, stderr, stdout};
+use super::{SINGLE, assert_rejected, command, json_lines, simulate, stderr, stdout};
 use std::io::Write as _;
 use std::process::Stdio;
 
-/// The judge's own examples, of which half are right.
+/// Directory of the checker's example histories. Half of them are correct, and the other half contain a violation.
 const EXAMPLES: &str = "sim/judge/tests/histories/examples";
 
 #[test]
-fn a_history_is_taken_for_what_it_shows_or_for_what_is_said() {
+fn check_command_infers_the_data_model_or_takes_it_from_the_model_flag() {
     let report = tempfile::tempdir().unwrap();
     let stale = format!("{EXAMPLES}/stale-read.edn");
-    let guessed = simulate(report.path(), &["check", &stale]);
-    assert_eq!(guessed.status.code(), Some(1), "{}", stderr(&guessed));
-    let said = format!("{stale}: EDN, taken for register, 4 calls: violation LIN: ");
-    assert!(stdout(&guessed).starts_with(&said), "{}", stdout(&guessed));
+    let inferred = simulate(report.path(), &["check", &stale]);
+    assert_eq!(inferred.status.code(), Some(1), "{}", stderr(&inferred));
+    let said = format!("{stale}: EDN, detected as register, 4 calls: violation LIN: ");
+    assert!(
+        stdout(&inferred).starts_with(&said),
+        "{}",
+        stdout(&inferred)
+    );
     let named = "\n      process 2: read 1 (lines 9 to 10)\n";
-    assert!(stdout(&guessed).contains(named), "{}", stdout(&guessed));
+    assert!(stdout(&inferred).contains(named), "{}", stdout(&inferred));
     let arguments = [
         "check",
         "--model",
@@ -32,10 +37,10 @@ fn a_history_is_taken_for_what_it_shows_or_for_what_is_said() {
     assert_eq!(line["model"], "cas-register");
     assert_eq!(line["verdict"], "violation");
     assert_eq!(line["ops"], 4);
-    let refused = format!("{stale}:2:32: the model kv does not know `:write`");
-    is_refused(report.path(), &["check", "--model", "kv", &stale], &refused);
-    let unknown = "there is no such model, only register, cas-register, kv";
-    is_refused(
+    let refused = format!("{stale}:2:32: the model kv does not support `:write`");
+    assert_rejected(report.path(), &["check", "--model", "kv", &stale], &refused);
+    let unknown = "unknown model; expected one of register, cas-register, kv";
+    assert_rejected(
         report.path(),
         &["check", "--model", "queue", &stale],
         unknown,
@@ -43,37 +48,41 @@ fn a_history_is_taken_for_what_it_shows_or_for_what_is_said() {
 }
 
 #[test]
-fn files_and_folders_are_judged_together_and_the_worst_decides() {
+fn check_command_exits_with_the_worst_result_of_several_histories() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
-    let own = report.path().to_str().unwrap();
-    let all = simulate(report.path(), &["check", own, EXAMPLES]);
+    let report_dir = report.path().to_str().unwrap();
+    let all = simulate(report.path(), &["check", report_dir, EXAMPLES]);
     assert_eq!(all.status.code(), Some(1), "{}", stderr(&all));
     let last = "14 histories: 7 ok, 7 violation\n";
     assert!(stdout(&all).ends_with(last), "{}", stdout(&all));
     let history = report.path().join("single-member-1.jsonl");
     let history = history.to_str().unwrap();
     let arguments = ["check", "--model", "kv", history];
-    is_refused(report.path(), &arguments, "judged without --model");
-    // What cannot be read is named, and keeps nobody from judging the rest.
+    assert_rejected(
+        report.path(),
+        &arguments,
+        "--model cannot be used with a history in Gatehouse's own JSON lines format",
+    );
+    // An unreadable file is reported, and the remaining files are still checked.
     let broken = report.path().join("broken.edn");
     std::fs::write(&broken, "{:process 0\n :type}").unwrap();
-    let right = format!("{EXAMPLES}/late-write.edn");
-    let mixed = simulate(report.path(), &["check", own, &right]);
+    let correct = format!("{EXAMPLES}/late-write.edn");
+    let mixed = simulate(report.path(), &["check", report_dir, &correct]);
     assert_eq!(mixed.status.code(), Some(2));
-    let said = format!(
+    let expected = format!(
         "gatehouse-sim: {}:2:2: `:type` has no value",
         broken.display()
     );
-    assert!(stderr(&mixed).starts_with(&said), "{}", stderr(&mixed));
+    assert!(stderr(&mixed).starts_with(&expected), "{}", stderr(&mixed));
     let last = "3 histories: 2 ok, 1 unreadable\n";
     assert!(stdout(&mixed).ends_with(last), "{}", stdout(&mixed));
     let none = "scenarios: no history in this directory";
-    is_refused(report.path(), &["check", "scenarios"], none);
+    assert_rejected(report.path(), &["check", "scenarios"], none);
 }
 
 #[test]
-fn a_history_comes_through_a_pipe_as_well() {
+fn check_command_reads_a_history_from_a_pipe() {
     let report = tempfile::tempdir().unwrap();
     let mut child = command(report.path(), &["check", "/dev/stdin"])
         .stdin(Stdio::piped())
@@ -92,14 +101,15 @@ fn a_history_comes_through_a_pipe_as_well() {
 }
 
 #[test]
-fn a_history_that_got_stuck_is_told_from_one_that_ended() {
+fn check_command_reports_whether_the_recorded_run_finished() {
     let report = tempfile::tempdir().unwrap();
     let text = std::fs::read_to_string(format!("../{SINGLE}")).unwrap();
-    let ended = "whether all went on";
-    for (limit_ms, code, said) in [
-        (60_000, 0, ": ok"),
-        (100, 3, ": stuck P17: the run was not over"),
-    ] {
+    let unknown_end_note = "whether the cluster recovered after the faults";
+    let stuck = ": stuck P17: the cluster did not recover in time, or something expired too early or too late
+    property: P17 (liveness and expiry)
+    expected: the cluster recovers after faults, and tokens, leases and old revisions expire on time
+    observed: the run did not finish";
+    for (limit_ms, code, expected) in [(60_000, 0, ": ok"), (100, 3, stuck)] {
         let plan = report.path().join(format!("limited-{limit_ms}.toml"));
         let limited = text.replacen(
             "version = 1",
@@ -120,12 +130,16 @@ fn a_history_that_got_stuck_is_told_from_one_that_ended() {
         let history = json_lines(&run)[0]["history"].as_str().unwrap().to_owned();
         let checked = simulate(report.path(), &["check", &history]);
         assert_eq!(checked.status.code(), Some(code), "{}", stdout(&checked));
-        assert!(stdout(&checked).contains(said), "{}", stdout(&checked));
-        assert!(!stdout(&checked).contains(ended), "{}", stdout(&checked));
+        assert!(stdout(&checked).contains(expected), "{}", stdout(&checked));
+        assert!(
+            !stdout(&checked).contains(unknown_end_note),
+            "{}",
+            stdout(&checked)
+        );
         if code != 0 {
             continue;
         }
-        // The same as an older program would have written it.
+        // Rewrite the history without its final `over` event, as an older release would have written it.
         let text = std::fs::read_to_string(&history).unwrap();
         let mut lines: Vec<&str> = text.lines().collect();
         let (end, over) = (lines.pop().unwrap(), lines.pop().unwrap());
@@ -139,14 +153,18 @@ fn a_history_that_got_stuck_is_told_from_one_that_ended() {
         )
         .unwrap();
         let checked = simulate(report.path(), &["check", older.to_str().unwrap()]);
-        assert!(stdout(&checked).contains(ended), "{}", stdout(&checked));
+        assert!(
+            stdout(&checked).contains(unknown_end_note),
+            "{}",
+            stdout(&checked)
+        );
     }
 }
 
 #[test]
-fn a_folder_of_histories_is_summed_up_with_a_page_for_each() {
+fn report_command_summarises_a_directory_and_writes_a_page_per_history() {
     let report = tempfile::tempdir().unwrap();
-    let own = report.path().to_str().unwrap();
+    let report_dir = report.path().to_str().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let bug = [
         "run",
@@ -157,15 +175,19 @@ fn a_folder_of_histories_is_summed_up_with_a_page_for_each() {
         "1",
     ];
     simulate(report.path(), &bug);
-    let sum = simulate(report.path(), &["report", own]);
-    assert_eq!(sum.status.code(), Some(0), "{}", stderr(&sum));
-    for said in [
+    let summary = simulate(report.path(), &["report", report_dir]);
+    assert_eq!(summary.status.code(), Some(0), "{}", stderr(&summary));
+    for expected in [
         "single-member ",
         "ok 1",
         "new-enemy +serializable-no-recheck/a",
         "violation 1",
     ] {
-        assert!(stdout(&sum).contains(said), "{said}: {}", stdout(&sum));
+        assert!(
+            stdout(&summary).contains(expected),
+            "{expected}: {}",
+            stdout(&summary)
+        );
     }
     for name in ["single-member-1", "new-enemy-1-serializable-no-recheck-a"] {
         assert!(
@@ -175,11 +197,11 @@ fn a_folder_of_histories_is_summed_up_with_a_page_for_each() {
     }
     let empty = tempfile::tempdir().unwrap();
     let path = empty.path().to_str().unwrap();
-    is_refused(report.path(), &["report", path], "nor histories in it");
+    assert_rejected(report.path(), &["report", path], "nor histories in it");
 }
 
 #[test]
-fn a_scenario_is_found_by_name_beside_a_folder_of_that_name() {
+fn run_command_prefers_a_scenario_to_a_directory_of_the_same_name() {
     let report = tempfile::tempdir().unwrap();
     let here = tempfile::tempdir().unwrap();
     let scenarios = here.path().join("scenarios");

@@ -1,9 +1,7 @@
-//! The command line as scripts use it: exit codes, JSON fields, messages for bad input.
+//! Tests of the command-line interface that scripts rely on: exit codes, JSON fields and error messages for invalid
+//! input.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test stops at what it does not expect"
-)]
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 mod batch;
 mod fuzzing;
@@ -12,7 +10,8 @@ mod histories;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// The program in the source tree's root, with its histories in `report` if the command keeps any.
+/// Builds a `gatehouse-sim` command that runs in the repository root. If the subcommand saves histories, it is told to
+/// save them in the directory `report`.
 fn command(report: &Path, arguments: &[&str]) -> Command {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_gatehouse-sim"));
@@ -49,7 +48,7 @@ const LOGIN: &str = "scenarios/login-vs-change-password.toml";
 const SINGLE: &str = "scenarios/single-member.toml";
 
 #[test]
-fn run_prints_a_json_line_a_run_and_keeps_the_first_history() {
+fn run_command_prints_one_json_line_per_run_and_saves_the_first_history() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -88,21 +87,21 @@ fn run_prints_a_json_line_a_run_and_keeps_the_first_history() {
             .unwrap()
     );
     assert_eq!(lines[1]["history"], serde_json::Value::Null);
-    let judged = simulate(report.path(), &["check", history]);
-    assert_eq!(judged.status.code(), Some(0), "{}", stdout(&judged));
+    let checked = simulate(report.path(), &["check", history]);
+    assert_eq!(checked.status.code(), Some(0), "{}", stdout(&checked));
     assert!(
-        stdout(&judged).contains("calls: ok\n"),
+        stdout(&checked).contains("calls: ok\n"),
         "{}",
-        stdout(&judged)
+        stdout(&checked)
     );
     let commit = lines[0]["commit"]
         .as_str()
-        .map(|it| format!("commit: {it}\n"));
-    assert!(stdout(&judged).ends_with(&commit.unwrap_or_default()));
+        .map(|hash| format!("commit: {hash}\n"));
+    assert!(stdout(&checked).ends_with(&commit.unwrap_or_default()));
 }
 
 #[test]
-fn a_planted_bug_is_found_with_exit_0_and_a_violation() {
+fn run_command_exits_0_if_the_planted_bug_is_detected() {
     let report = tempfile::tempdir().unwrap();
     let bug = "authn-changepw-toctou/a";
     let output = simulate(
@@ -124,14 +123,14 @@ fn a_planted_bug_is_found_with_exit_0_and_a_violation() {
     assert_eq!(line["verdict"], "violation");
     assert_eq!(line["property"], "P6");
     assert_eq!(line["bug"], bug);
-    // The history names its bug, so finding it is as expected there, too.
-    let judged = simulate(report.path(), &["check", line["history"].as_str().unwrap()]);
-    assert_eq!(judged.status.code(), Some(0));
-    assert!(String::from_utf8_lossy(&judged.stdout).contains("violation P6"));
+    // The history names its planted bug, so `check` also treats the violation as expected.
+    let checked = simulate(report.path(), &["check", line["history"].as_str().unwrap()]);
+    assert_eq!(checked.status.code(), Some(0));
+    assert!(String::from_utf8_lossy(&checked.stdout).contains("violation P6"));
 }
 
 #[test]
-fn a_planted_bug_that_is_not_found_is_exit_1() {
+fn run_command_exits_1_if_the_planted_bug_is_not_detected() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -150,14 +149,14 @@ fn a_planted_bug_that_is_not_found_is_exit_1() {
     let history = report
         .path()
         .join("single-member-1-authn-changepw-toctou-b.jsonl");
-    let judged = simulate(report.path(), &["check", history.to_str().unwrap()]);
-    assert_eq!(judged.status.code(), Some(1), "{}", stdout(&judged));
+    let checked = simulate(report.path(), &["check", history.to_str().unwrap()]);
+    assert_eq!(checked.status.code(), Some(1), "{}", stdout(&checked));
     let missed = "this history does not show the planted bug authn-changepw-toctou/b";
-    assert!(stdout(&judged).contains(missed), "{}", stdout(&judged));
+    assert!(stdout(&checked).contains(missed), "{}", stdout(&checked));
 }
 
 #[test]
-fn bugs_prints_a_line_a_switch() {
+fn bugs_command_prints_one_line_per_bug_variant() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -182,7 +181,7 @@ fn bugs_prints_a_line_a_switch() {
 }
 
 #[test]
-fn replay_repeats_the_run_with_a_log_on_stderr() {
+fn replay_command_reproduces_the_trace_hash_of_a_run() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -210,7 +209,7 @@ fn replay_repeats_the_run_with_a_log_on_stderr() {
 }
 
 #[test]
-fn twice_compares_two_processes() {
+fn determinism_command_compares_trace_hashes_across_two_processes() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(report.path(), &["twice", SINGLE, LOGIN, "--seeds", "1..2"]);
     assert_eq!(output.status.code(), Some(0), "{}", stdout(&output));
@@ -221,7 +220,7 @@ fn twice_compares_two_processes() {
 }
 
 #[test]
-fn bad_input_is_exit_2_with_a_reason() {
+fn invalid_input_exits_2_with_an_error_message() {
     let report = tempfile::tempdir().unwrap();
     let broken = report.path().join("broken.toml");
     std::fs::write(&broken, "version = 1\nname = \"x\"\nmembers = 3\n").unwrap();
@@ -241,7 +240,7 @@ fn bad_input_is_exit_2_with_a_reason() {
         (&["run", broken], "line 3, column 1"),
         (
             &["replay", "18446744073709551616"],
-            "is neither a file nor a seed, 0 to 18446744073709551615: number too large",
+            "is neither a file nor a seed (a number from 0 to 18446744073709551615): number too large",
         ),
         (&["shrink", "0x10"], "\"0x10\" is neither a file nor a seed"),
         (
@@ -267,16 +266,16 @@ fn bad_input_is_exit_2_with_a_reason() {
         (&["check", broken], "broken.toml:1:"),
         (
             &["replay", "1", "--scenario", "new-enmy"],
-            "there is no scenario \"new-enmy\"; did you mean \"new-enemy\"? The files in scenarios are the scenarios",
+            "there is no scenario \"new-enmy\"; did you mean \"new-enemy\"? See the directory scenarios for all scenarios",
         ),
     ];
     for (arguments, reason) in rows {
-        is_refused(report.path(), arguments, reason);
+        assert_rejected(report.path(), arguments, reason);
     }
 }
 
 #[test]
-fn a_scenario_goes_by_its_name_where_no_such_file_is() {
+fn run_accepts_a_scenario_name_instead_of_a_path() {
     let report = tempfile::tempdir().unwrap();
     let arguments = ["run", "single-member", "--seed", "1", "--format", "json"];
     let run = simulate(report.path(), &arguments);
@@ -285,7 +284,7 @@ fn a_scenario_goes_by_its_name_where_no_such_file_is() {
 }
 
 #[test]
-fn scenarios_are_listed_and_written_out_and_change_nobodys_files() {
+fn scenarios_command_exports_without_overwriting_modified_files() {
     let report = tempfile::tempdir().unwrap();
     let listed = simulate(report.path(), &["scenarios", "--format", "json"]);
     let names = json_lines(&listed);
@@ -297,19 +296,19 @@ fn scenarios_are_listed_and_written_out_and_change_nobodys_files() {
         assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
         assert_eq!(stdout(&output).lines().count(), names.len());
     }
-    let own = directory.join("token-lag.toml");
+    let exported = directory.join("token-lag.toml");
     let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/token-lag.toml");
-    let text = std::fs::read_to_string(&own).unwrap();
+    let text = std::fs::read_to_string(&exported).unwrap();
     assert_eq!(text, std::fs::read_to_string(original).unwrap());
-    std::fs::write(&own, "changed").unwrap();
+    std::fs::write(&exported, "changed").unwrap();
     let refused = simulate(report.path(), &export);
     assert_eq!(refused.status.code(), Some(2));
-    let reason = "token-lag.toml: File exists (os error 17), and says something else";
+    let reason = "token-lag.toml: File exists (os error 17); it differs from the scenario to export and was not overwritten";
     assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
-    assert_eq!(std::fs::read_to_string(&own).unwrap(), "changed");
+    assert_eq!(std::fs::read_to_string(&exported).unwrap(), "changed");
 }
 
-fn is_refused(report: &Path, arguments: &[&str], reason: &str) {
+fn assert_rejected(report: &Path, arguments: &[&str], reason: &str) {
     let output = simulate(report, arguments);
     assert_eq!(output.status.code(), Some(2), "{arguments:?}");
     assert!(
@@ -321,7 +320,7 @@ fn is_refused(report: &Path, arguments: &[&str], reason: &str) {
 }
 
 #[test]
-fn a_history_of_a_planted_bug_that_does_not_exist_is_exit_2() {
+fn command_exits_2_if_a_history_names_an_unknown_planted_bug() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -329,9 +328,9 @@ fn a_history_of_a_planted_bug_that_does_not_exist_is_exit_2() {
     );
     let history = json_lines(&run)[0]["history"].as_str().unwrap().to_owned();
     let text = std::fs::read_to_string(&history).unwrap();
-    let mistaken = text.replacen("\"bug\":null", "\"bug\":\"token-activaton-lag\"", 1);
-    assert_ne!(mistaken, text);
-    std::fs::write(&history, mistaken).unwrap();
+    let misspelt = text.replacen("\"bug\":null", "\"bug\":\"token-activaton-lag\"", 1);
+    assert_ne!(misspelt, text);
+    std::fs::write(&history, misspelt).unwrap();
     let output = simulate(report.path(), &["check", &history]);
     assert_eq!(output.status.code(), Some(2));
     let reason = "bug: there is no planted bug \"token-activaton-lag\"; did you mean \"token-activation-lag\"?";
@@ -340,7 +339,7 @@ fn a_history_of_a_planted_bug_that_does_not_exist_is_exit_2() {
 }
 
 #[test]
-fn a_damaged_history_is_exit_2_with_its_place() {
+fn corrupt_history_exits_2_and_reports_the_error_position() {
     let report = tempfile::tempdir().unwrap();
     let run = simulate(
         report.path(),
@@ -362,23 +361,23 @@ fn a_damaged_history_is_exit_2_with_its_place() {
         (
             "cut in a line",
             whole[..whole.len() / 2].to_vec(),
-            "the file ends within this line",
+            "the file is truncated in the middle of this line",
         ),
         (
             "cut between lines",
             lines[..last / 2].concat(),
-            "the last line is missing",
+            "the last line, with the number of events, is missing",
         ),
         (
             "without its end",
             lines[..last].concat(),
-            "the last line is missing",
+            "the last line, with the number of events, is missing",
         ),
         ("header not first", swapped(0, 1), ":1:"),
         (
             "end not last",
             swapped(last - 1, last),
-            "the file says that it has",
+            "the last line declares",
         ),
         (
             "first and last event",
@@ -393,7 +392,7 @@ fn a_damaged_history_is_exit_2_with_its_place() {
                 lines[last],
             ]
             .concat(),
-            "the file says that it has",
+            "the last line declares",
         ),
         (
             "binary",
@@ -407,14 +406,14 @@ fn a_damaged_history_is_exit_2_with_its_place() {
         let output = simulate(report.path(), &["check", &history]);
         assert_eq!(output.status.code(), Some(2), "{name}");
         assert_eq!(stdout(&output), "", "{name}");
-        let talk = stderr(&output);
-        assert!(talk.contains(&format!("{history}:")), "{name}: {talk}");
-        assert!(talk.contains(reason), "{name}: {talk}");
+        let errors = stderr(&output);
+        assert!(errors.contains(&format!("{history}:")), "{name}: {errors}");
+        assert!(errors.contains(reason), "{name}: {errors}");
     }
 }
 
 #[test]
-fn a_reader_that_leaves_is_told_nothing_but_it_is_no_success() {
+fn broken_stdout_pipe_exits_2_without_an_error_message() {
     use std::io::Read as _;
     use std::process::Stdio;
     let report = tempfile::tempdir().unwrap();
@@ -430,24 +429,24 @@ fn a_reader_that_leaves_is_told_nothing_but_it_is_no_success() {
         .spawn()
         .unwrap();
     drop(child.stdout.take());
-    let mut talk = String::new();
+    let mut errors = String::new();
     child
         .stderr
         .take()
         .unwrap()
-        .read_to_string(&mut talk)
+        .read_to_string(&mut errors)
         .unwrap();
-    // What it did not hear may have been a violation.
+    // The unread output may have contained a violation, so the exit code must not be 0.
     assert_eq!(child.wait().unwrap().code(), Some(2));
-    // Nothing but what was going to be done.
+    // The only line on stderr is the announcement of the planned runs.
     assert!(
-        talk.starts_with("4 runs, ") && talk.lines().count() == 1,
-        "{talk}"
+        errors.starts_with("4 runs, ") && errors.lines().count() == 1,
+        "{errors}"
     );
 }
 
 #[test]
-fn the_planted_bugs_are_listed_where_it_is_said() {
+fn help_of_the_bugs_command_lists_the_planted_bugs() {
     let report = tempfile::tempdir().unwrap();
     let help = stdout(&simulate(report.path(), &["bugs", "--help"]));
     for name in [
@@ -460,7 +459,7 @@ fn the_planted_bugs_are_listed_where_it_is_said() {
 }
 
 #[test]
-fn what_is_no_file_is_refused_and_not_waited_for() {
+fn commands_reject_a_path_that_is_not_a_regular_file() {
     use std::io::Write as _;
     let report = tempfile::tempdir().unwrap();
     let fifo = report.path().join("fifo");
@@ -470,7 +469,7 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
     let socket = report.path().join("socket");
     let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
     let socket = socket.to_str().unwrap();
-    for (path, what) in [
+    for (path, reason) in [
         (fifo, "a FIFO, not a file"),
         (socket, "a socket, not a file"),
         ("/dev/zero", "a device, not a file"),
@@ -478,15 +477,15 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
     ] {
         for name in ["check", "run", "replay", "twice"] {
             if (name, path) == ("check", "scenarios") {
-                continue; // It takes directories.
+                continue; // `check` accepts directories.
             }
             let output = simulate(report.path(), &[name, path]);
             assert_eq!(output.status.code(), Some(2), "{name} {path}");
-            let said = format!("gatehouse-sim: {path}: {what}\n");
-            assert_eq!(stderr(&output), said, "{name} {path}");
+            let expected = format!("gatehouse-sim: {path}: {reason}\n");
+            assert_eq!(stderr(&output), expected, "{name} {path}");
         }
     }
-    // What the shell has opened is read, whatever it is.
+    // `/dev/stdin` is accepted even if it is a pipe.
     let mut child = command(report.path(), &["run", "/dev/stdin"])
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::null())
@@ -498,8 +497,8 @@ fn what_is_no_file_is_refused_and_not_waited_for() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Every command with what makes it say something, as short as it can be.
-const EACH: [&[&str]; 7] = [
+/// Command lines that print to stdout, for testing how each command handles a closed or full stdout.
+const COMMANDS_WITH_OUTPUT: [&[&str]; 7] = [
     &["run", SINGLE, "--seed", "1"],
     &["replay", SINGLE, "--seed", "1"],
     &["twice", SINGLE, "--seed", "1"],
@@ -510,49 +509,60 @@ const EACH: [&[&str]; 7] = [
 ];
 
 #[test]
-fn an_output_that_cannot_be_written_is_exit_2() {
+fn commands_exit_2_if_stdout_is_closed_or_full() {
     let report = tempfile::tempdir().unwrap();
     simulate(report.path(), &["run", SINGLE, "--seed", "1"]);
     let history = report.path().join("single-member-1.jsonl");
-    for arguments in EACH {
+    for arguments in COMMANDS_WITH_OUTPUT {
         for (redirection, reason) in [
-            (">&-", "stdout is closed, so that no result could be told"),
+            (">&-", "cannot print results: stdout is closed"),
             (">/dev/full", "No space left on device"),
         ] {
-            let whole = command(report.path(), arguments);
+            let direct = command(report.path(), arguments);
             let mut shell = Command::new("sh");
             shell
                 .args(["-c", &format!("exec \"$0\" \"$@\" {redirection}")])
-                .arg(whole.get_program())
-                .args(whole.get_args())
-                .current_dir(whole.get_current_dir().unwrap());
+                .arg(direct.get_program())
+                .args(direct.get_args())
+                .current_dir(direct.get_current_dir().unwrap());
             if arguments[0] == "check" {
                 shell.arg(&history);
             }
             let output = shell.output().unwrap();
-            let talk = stderr(&output);
+            let errors = stderr(&output);
             assert_eq!(
                 output.status.code(),
                 Some(2),
-                "{arguments:?} {redirection}: {talk}"
+                "{arguments:?} {redirection}: {errors}"
             );
-            assert!(talk.contains(reason), "{arguments:?} {redirection}: {talk}");
+            assert!(
+                errors.contains(reason),
+                "{arguments:?} {redirection}: {errors}"
+            );
         }
     }
 }
 
 #[test]
-fn a_report_directory_of_no_use_is_refused_before_anything_runs() {
+fn unusable_report_directory_is_rejected_before_any_run() {
     let report = tempfile::tempdir().unwrap();
     let file = report.path().join("file");
     std::fs::write(&file, "").unwrap();
     for arguments in [&["run", "--all"][..], &["replay", "1"]] {
         let output = simulate(&file, arguments);
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");
-        let said = format!("gatehouse-sim: {}: ", file.display());
-        assert!(stderr(&output).starts_with(&said), "{}", stderr(&output));
+        let expected = format!("gatehouse-sim: {}: ", file.display());
+        assert!(
+            stderr(&output).starts_with(&expected),
+            "{}",
+            stderr(&output)
+        );
         assert_eq!(stdout(&output), "", "{arguments:?}");
     }
     let left: Vec<_> = std::fs::read_dir(report.path()).unwrap().collect();
-    assert_eq!(left.len(), 1, "nothing is left of the trial: {left:?}");
+    assert_eq!(
+        left.len(),
+        1,
+        "the write test of the report directory must leave no files: {left:?}"
+    );
 }

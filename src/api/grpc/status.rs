@@ -1,21 +1,23 @@
-//! What clients see of an error: the only file that names a gRPC code. Etcd's clients recognise errors by their text, so
-//! texts are part of the protocol (etcd's `api/v3rpc/rpctypes/error.go`; those without an entry there leave as Unknown,
-//! with the bare text).
+//! Maps errors to gRPC statuses. This is the only file that names gRPC codes.
+//!
+//! etcd's clients recognise errors by their text, so the texts are part of the protocol (see etcd's
+//! `api/v3rpc/rpctypes/error.go`). Errors that etcd does not list in that file are sent with code `Unknown` and their
+//! plain error text.
 
-use crate::api::service::error::{ApiError, QueueError, RequestError};
-use crate::credential::passwords::PasswordError;
-use crate::node::{Hindrance, NodeError};
+use crate::api::service::error::{ApiError, LockOrElectionError, RequestError};
+use crate::credential::passwords::PasswordHashingError;
+use crate::node::{NodeError, ProposalRejection};
 use crate::state::ApplyError;
 use http::StatusCode;
 use tonic::{Code, Status};
 
-/// A refusal: its code and its text.
-type Refusal = (Code, &'static str);
+/// The gRPC code and message that a client receives for an error.
+type GrpcCodeAndText = (Code, &'static str);
 
-/// The answer to a failed call. Of our own faults the client learns nothing but `request_id`, under which the log holds
-/// the cause.
+/// Returns the gRPC status for a failed call. For an internal error, the status contains only `request_id`, with which
+/// an operator can find the cause in the log.
 pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
-    match refusal(error) {
+    match code_and_text(error) {
         Some((code, text)) => Status::new(code, text),
         None => Status::new(
             Code::Internal,
@@ -24,12 +26,12 @@ pub(super) fn status(error: &ApiError, request_id: &str) -> Status {
     }
 }
 
-/// The answer of gRPC's health service about a service that there is not.
+/// Returns the status with which the gRPC health service rejects an unknown service name.
 pub(super) fn unknown_service() -> Status {
     Status::new(Code::NotFound, "unknown service")
 }
 
-/// What a refusal is in HTTP.
+/// Returns the HTTP status code that corresponds to a gRPC status.
 pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
     match status.code() {
         Code::Ok => StatusCode::OK,
@@ -41,7 +43,7 @@ pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
         Code::NotFound => StatusCode::NOT_FOUND,
         Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
         Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-        Code::Cancelled => StatusCode::from_u16(499).expect("three digits"),
+        Code::Cancelled => StatusCode::from_u16(499).expect("499 is a valid HTTP status code"),
         Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
         Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
@@ -49,14 +51,14 @@ pub(in crate::api) fn http_status(status: &Status) -> StatusCode {
     }
 }
 
-/// The refusal that an error stands for, `None` for a fault of ours.
-fn refusal(error: &ApiError) -> Option<Refusal> {
+/// Returns the gRPC code and message for an error, or `None` for an internal error.
+fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
     match error {
-        ApiError::Request(error) => Some(request(*error)),
-        ApiError::Refused(error) => Some(refused(error)),
-        ApiError::Queue(error) => Some(queue(*error)),
-        ApiError::Node(error) => Some(node(error)),
-        ApiError::Password(PasswordError::TooLong) => {
+        ApiError::Request(error) => Some(map_request_error(*error)),
+        ApiError::Refused(error) => Some(map_apply_error(error)),
+        ApiError::Queue(error) => Some(map_lock_or_election_error(*error)),
+        ApiError::Node(error) => Some(map_node_error(error)),
+        ApiError::Password(PasswordHashingError::TooLong) => {
             Some((Code::Unknown, "bcrypt: password length exceeds 72 bytes"))
         }
         ApiError::WatchInterrupted => Some((
@@ -71,19 +73,23 @@ fn refusal(error: &ApiError) -> Option<Refusal> {
             Code::Unknown,
             "auth: token signing attempted with verify-only key",
         )),
-        ApiError::Password(PasswordError::TooManyRequests) => Some(TOO_MANY_REQUESTS),
-        // Retried by etcd's clients, and true: nothing was decided in the time there was.
-        ApiError::LoginContended | ApiError::Password(PasswordError::Timeout) => {
+        ApiError::Password(PasswordHashingError::TooManyRequests) => Some(TOO_MANY_REQUESTS),
+        // etcd's clients retry on this error. It is also accurate: the login was not decided in the time available.
+        ApiError::LoginContended | ApiError::Password(PasswordHashingError::Timeout) => {
             Some((Code::Unavailable, "etcdserver: request timed out"))
         }
-        ApiError::Password(PasswordError::Worker(_)) | ApiError::Value(_) => None,
+        ApiError::Password(PasswordHashingError::Worker(_)) | ApiError::Value(_) => None,
     }
 }
 
-/// Etcd has a code for it and does not use it: its error table names the client-side error here.
-const TOO_MANY_REQUESTS: Refusal = (Code::Unknown, "etcdserver: too many requests");
+/// gRPC code and text with which an overloaded member rejects a call.
+///
+/// The code is `Unknown`, because etcd sends that code. etcd's source defines a more specific code for this error, but
+/// never sends it. The cause is etcd's table that maps errors to codes: it lists the error value of the client library
+/// instead of the server's.
+const TOO_MANY_REQUESTS: GrpcCodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
-fn request(error: RequestError) -> Refusal {
+fn map_request_error(error: RequestError) -> GrpcCodeAndText {
     let text = match error {
         RequestError::EmptyKey => "etcdserver: key is not provided",
         RequestError::ValueProvided => "etcdserver: value is provided",
@@ -120,17 +126,17 @@ fn request(error: RequestError) -> Refusal {
     (Code::InvalidArgument, text)
 }
 
-/// Etcd has texts for these, and no codes.
-fn queue(error: QueueError) -> Refusal {
+/// Returns the gRPC code and text for a lock or election error. etcd defines texts for these errors but no gRPC codes.
+fn map_lock_or_election_error(error: LockOrElectionError) -> GrpcCodeAndText {
     let text = match error {
-        QueueError::SessionExpired => "mutex: session is expired",
-        QueueError::NotLeader => "election: not leader",
-        QueueError::NoLeader => "election: no leader",
+        LockOrElectionError::SessionExpired => "mutex: session is expired",
+        LockOrElectionError::NotLeader => "election: not leader",
+        LockOrElectionError::NoLeader => "election: no leader",
     };
     (Code::Unknown, text)
 }
 
-fn node(error: &NodeError) -> Refusal {
+fn map_node_error(error: &NodeError) -> GrpcCodeAndText {
     match error {
         NodeError::NoLeader => (Code::Unavailable, "etcdserver: no leader"),
         NodeError::Timeout => (Code::Unavailable, "etcdserver: request timed out"),
@@ -140,14 +146,14 @@ fn node(error: &NodeError) -> Refusal {
         ),
         NodeError::Stopped => (Code::Unavailable, "etcdserver: server stopped"),
         NodeError::TooManyRequests => TOO_MANY_REQUESTS,
-        NodeError::Hindered(Hindrance::Unhealthy) => {
+        NodeError::Hindered(ProposalRejection::Unhealthy) => {
             (Code::Unavailable, "etcdserver: unhealthy cluster")
         }
-        NodeError::Hindered(Hindrance::LearnerLags) => (
+        NodeError::Hindered(ProposalRejection::LearnerLags) => (
             Code::FailedPrecondition,
             "etcdserver: can only promote a learner member which is in sync with leader",
         ),
-        NodeError::Hindered(Hindrance::OlderMembers) => {
+        NodeError::Hindered(ProposalRejection::OlderMembers) => {
             (Code::Unavailable, "etcdserver: not capable")
         }
         NodeError::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
@@ -163,8 +169,8 @@ fn node(error: &NodeError) -> Refusal {
     }
 }
 
-/// Refusals of changes of the members.
-fn members(error: &ApplyError) -> Refusal {
+/// Returns the gRPC code and text for a rejected membership change.
+fn map_membership_error(error: &ApplyError) -> GrpcCodeAndText {
     let text = match error {
         ApplyError::MemberNotFound => return (Code::NotFound, "etcdserver: member not found"),
         ApplyError::MemberExists => "etcdserver: member ID already exist",
@@ -176,8 +182,8 @@ fn members(error: &ApplyError) -> Refusal {
     (Code::FailedPrecondition, text)
 }
 
-/// What alarms stop.
-fn alarm(error: &ApplyError) -> Refusal {
+/// Returns the gRPC code and text for a request that was rejected because an alarm is active.
+fn map_alarm_error(error: &ApplyError) -> GrpcCodeAndText {
     match error {
         ApplyError::NoSpace => (
             Code::ResourceExhausted,
@@ -187,7 +193,7 @@ fn alarm(error: &ApplyError) -> Refusal {
     }
 }
 
-fn refused(error: &ApplyError) -> Refusal {
+fn map_apply_error(error: &ApplyError) -> GrpcCodeAndText {
     use Code::{
         FailedPrecondition, InvalidArgument, NotFound, OutOfRange, PermissionDenied,
         ResourceExhausted, Unauthenticated, Unknown,
@@ -227,8 +233,8 @@ fn refused(error: &ApplyError) -> Refusal {
             FailedPrecondition,
             "etcdserver: authentication is not enabled",
         ),
-        // Etcd has no such limit. This is its text for a server that has enough to do, with the code that its error table
-        // has for it, which tells a definite refusal from a lost answer.
+        // etcd has no token limit. This is etcd's text for an overloaded server, with the code from its error table.
+        // That code lets a client distinguish a definite rejection from an unknown outcome.
         ApplyError::TooManyTokens => (ResourceExhausted, "etcdserver: too many requests"),
         ApplyError::InvalidAuthMgmt => (InvalidArgument, "etcdserver: invalid auth management"),
         ApplyError::PermissionNotGiven => (InvalidArgument, "etcdserver: permission not given"),
@@ -249,8 +255,8 @@ fn refused(error: &ApplyError) -> Refusal {
         | ApplyError::PeerUrlExists
         | ApplyError::NotALearner
         | ApplyError::TooManyLearners
-        | ApplyError::NotEnoughStarted => members(error),
-        ApplyError::NoSpace | ApplyError::Corrupt => alarm(error),
+        | ApplyError::NotEnoughStarted => map_membership_error(error),
+        ApplyError::NoSpace | ApplyError::Corrupt => map_alarm_error(error),
         ApplyError::Compacted => (
             OutOfRange,
             "etcdserver: mvcc: required revision has been compacted",
@@ -267,7 +273,8 @@ mod tests {
     use super::*;
     use crate::state::{KvRevision, ValueError};
 
-    /// Every refusal with its code number and text. A new variant must be added to the match above, and here.
+    /// Table of the expected gRPC code and text for each error that a client can see. When you add an error variant,
+    /// add it to this table as well as to the functions that map errors to gRPC statuses.
     const GOLDEN: &str = "
 Request(EmptyKey) → 3 etcdserver: key is not provided
 Request(ValueProvided) → 3 etcdserver: value is provided
@@ -330,11 +337,11 @@ LoginContended → 14 etcdserver: request timed out
 VerifyOnly → 2 auth: token signing attempted with verify-only key
 ";
 
-    fn every_refusal() -> Vec<ApiError> {
+    fn client_visible_errors() -> Vec<ApiError> {
         use ApplyError as A;
+        use LockOrElectionError as Q;
         use NodeError as N;
-        use PasswordError as P;
-        use QueueError as Q;
+        use PasswordHashingError as P;
         use RequestError as R;
         let requests = [
             R::EmptyKey,
@@ -391,7 +398,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
             N::NotLeader,
             N::NotDefragmented,
             N::TransferTimeout,
-            N::Hindered(Hindrance::OlderMembers),
+            N::Hindered(ProposalRejection::OlderMembers),
         ];
         let password = [P::TooLong, P::TooManyRequests, P::Timeout];
         let queue = [Q::SessionExpired, Q::NotLeader, Q::NoLeader];
@@ -405,10 +412,10 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
     }
 
     #[test]
-    fn every_refusal_has_etcds_code_and_text() {
+    fn client_visible_errors_have_etcd_codes_and_texts() {
         let mut table = String::from("\n");
-        for error in every_refusal() {
-            assert!(!error.is_fault(), "{error:?}");
+        for error in client_visible_errors() {
+            assert!(!error.is_internal(), "{error:?}");
             let status = status(&error, "r1");
             let code = i32::from(status.code());
             table += &format!("{error:?} → {code} {}\n", status.message());
@@ -417,7 +424,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
     }
 
     #[test]
-    fn a_fault_of_ours_tells_the_client_its_request_id_and_no_cause() {
+    fn internal_error_exposes_request_id_but_not_cause() {
         let at = KvRevision { main: 7, sub: 0 };
         let faults: [ApiError; 2] = [
             ValueError {
@@ -425,7 +432,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
                 cause: "torn page".to_owned(),
             }
             .into(),
-            PasswordError::Worker("no entropy".to_owned()).into(),
+            PasswordHashingError::Worker("no entropy".to_owned()).into(),
         ];
         for error in faults {
             let status = status(&error, "r1");
@@ -433,7 +440,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
                 (status.code() as i32, status.message()),
                 (13, "etcdserver: internal error, request r1")
             );
-            assert!(error.is_fault());
+            assert!(error.is_internal());
         }
     }
 }

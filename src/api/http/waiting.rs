@@ -1,8 +1,9 @@
-//! What clients hear from a member that waits for others before its first start: that it lives, and why it does not serve.
+//! HTTP endpoints of a new member that is still waiting for its peers before it starts for the first time. They report
+//! that the member is alive and why it does not serve yet.
 
-use super::answer::{self, json, plain};
 use super::gateway;
-use crate::platform::Watched;
+use super::response::{self, json, plain};
+use crate::platform::WatchedValue;
 use crate::state::Version;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -11,14 +12,15 @@ use axum::routing::any;
 use http::{StatusCode, header};
 use tonic::Status;
 
-/// The answers; `reason` says for whom the member waits.
-pub(crate) fn waiting(reason: Watched<String>, own: Version) -> Router {
+/// Builds the HTTP router for a new member that cannot start yet, because it is waiting for its peers. `reason` is a
+/// text that says which peers the member is waiting for.
+pub(crate) fn waiting_router(reason: WatchedValue<String>, own_version: Version) -> Router {
     Router::new()
-        .route("/version", any(async move || version(own)))
+        .route("/version", any(async move || version(own_version)))
         .route("/metrics", any(metrics))
         .route("/livez", any(live))
         .route("/health", any(health))
-        .fallback(refusal)
+        .fallback(reject_as_unavailable)
         .with_state(reason)
 }
 
@@ -26,7 +28,7 @@ async fn live() -> Response {
     plain(StatusCode::OK, "ok\n")
 }
 
-/// The cluster's version is unknown so far; `not_decided` is etcd's word for that.
+/// Handles `/version`. The cluster version is not known yet, which etcd reports as `not_decided`.
 fn version(own: Version) -> Response {
     let versions = serde_json::json!({
         "etcdserver": own.etcd(),
@@ -36,24 +38,30 @@ fn version(own: Version) -> Response {
     json(StatusCode::OK, &versions)
 }
 
-/// The one metric that alerts need from a member that has no store yet.
+/// Handles `/metrics` while a new member waits for its peers and has no database yet. The response contains only the
+/// metric `etcd_server_has_leader`, which alerting rules depend on.
 async fn metrics() -> Response {
-    answer::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
+    response::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
 }
 
-async fn health(State(reason): State<Watched<String>>) -> Response {
+async fn health(State(reason): State<WatchedValue<String>>) -> Response {
     let health = serde_json::json!({ "health": "false", "reason": reason.get() });
     json(StatusCode::SERVICE_UNAVAILABLE, &health)
 }
 
-async fn refusal(State(reason): State<Watched<String>>, request: Request) -> Response {
-    let kind = request.headers().get(header::CONTENT_TYPE);
-    if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
-        let refusal = Status::unavailable(reason.get());
-        return refusal.into_http::<axum::body::Body>().into_response();
+async fn reject_as_unavailable(
+    State(reason): State<WatchedValue<String>>,
+    request: Request,
+) -> Response {
+    let content_type = request.headers().get(header::CONTENT_TYPE);
+    if content_type
+        .is_some_and(|content_type| content_type.as_bytes().starts_with(b"application/grpc"))
+    {
+        let status = Status::unavailable(reason.get());
+        return status.into_http::<axum::body::Body>().into_response();
     }
     if request.uri().path().starts_with("/v3") {
-        return gateway::refusal::refusal(&Status::unavailable(reason.get()));
+        return gateway::error::error_response(&Status::unavailable(reason.get()));
     }
     let text = format!("[-]first_start failed: {}\n", reason.get());
     plain(StatusCode::SERVICE_UNAVAILABLE, text)

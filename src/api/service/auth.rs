@@ -1,16 +1,17 @@
-//! The Auth service: seventeen calls. Changes become log entries; questions are answered from one view behind a barrier.
-//! Passwords are hashed here, before anything is proposed: a plain one never reaches the log.
+//! The Auth service and its seventeen RPCs. Changes are proposed as log entries. Reads wait for a ReadIndex and are
+//! then answered from the state at a single applied index. Passwords are hashed here, before anything is proposed, so a
+//! plaintext password never reaches the log.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
-use super::identity::Resolved;
-use crate::credential::login::{Attempt, Login};
-use crate::credential::passwords::Secret;
+use super::identity::ResolvedCaller;
+use crate::credential::login::{PendingLogin, SuccessfulLogin};
+use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{
-    ApplyError, Op, PasswordHash, Permission, RawRange, Response as Applied, RoleName, UserAdd,
-    UserName,
+    ApplyError, ApplyResponse as Applied, Op, PasswordHash, Permission, RawRange, RoleName,
+    UserAdd, UserName,
 };
 use crate::wire::{permission_from_pb, permission_to_pb};
 use base64::Engine as _;
@@ -20,96 +21,96 @@ use bytes::Bytes;
 impl Api {
     pub(in crate::api) async fn auth_enable(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthEnableRequest {}: pb::AuthEnableRequest,
     ) -> Result<pb::AuthEnableResponse, ApiError> {
         let op = Op::AuthEnable;
         Ok(pb::AuthEnableResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn auth_disable(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthDisableRequest {}: pb::AuthDisableRequest,
     ) -> Result<pb::AuthDisableResponse, ApiError> {
         let op = Op::AuthDisable;
         Ok(pb::AuthDisableResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn user_delete(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserDeleteRequest,
     ) -> Result<pb::AuthUserDeleteResponse, ApiError> {
         let op = Op::UserDelete(UserName(message.name));
         Ok(pb::AuthUserDeleteResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn user_grant_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserGrantRoleRequest,
     ) -> Result<pb::AuthUserGrantRoleResponse, ApiError> {
         let op = Op::UserGrantRole(UserName(message.user), RoleName(message.role));
         Ok(pb::AuthUserGrantRoleResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn user_revoke_role(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserRevokeRoleRequest,
     ) -> Result<pb::AuthUserRevokeRoleResponse, ApiError> {
         let op = Op::UserRevokeRole(UserName(message.name), RoleName(message.role));
         Ok(pb::AuthUserRevokeRoleResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn role_add(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleAddRequest,
     ) -> Result<pb::AuthRoleAddResponse, ApiError> {
         let op = Op::RoleAdd(RoleName(message.name));
         Ok(pb::AuthRoleAddResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn role_delete(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleDeleteRequest,
     ) -> Result<pb::AuthRoleDeleteResponse, ApiError> {
         let op = Op::RoleDelete(RoleName(message.role));
         Ok(pb::AuthRoleDeleteResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn role_grant_permission(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleGrantPermissionRequest,
     ) -> Result<pb::AuthRoleGrantPermissionResponse, ApiError> {
         let op =
             Op::RoleGrantPermission(RoleName(message.name), message.perm.map(permission_from_pb));
         Ok(pb::AuthRoleGrantPermissionResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn role_revoke_permission(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleRevokePermissionRequest,
     ) -> Result<pb::AuthRoleRevokePermissionResponse, ApiError> {
         let op = Op::RoleRevokePermission(
@@ -120,22 +121,22 @@ impl Api {
             },
         );
         Ok(pb::AuthRoleRevokePermissionResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn user_add(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserAddRequest,
     ) -> Result<pb::AuthUserAddResponse, ApiError> {
         let no_password = message.options.is_some_and(|options| options.no_password);
-        // Hashed before the caller is known, as in etcd: what is refused later has cost the same. A hash that the client
-        // sent is ignored here.
+        // As in etcd, the password is hashed before the caller is checked, so a request that is later denied costs the
+        // same. A hash sent by the client is ignored.
         let password = if no_password {
             PasswordHash::default()
         } else {
-            self.hash_password(call, Secret::new(message.password))
+            self.hash_password(call, PlainPassword::new(message.password))
                 .await?
         };
         let op = Op::UserAdd(UserAdd {
@@ -144,63 +145,65 @@ impl Api {
             no_password,
         });
         Ok(pb::AuthUserAddResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn user_change_password(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserChangePasswordRequest,
     ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
         let name = UserName(message.name);
-        let password = Secret::new(message.password);
-        // An empty password is none: then the client's own hash counts, and without one the user can no longer log in.
+        let password = PlainPassword::new(message.password);
+        // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
+        // log in.
         let hash = if password.is_empty() {
-            self.sent_hash(call, &name, &message.hashed_password)
+            self.decode_client_hash(call, &name, &message.hashed_password)
                 .await?
         } else {
             self.hash_password(call, password).await?
         };
         let op = Op::UserChangePassword(name, hash);
         Ok(pb::AuthUserChangePasswordResponse {
-            header: self.change(call, op).await?,
+            header: self.propose_auth_change(call, op).await?,
         })
     }
 
     pub(in crate::api) async fn authenticate(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthenticateRequest,
     ) -> Result<pb::AuthenticateResponse, ApiError> {
-        // A token in the metadata says nothing here: whoever logs in has none, or an old one.
+        // Any token in the metadata is ignored, because a client that logs in has no token or a stale one.
         let user = UserName(message.name);
-        call.acts_for(&user);
-        let attempt = Attempt {
+        call.set_user(&user);
+        let attempt = PendingLogin {
             node: &self.node,
             passwords: &self.passwords,
             jwt: self.jwt.as_ref(),
             clock: &self.clock,
             user: &user,
-            password: Secret::new(message.password),
-            call: call.id(),
+            password: PlainPassword::new(message.password),
+            client_request_id: call.id(),
             deadline: call.deadline(),
         };
-        let Login { token, outcome } = attempt.run().await?;
+        let SuccessfulLogin { token, outcome } = attempt.run().await?;
         Ok(pb::AuthenticateResponse {
             header: Some(self.header(outcome.revision, outcome.term)),
             token,
         })
     }
 
-    /// Answers everybody, bad tokens included: who needs a new token has to learn the auth revision first.
+    /// Returns whether auth is enabled, and the auth revision. Any caller is allowed, even with an invalid token,
+    /// because a client that needs a new token must learn the auth revision first.
     pub(in crate::api) async fn auth_status(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthStatusRequest {}: pb::AuthStatusRequest,
     ) -> Result<pb::AuthStatusResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
-        self.served(call, &view);
+        self.report_served(call, &view);
         Ok(pb::AuthStatusResponse {
             header: Some(self.view_header(&view)),
             enabled: view.state.auth_enabled(),
@@ -210,10 +213,10 @@ impl Api {
 
     pub(in crate::api) async fn user_get(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthUserGetRequest,
     ) -> Result<pb::AuthUserGetResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view.state.user_get(&caller, &UserName(message.name))?;
         let roles = roles.into_iter().map(|role| role.0).collect();
         Ok(pb::AuthUserGetResponse {
@@ -224,10 +227,10 @@ impl Api {
 
     pub(in crate::api) async fn user_list(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthUserListRequest {}: pb::AuthUserListRequest,
     ) -> Result<pb::AuthUserListResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let users = view
             .state
             .user_list(&caller)?
@@ -242,10 +245,10 @@ impl Api {
 
     pub(in crate::api) async fn role_get(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AuthRoleGetRequest,
     ) -> Result<pb::AuthRoleGetResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let permissions: Vec<Permission> = view.state.role_get(&caller, &RoleName(message.role))?;
         let perm = permissions
             .into_iter()
@@ -259,10 +262,10 @@ impl Api {
 
     pub(in crate::api) async fn role_list(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::AuthRoleListRequest {}: pb::AuthRoleListRequest,
     ) -> Result<pb::AuthRoleListResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view
             .state
             .role_list(&caller)?
@@ -275,38 +278,53 @@ impl Api {
         })
     }
 
-    /// Proposes an auth change; the answer is a header.
-    async fn change(&self, call: &Call, op: Op) -> Result<Option<pb::ResponseHeader>, ApiError> {
+    /// Proposes an auth change and returns the response header.
+    async fn propose_auth_change(
+        &self,
+        call: &CallContext,
+        op: Op,
+    ) -> Result<Option<pb::ResponseHeader>, ApiError> {
         match self.write(call, op).await? {
             (header, Applied::Done) => Ok(Some(header)),
-            (_, other) => unreachable!("an auth change was answered with {other:?}"),
+            (_, other) => unreachable!("unexpected result for an auth change: {other:?}"),
         }
     }
 
-    /// The view that answers a question about users and roles, and who asks.
-    pub(super) async fn question(&self, call: &Call) -> Result<Resolved, ApiError> {
+    /// Prepares a linearizable read. Waits until this member is up to date (using raft's ReadIndex), then identifies
+    /// the caller. Returns the caller together with the state from which the read must be answered.
+    pub(super) async fn resolve_linearizable(
+        &self,
+        call: &CallContext,
+    ) -> Result<ResolvedCaller, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
-        self.served(call, &resolved.view);
+        self.report_served(call, &resolved.view);
         Ok(resolved)
     }
 
-    async fn hash_password(&self, call: &Call, password: Secret) -> Result<PasswordHash, ApiError> {
+    async fn hash_password(
+        &self,
+        call: &CallContext,
+        password: PlainPassword,
+    ) -> Result<PasswordHash, ApiError> {
         Ok(self.passwords.hash(password, call.deadline()).await?)
     }
 
-    /// The hash that a client sent in place of a password. One that cannot be decoded is refused with etcd's error, but
-    /// only where etcd comes to look at it: behind the gate, for a user that exists and uses passwords.
-    async fn sent_hash(
+    /// Decodes the base64 password hash that a client sent instead of a password.
+    ///
+    /// If the text is not valid base64, the function returns the same error as etcd. It first rejects a caller who is
+    /// not an admin. It next rejects a user `name` that does not exist. Only then does it reject the hash. If the user
+    /// was created without a password, the invalid hash is ignored.
+    async fn decode_client_hash(
         &self,
-        call: &Call,
+        call: &CallContext,
         name: &UserName,
         encoded: &str,
     ) -> Result<PasswordHash, ApiError> {
         if let Ok(decoded) = BASE64.decode(encoded) {
             return Ok(PasswordHash(Bytes::from(decoded)));
         }
-        let Resolved { caller, view } = self.question(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         view.state.check_admin(&caller)?;
         let record = view
             .state

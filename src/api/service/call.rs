@@ -1,5 +1,5 @@
-//! One call of a client: who presents what until when, and the one line that the log gets of it. Messages themselves are never
-//! logged, since some hold passwords.
+//! The context of one client call (credentials, request id and deadline) and its log line. Request messages are never
+//! logged, because some contain passwords.
 
 use super::error::ApiError;
 use crate::platform::CommonName;
@@ -9,135 +9,144 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tracing::{debug, error};
 
-/// Longest `x-request-id` that is taken over, bytes. Ids go into logs and histories; whoever needs more has a document.
+/// Maximum length of an `x-request-id`, in bytes. A longer id is ignored, because ids are copied into logs and into the
+/// simulator's histories.
 const REQUEST_ID_BYTES_MAX: usize = 64;
 
-/// What a client says of itself. Holds a token, hence no `Debug`.
+/// Credentials and options that a client sends with a call. The type does not implement `Debug`, so that the auth token
+/// cannot be logged by accident.
 #[derive(Clone)]
-pub(in crate::api) struct Presented {
-    /// Its name for the call.
+pub(in crate::api) struct CallMetadata {
+    /// The client's `x-request-id`.
     pub(in crate::api) id: Option<String>,
-    /// Its token.
+    /// The client's auth token.
     pub(in crate::api) token: Option<String>,
-    /// Whom its certificate names.
+    /// The CN of the client's verified certificate.
     pub(in crate::api) certificate: Option<CommonName>,
-    /// Whether it wants nothing from a member without a leader.
+    /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
 }
 
-/// One call. Holds a token, hence no `Debug`.
+/// Context of one client call, including its RPC name, credentials and deadline. The type does not implement `Debug`,
+/// so that the auth token cannot be logged by accident.
 #[derive(Clone)]
-pub(in crate::api) struct Call {
-    /// The call's name in the protocol.
+pub(in crate::api) struct CallContext {
+    /// Name of the RPC, such as `Range`.
     rpc: &'static str,
-    /// The client's `x-request-id`, empty if it sent none that can be used.
+    /// The client's `x-request-id`, or an empty string if it is missing or too long.
     id: String,
-    /// What the client presented as its credential.
+    /// The client's auth token.
     token: Option<String>,
-    /// Whom the client's certificate names.
+    /// The CN of the client's verified certificate.
     certificate: Option<CommonName>,
-    /// Whether the client wants nothing from a member without a leader.
+    /// Whether the client wants the call rejected if this member has no leader.
     needs_leader: bool,
-    /// When the client is told that it took too long.
+    /// Time at which the call fails with a timeout.
     deadline: Instant,
-    /// Whom the token named, once that is known.
+    /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
 }
 
-impl Call {
-    /// The call's name in the protocol.
+impl CallContext {
+    /// Returns the name of the RPC, such as `Range`.
     pub(super) fn rpc(&self) -> &'static str {
         self.rpc
     }
 
-    /// The client's request id, empty if it sent none.
+    /// Returns the client's request id, or an empty string if it sent none.
     pub(in crate::api) fn id(&self) -> &str {
         &self.id
     }
 
-    /// The presented token's text, if any.
+    /// Returns the client's auth token, if it sent one.
     pub(in crate::api) fn token(&self) -> Option<&str> {
         self.token.as_deref()
     }
 
-    /// Whom the client's certificate names, if it has a verified one.
+    /// Returns the CN of the client's certificate, if the client has a verified one.
     pub(in crate::api) fn certificate(&self) -> Option<&str> {
         self.certificate.as_ref().map(|name| name.0.as_str())
     }
 
-    /// Whether the client wants nothing from a member without a leader.
+    /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) fn needs_leader(&self) -> bool {
         self.needs_leader
     }
 
-    /// Whether the member makes calls of its own for this one.
-    pub(super) fn has_steps(&self) -> bool {
+    /// Whether this call is one of the RPCs Lock, Unlock, Campaign, Proclaim and Resign. The member composes each of
+    /// these from KV and lease requests that it makes itself.
+    pub(super) fn is_composite(&self) -> bool {
         matches!(
             self.rpc,
             "Lock" | "Unlock" | "Campaign" | "Proclaim" | "Resign"
         )
     }
 
-    /// When the client is told that it took too long.
+    /// Returns the time at which the call fails with a timeout.
     pub(in crate::api) fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Notes whom the call acts for.
-    pub(in crate::api) fn acts_for(&self, user: &UserName) {
-        // A call is resolved once; were it resolved again, the first answer would do for the log.
+    /// Remembers the caller's user name, so that it appears in the line that is logged when the call ends.
+    pub(in crate::api) fn set_user(&self, user: &UserName) {
+        // A call is normally resolved once. If it is resolved again, the first name is good enough for the log.
         let _ = self.user.set(user.clone());
     }
 }
 
-/// Why a call failed, and under which id the log tells more.
-pub(in crate::api) struct Failure {
+/// The error of a failed call, with the request id under which it was logged.
+pub(in crate::api) struct CallFailure {
     pub(in crate::api) error: ApiError,
     pub(in crate::api) request_id: String,
 }
 
-impl Call {
-    /// Starts a call: from here on its time runs.
-    pub(super) fn begin(rpc: &'static str, presented: Presented, timeout: Duration) -> Call {
-        let id = presented.id.unwrap_or_default();
-        Call {
+impl CallContext {
+    /// Starts a call whose deadline is `timeout` from now.
+    pub(super) fn begin(
+        rpc: &'static str,
+        metadata: CallMetadata,
+        timeout: Duration,
+    ) -> CallContext {
+        let id = metadata.id.unwrap_or_default();
+        CallContext {
             rpc,
             id: if id.len() <= REQUEST_ID_BYTES_MAX {
                 id
             } else {
                 String::new()
             },
-            token: presented.token,
-            certificate: presented.certificate,
-            needs_leader: presented.needs_leader,
+            token: metadata.token,
+            certificate: metadata.certificate,
+            needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
             user: OnceLock::new(),
         }
     }
 
-    /// Ends a call: logs what became of it. `number` names one whose client gave it no id, if the log has to tell more.
+    /// Logs the outcome of the call. An internal error must be logged with a request id. If the client sent none, this
+    /// function calls `generate_id` to create one.
     pub(super) fn finish<R>(
         &self,
-        answer: Result<R, ApiError>,
-        number: impl FnOnce() -> u64,
-    ) -> Result<R, Failure> {
+        result: Result<R, ApiError>,
+        generate_id: impl FnOnce() -> u64,
+    ) -> Result<R, CallFailure> {
         let user = self.user.get().map(UserName::as_str).unwrap_or_default();
-        let error = match answer {
+        let error = match result {
             Ok(message) => {
-                debug!(rpc = self.rpc, user, request_id = self.id, "answered");
+                debug!(rpc = self.rpc, user, request_id = self.id, "call succeeded");
                 return Ok(message);
             }
             Err(error) => error,
         };
         let mut request_id = self.id.clone();
-        if error.is_fault() {
+        if error.is_internal() {
             if request_id.is_empty() {
-                request_id = number().to_string();
+                request_id = generate_id().to_string();
             }
-            error!(rpc = self.rpc, user, request_id, %error, "failed");
+            error!(rpc = self.rpc, user, request_id, %error, "call failed with an internal error");
         } else {
-            debug!(rpc = self.rpc, user, request_id, %error, "refused");
+            debug!(rpc = self.rpc, user, request_id, %error, "call rejected");
         }
-        Err(Failure { error, request_id })
+        Err(CallFailure { error, request_id })
     }
 }

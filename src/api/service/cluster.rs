@@ -1,42 +1,44 @@
-//! The Cluster service: who the members are. A change is decided where it stands in the log, like any other write; the id
-//! of a new member is drawn here.
+//! The Cluster service: lists and changes members. Like any other write, a membership change is checked when its log
+//! entry is applied. The id of a new member is generated here.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::{ApiError, RequestError};
-use super::identity::Resolved;
+use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::address_in;
-use crate::state::{Gate, MemberAdd, MemberOp, Op, Response as Applied};
-use crate::wire::shown_member;
+use crate::state::{ApplyResponse as Applied, AuthRequirement, MemberAdd, MemberOp, Op};
+use crate::wire::member_record_to_pb;
 
 impl Api {
-    /// Answers from this member's own view unless the client wants more, and so without a leader as well.
+    /// Lists the members. Unless the request is linearizable, it is answered from this member's local state and so
+    /// works without a leader.
     pub(in crate::api) async fn member_list(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberListRequest,
     ) -> Result<pb::MemberListResponse, ApiError> {
-        let Resolved { caller, view } = if message.linearizable {
-            self.question(call).await?
+        let ResolvedCaller { caller, view } = if message.linearizable {
+            self.resolve_linearizable(call).await?
         } else {
             let resolved = self.resolve(call, self.node.view()).await?;
-            self.served(call, &resolved.view);
+            self.report_served(call, &resolved.view);
             resolved
         };
-        view.state.pass(const { Gate::of("MemberList") }, &caller)?;
+        view.state
+            .check_requirement(const { AuthRequirement::of("MemberList") }, &caller)?;
         let members = view.state.members();
         Ok(pb::MemberListResponse {
             header: Some(self.view_header(&view)),
             members: members
-                .map(|(id, member)| shown_member(id, member))
+                .map(|(id, member)| member_record_to_pb(id, member))
                 .collect(),
         })
     }
 
     pub(in crate::api) async fn member_add(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberAddRequest,
     ) -> Result<pb::MemberAddResponse, ApiError> {
         check_urls(&message.peer_ur_ls)?;
@@ -59,7 +61,7 @@ impl Api {
 
     pub(in crate::api) async fn member_remove(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberRemoveRequest,
     ) -> Result<pb::MemberRemoveResponse, ApiError> {
         let (header, members) = self
@@ -73,7 +75,7 @@ impl Api {
 
     pub(in crate::api) async fn member_update(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberUpdateRequest,
     ) -> Result<pb::MemberUpdateResponse, ApiError> {
         check_urls(&message.peer_ur_ls)?;
@@ -87,7 +89,7 @@ impl Api {
 
     pub(in crate::api) async fn member_promote(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MemberPromoteRequest,
     ) -> Result<pb::MemberPromoteResponse, ApiError> {
         let (header, members) = self
@@ -99,23 +101,23 @@ impl Api {
         })
     }
 
-    /// Proposes a change; the answer is who the members are after it.
+    /// Proposes a membership change and returns the member list after the change.
     async fn change_members(
         &self,
-        call: &Call,
+        call: &CallContext,
         op: MemberOp,
     ) -> Result<(pb::ResponseHeader, Vec<pb::Member>), ApiError> {
         let (header, applied) = self.write(call, Op::Member(op)).await?;
         let Applied::Members(members) = applied else {
-            unreachable!("a change of the members was answered with {applied:?}")
+            unreachable!("unexpected result for a membership change: {applied:?}")
         };
         let members = members.iter();
-        let members = members.map(|(id, member)| shown_member(*id, member));
+        let members = members.map(|(id, member)| member_record_to_pb(*id, member));
         Ok((header, members.collect()))
     }
 }
 
-/// Members must be able to reach each other there.
+/// Checks that there is at least one peer URL and that each holds an address that peers can connect to.
 fn check_urls(urls: &[String]) -> Result<(), RequestError> {
     if urls.is_empty() || urls.iter().any(|url| address_in(url).is_none()) {
         return Err(RequestError::BadMemberUrls);

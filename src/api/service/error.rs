@@ -1,123 +1,130 @@
-//! Why a call was not answered as asked. Every reason of the layers below arrives here as it is; `grpc/status.rs`
-//! turns it into what the client sees.
+//! Errors of API calls. Errors from lower layers are wrapped unchanged, and `grpc/status.rs` converts them to what the
+//! client sees.
 
 use crate::credential::login::LoginError;
-use crate::credential::passwords::PasswordError;
+use crate::credential::passwords::PasswordHashingError;
 use crate::node::NodeError;
 use crate::state::{ApplyError, ReadError, ValueError};
-use crate::wire::request::Malformed;
+use crate::wire::request::MalformedRequest;
 
-/// A request that no member would accept, whoever sends it.
+/// Reason why a request is malformed. These errors depend only on the request's contents, so every member rejects such
+/// a request from any caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RequestError {
-    /// An empty key.
+    /// The key is empty.
     #[error("key is not provided")]
     EmptyKey,
-    /// `ignore_value` together with a value.
+    /// A put sets `ignore_value` and also has a value.
     #[error("value is provided")]
     ValueProvided,
-    /// `ignore_lease` together with a lease.
+    /// A put sets `ignore_lease` and also has a lease.
     #[error("lease is provided")]
     LeaseProvided,
-    /// An unknown sort order or target.
+    /// The sort order or sort target is unknown.
     #[error("invalid sort option")]
     InvalidSortOption,
-    /// An unknown comparison. Etcd lets it succeed whatever is stored; a typing error must not open a transaction.
+    /// A compare condition of a transaction has an unknown `result` or `target`. etcd treats such a condition as true.
+    /// Gatehouse rejects it, so that a typo cannot trigger the transaction's success branch.
     #[error("invalid compare option")]
     InvalidCompareOption,
-    /// More operations in one transaction than `--max-txn-ops`.
+    /// A transaction has more operations than `--max-txn-ops` allows, or is nested too deeply.
     #[error("too many operations in txn request")]
     TooManyOps,
-    /// A key that one branch of a transaction changes twice.
+    /// One branch of a transaction changes the same key twice.
     #[error("duplicate key given in txn request")]
     DuplicateKey,
-    /// No peer URL, or one that is none.
+    /// The list of peer URLs is empty or contains an invalid URL.
     #[error("given member URLs are invalid")]
     BadMemberUrls,
-    /// An operation of a transaction without content. Etcd calls that a key not found.
+    /// A transaction contains an empty operation. etcd reports this as "key not found".
     #[error("key not found")]
     EmptyOp,
-    /// Leadership for somebody who cannot lead.
+    /// The target of a leadership transfer is not a voting member.
     #[error("bad leader transferee")]
     BadTransferee,
-    /// A downgrade to what is no version.
+    /// The target of a downgrade is not a valid version string.
     #[error("wrong downgrade target version format")]
     NotAVersion,
-    /// A downgrade, which no version allows.
+    /// The request asks for a downgrade to a well-formed version, but Gatehouse does not support downgrades.
     #[error("invalid downgrade target version")]
     NoLowerVersion,
-    /// The end of a downgrade that nobody began.
+    /// The request cancels a downgrade, but none is in progress.
     #[error("no inflight downgrade job")]
     NoDowngrade,
-    /// Something to do that has no meaning.
+    /// A Downgrade request has an unknown `action`.
     #[error("unknown method")]
     UnknownMethod,
-    /// An answer in parts that is to be sorted.
-    #[error("an answer in parts cannot be sorted")]
+    /// A `RangeStream` request asks for an order other than ascending by key.
+    #[error("RangeStream does not support custom sort orders")]
     StreamSorted,
-    /// An answer in parts that is to be filtered.
-    #[error("an answer in parts cannot be filtered")]
+    /// A `RangeStream` request has a revision filter.
+    #[error("RangeStream does not support revision filters")]
     StreamFiltered,
-    /// A leader who does not say of what.
+    /// An election request lacks the `leader` field.
     #[error("\"leader\" field must be provided")]
     NoLeaderKey,
 }
 
-/// Why there was no turn in a lock or an election.
+/// Error of a call to etcd's Lock service or Election service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum QueueError {
-    /// The key of whoever waited is gone, with its lease or without.
+pub(crate) enum LockOrElectionError {
+    /// The client has lost its position in the queue for a lock or an election, because its key in that queue was
+    /// deleted. Either the key was deleted directly, or its lease ended.
     #[error("session is expired")]
     SessionExpired,
-    /// Somebody else leads, or nobody.
+    /// The caller is not the current leader of an election of etcd's Election service. This has nothing to do with raft
+    /// leadership.
     #[error("not leader")]
     NotLeader,
-    /// Nobody leads.
+    /// An election of etcd's Election service currently has no leader. This has nothing to do with raft leadership.
     #[error("no leader")]
     NoLeader,
 }
 
-/// Why a call failed.
+/// Error of an API call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ApiError {
-    /// The request makes no sense.
+    /// The request is invalid.
     #[error(transparent)]
     Request(#[from] RequestError),
-    /// The request was refused.
+    /// The state machine rejected the request.
     #[error(transparent)]
     Refused(#[from] ApplyError),
-    /// There was no turn.
+    /// A call to etcd's Lock service or Election service failed.
     #[error(transparent)]
-    Queue(#[from] QueueError),
-    /// The cluster did not answer.
+    Queue(#[from] LockOrElectionError),
+    /// The raft node could not complete the request, for example because of a timeout or a missing leader.
     #[error(transparent)]
     Node(#[from] NodeError),
-    /// A password was neither hashed nor compared.
+    /// Hashing or verifying a password failed.
     #[error(transparent)]
-    Password(#[from] PasswordError),
-    /// A call that no learner answers.
+    Password(#[from] PasswordHashingError),
+    /// This member is a learner, and learners do not serve this RPC.
     #[error("rpc not supported for learner")]
     Learner,
-    /// The member installed a snapshot with auth changes under an open watch. Clients resume it, which checks the permission again.
+    /// The watch was interrupted because the member installed a raft snapshot that contains auth changes. The client is
+    /// expected to open the watch again, and its permission is checked at that point.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
-    /// A login at a member that verifies signed tokens and cannot sign one.
+    /// A login reached a member that can verify JWTs but has no key to sign them.
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,
-    /// A login found its user changed each time it looked.
-    #[error("the password changed during every comparison")]
+    /// A login failed because the user's password kept changing. The member verified the password several times, and
+    /// each time the password was changed concurrently.
+    #[error("login gave up because the user's password changed during every attempt to verify it")]
     LoginContended,
-    /// The store failed.
+    /// Reading a value from the store failed.
     #[error(transparent)]
     Value(#[from] ValueError),
 }
 
 impl ApiError {
-    /// Whether the error is ours, and so belongs into the log with its cause: the client can do nothing about it.
-    pub(in crate::api) fn is_fault(&self) -> bool {
+    /// Whether this is an internal server error. The client cannot act on such an error, so it is logged with its
+    /// cause.
+    pub(in crate::api) fn is_internal(&self) -> bool {
         matches!(
             self,
-            ApiError::Password(PasswordError::Worker(_)) | ApiError::Value(_)
+            ApiError::Password(PasswordHashingError::Worker(_)) | ApiError::Value(_)
         )
     }
 }
@@ -137,18 +144,19 @@ impl From<LoginError> for ApiError {
             LoginError::Refused(refused) => ApiError::Refused(refused),
             LoginError::Node(error) => ApiError::Node(error),
             LoginError::Password(error) => ApiError::Password(error),
-            LoginError::Contended => ApiError::LoginContended,
+            LoginError::PasswordKeptChanging => ApiError::LoginContended,
             LoginError::VerifyOnly => ApiError::VerifyOnly,
         }
     }
 }
 
-/// Validation refuses these first; should it miss one, the client still gets the right answer.
-impl From<Malformed> for ApiError {
-    fn from(error: Malformed) -> ApiError {
+/// Converts a `MalformedRequest` to the error that request validation returns for the same defect. Validation normally
+/// rejects such a request first, so this is only a fallback.
+impl From<MalformedRequest> for ApiError {
+    fn from(error: MalformedRequest) -> ApiError {
         ApiError::Request(match error {
-            Malformed::SortOption => RequestError::InvalidSortOption,
-            Malformed::CompareResult(_) | Malformed::CompareTarget(_) => {
+            MalformedRequest::SortOption => RequestError::InvalidSortOption,
+            MalformedRequest::CompareResult(_) | MalformedRequest::CompareTarget(_) => {
                 RequestError::InvalidCompareOption
             }
         })

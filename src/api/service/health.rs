@@ -1,10 +1,9 @@
-//! Whether a member is well, asked by programs that have no credential: nothing is told but that, and no key is read that holds
-//! anything.
+//! Health checks. They need no credentials, so they reveal only the member's health and never read a stored value.
 
 use super::Api;
-use super::startup::STARTING;
-use crate::metrics::CheckResults;
-use crate::node::View;
+use super::startup::STILL_STARTING_REASON;
+use crate::metrics::HealthCheckResults;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{Alarm, Caller};
 use crate::wire::request;
@@ -12,135 +11,155 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// One thing that must be so.
+/// A single named health check of `/livez` or `/readyz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) enum Check {
-    /// No member has said that its data differs.
+pub(in crate::api) enum HealthCheck {
+    /// Passes if no CORRUPT alarm is active.
     DataCorruption,
-    /// This member answers from what it has.
+    /// Passes if this member can read from its local state.
     SerializableRead,
-    /// A majority answers.
+    /// Passes if a linearizable read succeeds, which requires a quorum.
     LinearizableRead,
-    /// This member has a vote.
+    /// Passes if this member is not a learner.
     NonLearner,
 }
 
-/// Checks that are asked for together.
+/// A health endpoint (`/livez` or `/readyz`), each of which runs a group of health checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::api) enum Probe {
-    /// Whether a restart could help.
+pub(in crate::api) enum HealthProbe {
+    /// Liveness probe (`/livez`). If it fails, a restart may help.
     Live,
-    /// Whether requests should be sent here.
+    /// Readiness probe (`/readyz`). If it fails, clients should not send requests to this member.
     Ready,
 }
 
-impl Probe {
-    pub(super) const ALL: [Probe; 2] = [Probe::Live, Probe::Ready];
+impl HealthProbe {
+    pub(super) const ALL: [HealthProbe; 2] = [HealthProbe::Live, HealthProbe::Ready];
 
-    pub(in crate::api) fn checks(self) -> &'static [Check] {
+    pub(in crate::api) fn checks(self) -> &'static [HealthCheck] {
         match self {
-            Probe::Live => &[Check::SerializableRead],
-            Probe::Ready => &[
-                Check::DataCorruption,
-                Check::SerializableRead,
-                Check::LinearizableRead,
-                Check::NonLearner,
+            HealthProbe::Live => &[HealthCheck::SerializableRead],
+            HealthProbe::Ready => &[
+                HealthCheck::DataCorruption,
+                HealthCheck::SerializableRead,
+                HealthCheck::LinearizableRead,
+                HealthCheck::NonLearner,
             ],
         }
     }
 
-    /// Its name, as in etcd.
+    /// Returns etcd's name for this health endpoint.
     pub(super) fn name(self) -> &'static str {
         match self {
-            Probe::Live => "livez",
-            Probe::Ready => "readyz",
+            HealthProbe::Live => "livez",
+            HealthProbe::Ready => "readyz",
         }
     }
 }
 
-impl Check {
-    /// Its name, as in etcd.
+impl HealthCheck {
+    /// Returns etcd's name for this health check.
     pub(in crate::api) fn name(self) -> &'static str {
         match self {
-            Check::DataCorruption => "data_corruption",
-            Check::SerializableRead => "serializable_read",
-            Check::LinearizableRead => "linearizable_read",
-            Check::NonLearner => "non_learner",
+            HealthCheck::DataCorruption => "data_corruption",
+            HealthCheck::SerializableRead => "serializable_read",
+            HealthCheck::LinearizableRead => "linearizable_read",
+            HealthCheck::NonLearner => "non_learner",
         }
     }
 }
 
 impl Api {
-    /// Takes note of an answer to `/health`.
-    pub(in crate::api) fn answered_health(&self, is_well: bool) {
-        self.health_checks.all.add(is_well);
+    /// Records the result of a `/health` request in the metrics.
+    pub(in crate::api) fn record_health_result(&self, is_healthy: bool) {
+        self.health_checks.all.add(is_healthy);
     }
 
-    /// Whether calls are served: not before the member has caught up, and not during a defragmentation if it was told to say so.
+    /// Whether the gRPC health service reports the member as serving. After a start, this is false until the member has
+    /// caught up with the cluster. If `not_serving_during_defrag` is set, it is also false during a defragmentation.
     pub(in crate::api) fn is_serving(&self) -> bool {
-        self.has_caught_up() && !(self.yields_to_defragment && self.node.defragments().get())
+        self.has_caught_up() && !(self.not_serving_during_defrag && self.node.defragments().get())
     }
 
-    /// Waits until whether calls are served is not what the caller was `told`; `None` if the member ends before.
-    pub(in crate::api) async fn serving_other_than(&self, told: Option<bool>) -> Option<bool> {
-        if told.is_none() && !self.has_caught_up() {
+    /// Waits until the member's gRPC health status (serving or not) differs from `last_reported`, and returns the new
+    /// status. Returns `None` if the member stops first.
+    pub(in crate::api) async fn wait_for_serving_change(
+        &self,
+        last_reported: Option<bool>,
+    ) -> Option<bool> {
+        if last_reported.is_none() && !self.has_caught_up() {
             return Some(false);
         }
         self.caught_up().await?;
-        let yields = self.yields_to_defragment;
-        let is_news = |defragments: &bool| Some(!(yields && *defragments)) != told;
-        let defragments = self.node.defragments().wait_for(is_news).await?;
-        Some(!(yields && defragments))
+        let pauses = self.not_serving_during_defrag;
+        let has_changed =
+            |is_defragmenting: &bool| Some(!(pauses && *is_defragmenting)) != last_reported;
+        let is_defragmenting = self.node.defragments().wait_for(has_changed).await?;
+        Some(!(pauses && is_defragmenting))
     }
 
-    /// Looks whether it is so, for whoever asks for these checks.
+    /// Runs one health check for the endpoint `probe` (`/livez` or `/readyz`) and records the result in the metrics.
     ///
     /// # Errors
-    /// What is wrong.
-    pub(in crate::api) async fn probe(&self, probe: Probe, check: Check) -> Result<(), String> {
-        // A linearizable read waits for the member to catch up by itself; a restart would not help a member that waits.
-        let result =
-            if probe == Probe::Ready && check != Check::LinearizableRead && !self.has_caught_up() {
-                Err(STARTING.to_owned())
-            } else {
-                self.check(check).await
-            };
-        self.results(probe, check).add(result.is_ok());
+    /// Returns the reason why the check failed.
+    pub(in crate::api) async fn run_and_record_check(
+        &self,
+        probe: HealthProbe,
+        check: HealthCheck,
+    ) -> Result<(), String> {
+        // A starting member is not ready. The linearizable read needs no special case, because it waits for the member
+        // to catch up. Liveness is unaffected, because a restart would not help.
+        let result = if probe == HealthProbe::Ready
+            && check != HealthCheck::LinearizableRead
+            && !self.has_caught_up()
+        {
+            Err(STILL_STARTING_REASON.to_owned())
+        } else {
+            self.check(check).await
+        };
+        self.check_results(probe, check).add(result.is_ok());
         result
     }
 
-    /// What came of it so far.
-    pub(super) fn results(&self, probe: Probe, check: Check) -> &CheckResults {
+    /// Returns the metrics that count how often the health check `check` has passed and failed. Each endpoint (`/livez`
+    /// or `/readyz`) has its own counts, and `probe` selects the endpoint.
+    pub(super) fn check_results(
+        &self,
+        probe: HealthProbe,
+        check: HealthCheck,
+    ) -> &HealthCheckResults {
         &self.health_checks.probes[probe as usize][check as usize]
     }
 
-    /// Looks whether it is so.
+    /// Runs one health check.
     ///
     /// # Errors
-    /// What is wrong.
-    pub(in crate::api) async fn check(&self, check: Check) -> Result<(), String> {
+    /// Returns the reason why the check failed.
+    pub(in crate::api) async fn check(&self, check: HealthCheck) -> Result<(), String> {
         match check {
-            Check::DataCorruption if self.sounds(Alarm::Corrupt) => {
+            HealthCheck::DataCorruption if self.is_alarm_active(Alarm::Corrupt) => {
                 Err("alarm activated: CORRUPT".to_owned())
             }
-            Check::NonLearner if self.is_learner() => Err("the member has no vote yet".to_owned()),
-            Check::SerializableRead => self.reads(&self.node.view()),
-            Check::LinearizableRead => {
+            HealthCheck::NonLearner if self.is_learner() => {
+                Err("the member is a learner".to_owned())
+            }
+            HealthCheck::SerializableRead => self.check_read(&self.node.view()),
+            HealthCheck::LinearizableRead => {
                 let deadline = Instant::now() + self.node.config().request_timeout();
                 let view = self.node.barrier(deadline).await;
-                self.reads(&view.map_err(|error| format!("etcdserver: {error}"))?)
+                self.check_read(&view.map_err(|error| format!("etcdserver: {error}"))?)
             }
-            Check::DataCorruption | Check::NonLearner => Ok(()),
+            HealthCheck::DataCorruption | HealthCheck::NonLearner => Ok(()),
         }
     }
 
-    /// Whether any member has raised this alarm.
-    pub(in crate::api) fn sounds(&self, alarm: Alarm) -> bool {
+    /// Whether `alarm` is active for any member.
+    pub(in crate::api) fn is_alarm_active(&self, alarm: Alarm) -> bool {
         let view = self.node.view();
-        view.state.alarms().any(|(_, sounding)| sounding == alarm)
+        view.state.alarms().any(|(_, active)| active == alarm)
     }
 
-    fn reads(&self, view: &Arc<View>) -> Result<(), String> {
+    fn check_read(&self, view: &Arc<ReadView>) -> Result<(), String> {
         let message = pb::RangeRequest {
             key: Bytes::from_static(b"health"),
             count_only: true,

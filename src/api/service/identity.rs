@@ -1,51 +1,54 @@
-//! Who asks: from the token that a call presents to the [`Caller`] that its log entry carries, or that its read is
-//! decided for. What the caller may do is decided in `state`.
+//! Resolves a call's credentials to a [`Caller`]. For a write, the caller is stored in the log entry. For a read, it is
+//! used in the permission check. The permission checks themselves are in `state`.
 //!
-//! A token's text ends with the log index of its login, so a member that has not applied that index yet knows that it
-//! has to catch up first: it never calls a token invalid merely because it lags.
+//! A simple token ends with the log index of its login. A member that has not applied that index yet catches up first,
+//! so it never rejects a token merely because it is lagging.
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
-use crate::credential::jwt::Claims;
+use crate::credential::jwt::JwtClaims;
 use crate::credential::simple_token;
-use crate::node::{NodeError, View};
-use crate::observer::Observed;
+use crate::node::{NodeError, ReadView};
+use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
-use crate::state::{ApplyError, Caller, Credential, Identity, UserName};
+use crate::state::{ApplyError, Caller, CallerIdentity, Credential, UserName};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// A caller, with the view in which its credential was found good.
-pub(in crate::api) struct Resolved {
-    /// Who asks.
+/// A caller whose credential has been verified, together with the state against which it was verified. That state is an
+/// immutable view of the member at one applied index.
+pub(in crate::api) struct ResolvedCaller {
+    /// The identity of the caller.
     pub(in crate::api) caller: Caller,
-    /// Never older than the view that resolution started from.
-    pub(in crate::api) view: Arc<View>,
+    /// The member's state, as of one applied index, against which the caller's credential was verified. It is the state
+    /// that was passed to `resolve`, or a newer one if the member had to catch up.
+    pub(in crate::api) view: Arc<ReadView>,
 }
 
 impl Api {
-    /// Finds out who asks, in `view` or a later one.
+    /// Identifies the caller from the credentials of `call`. The credentials are verified against the state `view`. If
+    /// the member has to catch up first, they are verified against the newer state instead.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthToken`] for a bad token while auth is on; [`NodeError`] when the member has to catch up
-    /// and does not in time.
+    /// Returns [`ApplyError::InvalidAuthToken`] for an invalid token while auth is enabled. Returns a [`NodeError`] if
+    /// the member must catch up and cannot do so in time.
     pub(in crate::api) async fn resolve(
         &self,
-        call: &Call,
-        view: Arc<View>,
-    ) -> Result<Resolved, ApiError> {
+        call: &CallContext,
+        view: Arc<ReadView>,
+    ) -> Result<ResolvedCaller, ApiError> {
         let Some(text) = call.token() else {
-            return Ok(self.by_certificate(call, view));
+            return Ok(self.resolve_certificate(call, view));
         };
         if let Some(jwt) = &self.jwt {
             return match jwt.verify(text, self.clock.unix_seconds()) {
                 Some(claims) => self.resolve_claims(call, view, claims).await,
-                None => self.without_token(call, view),
+                None => self.resolve_invalid_token(call, view),
             };
         }
         let Some(key) = simple_token::parse(text) else {
-            return self.without_token(call, view);
+            return self.resolve_invalid_token(call, view);
         };
         let awaited = if planted(Bug::TokenActivationLag) {
             key.index.saturating_sub(1)
@@ -55,18 +58,18 @@ impl Api {
         let view = if awaited <= view.state.meta().applied_index {
             view
         } else {
-            // Also while auth is off here: it may be the enabling that this member has not applied yet.
+            // Catch up even if auth is disabled locally, because this member may not have applied `AuthEnable` yet.
             match self.catch_up(awaited, call.deadline()).await? {
                 Some(newer) => newer,
-                None => return self.without_token(call, view),
+                None => return self.resolve_invalid_token(call, view),
             }
         };
         let Some(record) = view.state.token(&key) else {
-            return self.without_token(call, view);
+            return self.resolve_invalid_token(call, view);
         };
-        call.acts_for(&record.user);
+        call.set_user(&record.user);
         self.node.token_used(key);
-        let identity = Identity::User(
+        let identity = CallerIdentity::User(
             record.user.clone(),
             Credential::SimpleToken(key, record.epoch),
         );
@@ -74,75 +77,87 @@ impl Api {
             identity,
             auth_revision: view.state.auth_revision(),
         };
-        Ok(Resolved { caller, view })
+        Ok(ResolvedCaller { caller, view })
     }
 
-    /// Who calls without a token: whom its certificate names, if members take certificates for identities, else nobody.
-    fn by_certificate(&self, call: &Call, view: Arc<View>) -> Resolved {
-        let named = call
+    /// Identifies the caller of a call that has no token. With `--client-cert-auth`, the caller is the user named by
+    /// the CN of the client certificate. Otherwise the caller is anonymous.
+    fn resolve_certificate(&self, call: &CallContext, view: Arc<ReadView>) -> ResolvedCaller {
+        let common_name = call
             .certificate()
             .filter(|_| self.node.config().certificate_names);
-        let caller = match named {
+        let caller = match common_name {
             None => Caller::ANONYMOUS,
             Some(name) => {
                 let user = UserName::from(name);
-                call.acts_for(&user);
+                call.set_user(&user);
                 Caller {
-                    identity: Identity::User(user, Credential::Certificate),
+                    identity: CallerIdentity::User(user, Credential::Certificate),
                     auth_revision: view.state.auth_revision(),
                 }
             }
         };
-        Resolved { caller, view }
+        ResolvedCaller { caller, view }
     }
 
-    /// Finds the caller that a signed token names. One that claims an auth revision that is not known here was issued by a
-    /// cluster that has come further, or never.
+    /// Identifies the caller from the claims of a JWT whose signature has been verified.
+    ///
+    /// One claim is an auth revision. If that revision is newer than this member's, the member first catches up with
+    /// the cluster. If the claimed revision is still newer afterwards, the token is treated as invalid.
     async fn resolve_claims(
         &self,
-        call: &Call,
-        mut view: Arc<View>,
-        claims: Claims,
-    ) -> Result<Resolved, ApiError> {
+        call: &CallContext,
+        mut view: Arc<ReadView>,
+        claims: JwtClaims,
+    ) -> Result<ResolvedCaller, ApiError> {
         if claims.revision > view.state.auth_revision() {
             view = self.node.barrier(call.deadline()).await?;
             if claims.revision > view.state.auth_revision() {
-                return self.without_token(call, view);
+                return self.resolve_invalid_token(call, view);
             }
         }
-        call.acts_for(&claims.user);
-        // Also while auth is off here: enabling moves no revision, so the token does not tell that this member lags.
+        call.set_user(&claims.user);
+        // Keep the user even if auth is disabled locally. Enabling auth does not change the auth revision, so the token
+        // cannot reveal that this member is lagging.
         let identity = if planted(Bug::ClaimIgnoredWhileOff) && !view.state.auth_enabled() {
-            Identity::Anonymous
+            CallerIdentity::Anonymous
         } else {
-            Identity::User(claims.user, Credential::Jwt(claims.revision))
+            CallerIdentity::User(claims.user, Credential::Jwt(claims.revision))
         };
         let caller = Caller {
             identity,
             auth_revision: view.state.auth_revision(),
         };
-        Ok(Resolved { caller, view })
+        Ok(ResolvedCaller { caller, view })
     }
 
-    /// What a token that names nobody means: nothing while auth is off, a refusal while it is on.
-    fn without_token(&self, call: &Call, view: Arc<View>) -> Result<Resolved, ApiError> {
+    /// Decides how a call with an invalid auth token proceeds. If auth is enabled, the call is rejected. If auth is
+    /// disabled, the call proceeds with an anonymous caller.
+    fn resolve_invalid_token(
+        &self,
+        call: &CallContext,
+        view: Arc<ReadView>,
+    ) -> Result<ResolvedCaller, ApiError> {
         if view.state.auth_enabled() {
-            self.served(call, &view);
+            self.report_served(call, &view);
             return Err(ApplyError::InvalidAuthToken.into());
         }
-        Ok(Resolved {
+        Ok(ResolvedCaller {
             caller: Caller::ANONYMOUS,
             view,
         })
     }
 
-    /// A view that includes `index`, or `None` if the cluster has not come that far, so that nothing can have been
-    /// issued there.
+    /// Waits until this member has applied the log entry at `index`, then returns the member's current state. `index`
+    /// comes from an auth token, and is the log index of the login that issued the token.
+    ///
+    /// Returns `None` if the cluster has not committed an entry at `index`. In that case no login can have issued the
+    /// token.
     async fn catch_up(
         &self,
         index: u64,
         deadline: Instant,
-    ) -> Result<Option<Arc<View>>, NodeError> {
+    ) -> Result<Option<Arc<ReadView>>, NodeError> {
         let newest = self.node.view();
         if index <= newest.state.meta().applied_index {
             return Ok(Some(newest));
@@ -157,14 +172,16 @@ impl Api {
         self.node.wait_applied(index, deadline).await.map(Some)
     }
 
-    /// Tells the observer that a call is decided in `view`.
-    pub(in crate::api) fn served(&self, call: &Call, view: &View) {
-        self.served_at(call, view.applied_index());
+    /// Reports to the observer (the simulator's event hook) that the state `view` is used to authorise and answer
+    /// `call`.
+    pub(in crate::api) fn report_served(&self, call: &CallContext, view: &ReadView) {
+        self.report_served_at(call, view.applied_index());
     }
 
-    /// Tells the observer that a call is decided in the state at `index`.
-    pub(super) fn served_at(&self, call: &Call, index: u64) {
-        self.node.observer().observe(Observed::Served {
+    /// Reports to the observer (the simulator's event hook) which state is used to authorise and answer `call`. `index`
+    /// is the applied index of that state.
+    pub(super) fn report_served_at(&self, call: &CallContext, index: u64) {
+        self.node.observer().observe(ObservedEvent::Served {
             call: call.id(),
             index,
         });

@@ -1,8 +1,8 @@
-//! Keep-alive streams. A client renews all its leases over one stream, so renewals are proposed as they arrive and share commits.
-//! The answers keep the order of the requests.
+//! Lease keep-alive streams. A client renews all its leases over one stream, so renewals are proposed as they arrive
+//! and can be committed together. Responses keep the order of the requests.
 
 use super::Api;
-use super::call::{Failure, Presented};
+use super::call::{CallFailure, CallMetadata};
 use super::error::ApiError;
 use crate::node::NodeError;
 use crate::pb::etcdserverpb as pb;
@@ -10,36 +10,42 @@ use crate::planted::{Bug, planted};
 use futures_util::stream::{Stream, StreamExt as _};
 use std::sync::Arc;
 
-/// Maximum number of unanswered renewals on one stream. Beyond it, the stream is not read.
+/// Maximum number of unanswered lease renewals on one keep-alive stream. At this limit, the server pauses reading
+/// requests from the stream.
 const RENEWALS_PER_STREAM_MAX: usize = 1024;
 
-/// Answers the `requests` of one stream. Each is a call of its own, with the credential that opened the stream. An error of the
-/// transport comes after the answers to the requests before it.
-pub(in crate::api) fn renewals<E: Send + 'static>(
+/// Renews a lease for each of the `requests` on a keep-alive stream, and returns the stream of responses.
+///
+/// Each renewal is handled as a separate call, with the credential that the client sent when it opened the stream. If
+/// reading a request fails, the error is sent after the responses to all earlier requests.
+pub(in crate::api) fn keep_alive_responses<E: Send + 'static>(
     api: Arc<Api>,
-    presented: Presented,
+    metadata: CallMetadata,
     requests: impl Stream<Item = Result<pb::LeaseKeepAliveRequest, E>>,
-    refusal: fn(Failure) -> E,
+    convert_error: fn(CallFailure) -> E,
 ) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, E>> {
     let in_flight = match planted(Bug::KeepAlivesOneAtATime) {
         true => 1,
         false => RENEWALS_PER_STREAM_MAX,
     };
     let start = move |(position, request): (usize, Result<_, E>)| {
-        let (api, mut presented) = (Arc::clone(&api), presented.clone());
+        let (api, mut metadata) = (Arc::clone(&api), metadata.clone());
         if position > 0 {
-            presented.id = presented.id.map(|id| format!("{id}/{position}"));
+            metadata.id = metadata.id.map(|id| format!("{id}/{position}"));
         }
-        // A task of its own ends the renewal, and frees its permits, even if the client stops reading answers.
+        // A separate task completes the renewal and releases its permits even if the client stops reading responses.
         let task =
-            tokio::spawn(async move { api.renew(presented, request?).await.map_err(refusal) });
-        async move { task.await.unwrap_or_else(|_| Err(refusal(stopped()))) }
+            tokio::spawn(async move { api.renew(metadata, request?).await.map_err(convert_error) });
+        async move {
+            task.await
+                .unwrap_or_else(|_| Err(convert_error(stopped_failure())))
+        }
     };
     requests.enumerate().map(start).buffered(in_flight)
 }
 
-fn stopped() -> Failure {
-    Failure {
+fn stopped_failure() -> CallFailure {
+    CallFailure {
         error: ApiError::Node(NodeError::Stopped),
         request_id: String::new(),
     }
@@ -48,13 +54,13 @@ fn stopped() -> Failure {
 impl Api {
     async fn renew(
         &self,
-        presented: Presented,
+        metadata: CallMetadata,
         request: pb::LeaseKeepAliveRequest,
-    ) -> Result<pb::LeaseKeepAliveResponse, Failure> {
-        let call = self.begin("LeaseKeepAlive", presented);
-        // The semaphore is never closed, and every holder is done by its deadline.
+    ) -> Result<pb::LeaseKeepAliveResponse, CallFailure> {
+        let call = self.begin("LeaseKeepAlive", metadata);
+        // The semaphore is never closed, and every holder releases its permit by its deadline.
         let _permit = self.renewals.acquire().await;
-        let answer = self.lease_keep_alive(&call, request).await;
-        self.finish(&call, answer)
+        let result = self.lease_keep_alive(&call, request).await;
+        self.finish(&call, result)
     }
 }

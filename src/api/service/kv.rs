@@ -1,39 +1,40 @@
-//! The KV service. Writes are decided where their entry stands in the log; reads in one view, which linearizable ones
-//! obtain through a barrier first.
+//! The KV service. A write is authorised when its log entry is applied. A read is authorised and answered from the same
+//! immutable state, and a linearizable read first waits for a ReadIndex.
 
 use super::Api;
-use super::call::Call;
-use super::decided_early::Reading;
+use super::call::CallContext;
 use super::error::ApiError;
-use super::identity::Resolved;
+use super::identity::ResolvedCaller;
+use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::pb::etcdserverpb as pb;
-use crate::state::{Op, Response as Applied};
-use crate::window::{self, Window};
-use crate::wire::{answer, request};
+use crate::state::{ApplyResponse as Applied, Op};
+use crate::window::{self, DelayWindow};
+use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 
 impl Api {
     pub(in crate::api) async fn range(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::RangeRequest,
     ) -> Result<pb::RangeResponse, ApiError> {
         validate::range(&message)?;
         let serializable = message.serializable;
         let range = request::range_from_pb(message)?;
-        let reading = Reading::Range(&range);
-        let Resolved { caller, view } = self.resolve_read(call, serializable, reading).await?;
-        view.state.check_sound()?;
-        self.served(call, &view);
+        let read_request = RangeOrReadOnlyTxn::Range(&range);
+        let ResolvedCaller { caller, view } =
+            self.resolve_read(call, serializable, read_request).await?;
+        view.state.check_not_corrupt()?;
+        self.report_served(call, &view);
         let found = view.state.range(&caller, &range, &view.values)?;
         self.node.metrics().entries.ranges.add(1);
-        Ok(answer::range_response(self.view_header(&view), found))
+        Ok(response::range_response(self.view_header(&view), found))
     }
 
     pub(in crate::api) async fn put(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::PutRequest,
     ) -> Result<pb::PutResponse, ApiError> {
         validate::put(&message)?;
@@ -41,14 +42,14 @@ impl Api {
             .write(call, Op::Put(request::put_from_pb(message)))
             .await?;
         let Applied::Put(prev_kv) = applied else {
-            unreachable!("a put was answered with {applied:?}")
+            unreachable!("unexpected result for a put: {applied:?}")
         };
-        Ok(answer::put_response(header, prev_kv))
+        Ok(response::put_response(header, prev_kv))
     }
 
     pub(in crate::api) async fn delete_range(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::DeleteRangeRequest,
     ) -> Result<pb::DeleteRangeResponse, ApiError> {
         validate::delete_range(&message)?;
@@ -59,41 +60,45 @@ impl Api {
             )
             .await?;
         let Applied::DeleteRange(deleted) = applied else {
-            unreachable!("a deletion was answered with {applied:?}")
+            unreachable!("unexpected result for a delete: {applied:?}")
         };
-        Ok(answer::delete_range_response(header, deleted))
+        Ok(response::delete_range_response(header, deleted))
     }
 
     pub(in crate::api) async fn txn(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::TxnRequest,
     ) -> Result<pb::TxnResponse, ApiError> {
         validate::txn(&message, self.node.config().max_txn_ops)?;
-        if let Some(serializable) = read_only(&message) {
+        if let Some(serializable) = read_only_serializability(&message) {
             let txn = request::txn_from_pb(message)?;
-            let reading = Reading::Txn(&txn);
-            let Resolved { caller, view } = self.resolve_read(call, serializable, reading).await?;
-            view.state.check_sound()?;
-            self.served(call, &view);
+            let read_request = RangeOrReadOnlyTxn::Txn(&txn);
+            let ResolvedCaller { caller, view } =
+                self.resolve_read(call, serializable, read_request).await?;
+            view.state.check_not_corrupt()?;
+            self.report_served(call, &view);
             let done = view.state.read_txn(&caller, &txn, &view.values)?;
             self.node.metrics().entries.transaction(&done);
-            return Ok(answer::txn_response(self.view_header(&view), done));
+            return Ok(response::txn_response(self.view_header(&view), done));
         }
         let (header, applied) = self
             .write(call, Op::Txn(request::txn_from_pb(message)?))
             .await?;
         let Applied::Txn(done) = applied else {
-            unreachable!("a transaction was answered with {applied:?}")
+            unreachable!("unexpected result for a transaction: {applied:?}")
         };
-        Ok(answer::txn_response(header, done))
+        Ok(response::txn_response(header, done))
     }
 
-    /// With `physical`, the response waits until this member has removed the old versions from its store. It also waits if the
-    /// store is at its quota, because the caller's next steps are to disarm the alarm and to write.
+    /// Compacts the key history up to a revision.
+    ///
+    /// If the request sets `physical`, the response is delayed until this member has removed the old versions from its
+    /// store. The response is also delayed if the store has reached its quota. In that case the caller will next disarm
+    /// the NOSPACE alarm and write, and the write needs the freed space.
     pub(in crate::api) async fn compact(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::CompactionRequest,
     ) -> Result<pb::CompactionResponse, ApiError> {
         let pb::CompactionRequest { revision, physical } = message;
@@ -106,33 +111,42 @@ impl Api {
         Ok(pb::CompactionResponse { header })
     }
 
-    /// The view to read from, and who reads.
+    /// Prepares a read by identifying its caller. Returns the caller together with the state to read from. For a
+    /// linearizable read, first waits until this member is up to date.
     pub(super) async fn resolve_read(
         &self,
-        call: &Call,
+        call: &CallContext,
         serializable: bool,
-        reading: Reading<'_>,
-    ) -> Result<Resolved, ApiError> {
+        read_request: RangeOrReadOnlyTxn<'_>,
+    ) -> Result<ResolvedCaller, ApiError> {
         if serializable {
             let resolved = self.resolve(call, self.node.view()).await?;
-            return self.part_from_decision(call, resolved, reading).await;
+            return self
+                .planted_split_check_from_read(call, resolved, read_request)
+                .await;
         }
         if self.is_learner() {
             return Err(ApiError::Learner);
         }
-        if let Some(decided) = self.decide_before_barrier(call, reading).await? {
-            return Ok(decided);
+        if let Some(prechecked) = self
+            .planted_check_read_before_read_index(call, read_request)
+            .await?
+        {
+            return Ok(prechecked);
         }
         let view = self.node.linearizable_view(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
-        window::pass(Window::ReadIndexToCheck, self.node.member_id()).await;
-        self.until_not_old(call, resolved).await
+        window::pass(DelayWindow::ReadIndexToCheck, self.node.member_id()).await;
+        self.planted_retry_on_old_revision(call, resolved).await
     }
 }
 
-/// Whether a transaction only reads, and if so whether without a barrier. A nested transaction goes the way of writes
-/// even if it only reads, and one that only compares needs no barrier (both as in etcd's `server/etcdserver/v3_server.go`).
-fn read_only(message: &pb::TxnRequest) -> Option<bool> {
+/// Classifies a transaction. Returns `Some(true)` for a serializable read, `Some(false)` for a linearizable read, and
+/// `None` if the transaction must go through the raft log.
+///
+/// A transaction that contains a nested one always goes through the log. A transaction with only compare conditions is
+/// serializable. Both rules follow etcd's `server/etcdserver/v3_server.go`.
+fn read_only_serializability(message: &pb::TxnRequest) -> Option<bool> {
     let mut serializable = true;
     for op in message.success.iter().chain(&message.failure) {
         match &op.request {
@@ -159,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_as_serializable_as_its_least_serializable_read() {
+    fn read_only_txn_is_serializable_only_if_all_its_reads_are_serializable() {
         let put = pb::RequestOp {
             request: Some(TxnOp::RequestPut(pb::PutRequest::default())),
         };
@@ -178,7 +192,7 @@ mod tests {
                 failure,
                 ..Default::default()
             };
-            assert_eq!(read_only(&message), expected, "{message:?}");
+            assert_eq!(read_only_serializability(&message), expected, "{message:?}");
         }
     }
 }

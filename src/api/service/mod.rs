@@ -1,164 +1,190 @@
-//! Etcd's calls without a transport: a [`call::Call`] and a message go in, an answer or an [`error::ApiError`] comes out. A
-//! call is validated, its identity resolved, then it is proposed or answered from a view.
+//! etcd's RPCs, independent of any transport. Each takes a [`call::CallContext`] and a request, and returns a response or an
+//! [`error::ApiError`]. A request is validated and its caller is identified. The request is then either proposed to
+//! raft or answered from a read view, which is the member's immutable state at one applied index.
 
+mod admission;
 mod auth;
 pub(super) mod call;
 mod cluster;
-mod decided_early;
 pub(super) mod error;
 pub(super) mod health;
 pub(super) mod identity;
-mod identity_slot;
 pub(super) mod keep_alive;
 mod kv;
-mod leader;
 mod lease;
 mod maintenance;
 mod metrics;
+mod planted_bugs;
+mod planted_identity_slot;
 mod queue;
-mod range_parts;
+mod range_stream;
 pub(super) mod startup;
 pub(super) mod v2;
 mod validate;
 pub(super) mod watch;
 
 use crate::credential::jwt::Jwt;
-use crate::credential::passwords::Passwords;
-use crate::metrics::{Calls, HealthChecks};
-use crate::node::{Node, View};
-use crate::observer::Observed;
+use crate::credential::passwords::PasswordHasher;
+use crate::metrics::{HealthCheckMetrics, RpcMetrics};
+use crate::node::{Node, ReadView};
+use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{Background, Clock, Traffic, Watched};
-use crate::state::{ApplyError, Caller, Command, Op, Response};
-use crate::window::{self, Window};
-use call::{Call, Failure, Presented};
+use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchedValue};
+use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
+use crate::window::{self, DelayWindow};
+use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
-use identity_slot::IdentitySlot;
+use planted_identity_slot::PlantedBugSharedIdentity;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Calls that may wait at the same time for their tokens' logins. The index in a token is the client's word, so waiting
-/// must be bounded; the number is far above what lagging members of a healthy cluster see.
+/// Maximum number of calls that may wait at the same time for this member to catch up.
+///
+/// A simple token contains the log index of the login that issued it. A call waits if this member has not applied that
+/// index yet. A client can forge the index, so the number of waiting calls must be bounded. The limit is far above what
+/// a lagging member of a healthy cluster needs.
 pub(super) const TOKEN_WAITERS_MAX: usize = 1024;
 
-/// Backups that may be under way at a time. Each keeps the store from using the space again of what has changed since.
+/// Maximum number of backups (Snapshot RPCs) that a member sends at the same time. The limit exists because a backup
+/// keeps old data alive: while it runs, the store cannot reuse the space of data that has changed since the backup
+/// began.
 const BACKUPS_MAX: usize = 3;
 
-/// Maximum number of proposed renewals of all keep-alive streams; others wait. It leaves room for other writes among a member's
-/// proposals.
+/// Maximum number of lease renewals in flight across all keep-alive streams. Further renewals wait, which leaves
+/// capacity for the member's other proposals.
 const RENEWALS_PER_MEMBER_MAX: usize = 4096;
 
-/// What a member knows credentials by.
-pub(crate) struct Credentials {
-    pub(crate) passwords: Passwords,
+/// The components that a member needs to verify credentials: a password hasher, the JWT keys and a clock.
+pub(crate) struct CredentialVerifiers {
+    pub(crate) passwords: PasswordHasher,
     pub(crate) jwt: Option<Jwt>,
     pub(crate) clock: Clock,
 }
 
-/// What a member tells of itself besides etcd's calls.
-pub(super) struct Telling {
-    /// Whether the metrics say how long calls take.
-    pub(super) times_calls: bool,
-    /// What goes over the connections of gRPC's clients.
-    pub(super) traffic: Arc<Traffic>,
-    /// Whether the member says that it does not serve while its store is built anew.
-    pub(super) yields_to_defragment: bool,
-    /// Becomes true when the member is about to stop.
-    pub(super) closing: Watched<bool>,
+/// Settings and shared handles that the API needs for three purposes: to export metrics, to report its health, and to
+/// notice a shutdown.
+pub(super) struct MonitoringOptions {
+    /// Whether the metrics include histograms of call durations.
+    pub(super) record_call_durations: bool,
+    /// Byte counters for the connections of gRPC clients.
+    pub(super) traffic: Arc<TrafficCounters>,
+    /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
+    pub(super) not_serving_during_defrag: bool,
+    /// Becomes true when the member begins to shut down.
+    pub(super) closing: WatchedValue<bool>,
 }
 
-/// What all calls of a member share.
+/// A member's implementation of etcd's API, with the state that all calls share.
 pub(super) struct Api {
     node: Node,
-    passwords: Passwords,
-    /// Signed tokens, if logins get those.
+    passwords: PasswordHasher,
+    /// JWT signer and verifier, if the member uses JWTs instead of simple tokens.
     jwt: Option<Jwt>,
-    /// The member's clock.
     clock: Clock,
-    /// One permit for each call that waits until this member has caught up with its token.
+    /// Limits how many calls may wait for this member to catch up. A call has to wait if this member has not yet
+    /// applied the login that issued the call's auth token. Each waiting call holds one permit.
     token_waiters: Semaphore,
-    /// One permit for each lease renewal that a keep-alive stream has proposed.
+    /// Limits how many lease renewals are in flight across all keep-alive streams. Each renewal holds one permit.
     renewals: Semaphore,
-    /// One permit for each backup that is being sent.
+    /// Limits how many backups (Snapshot RPCs) this member sends at the same time. Each backup holds one permit.
     backups: Arc<Semaphore>,
-    /// Where they are read.
-    background: Arc<Background>,
-    /// When the member started, nanoseconds since 1970.
+    /// Thread pool that reads the data for backups from the store in the background.
+    background: Arc<BackgroundPool>,
+    /// Start time of the member, in nanoseconds since the Unix epoch.
     started: i64,
-    /// Whether auth was on when the member started.
-    auth_at_start: bool,
-    /// Every call that comes over gRPC.
-    calls: Arc<Calls>,
-    health_checks: HealthChecks,
-    traffic: Arc<Traffic>,
-    yields_to_defragment: bool,
-    /// Becomes true when the member is about to stop: what may last for ever ends then.
-    closing: Watched<bool>,
-    /// For a planted bug.
-    identity_slot: IdentitySlot,
+    /// Whether auth was enabled when the member started. Used only by a planted bug.
+    planted_auth_enabled_at_start: bool,
+    /// Metrics of all gRPC calls.
+    calls: Arc<RpcMetrics>,
+    health_checks: HealthCheckMetrics,
+    traffic: Arc<TrafficCounters>,
+    not_serving_during_defrag: bool,
+    /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
+    closing: WatchedValue<bool>,
+    /// One caller identity that all calls share. Only the planted bugs `shared-identity-slot` use it, to make a call
+    /// run as the wrong user.
+    planted_identity_slot: PlantedBugSharedIdentity,
 }
 
 impl Api {
-    pub(super) fn new(node: Node, credentials: Credentials, telling: Telling) -> Api {
+    pub(super) fn new(
+        node: Node,
+        credentials: CredentialVerifiers,
+        monitoring: MonitoringOptions,
+    ) -> Api {
         Api {
-            auth_at_start: node.view().state.auth_enabled(),
+            planted_auth_enabled_at_start: node.view().state.auth_enabled(),
             node,
             passwords: credentials.passwords,
             jwt: credentials.jwt,
-            calls: Arc::new(Calls::new(credentials.clock.clone(), telling.times_calls)),
+            calls: Arc::new(RpcMetrics::new(
+                credentials.clock.clone(),
+                monitoring.record_call_durations,
+            )),
             started: credentials.clock.unix_nanos(),
             clock: credentials.clock,
             token_waiters: Semaphore::new(TOKEN_WAITERS_MAX),
             renewals: Semaphore::new(RENEWALS_PER_MEMBER_MAX),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             background: Arc::default(),
-            health_checks: HealthChecks::default(),
-            traffic: telling.traffic,
-            yields_to_defragment: telling.yields_to_defragment,
-            closing: telling.closing,
-            identity_slot: IdentitySlot::default(),
+            health_checks: HealthCheckMetrics::default(),
+            traffic: monitoring.traffic,
+            not_serving_during_defrag: monitoring.not_serving_during_defrag,
+            closing: monitoring.closing,
+            planted_identity_slot: PlantedBugSharedIdentity::default(),
         }
     }
 
-    /// Whether a certificate names whoever calls, which matters while auth is on.
-    pub(super) fn takes_certificates(&self) -> bool {
+    /// Whether the CN of a client certificate identifies the caller. This is the case if `--client-cert-auth` is set
+    /// and auth is enabled.
+    pub(super) fn uses_certificate_identity(&self) -> bool {
         self.node.config().certificate_names && self.node.view().state.auth_enabled()
     }
 
-    /// Largest request, bytes.
+    /// Maximum size of a request, in bytes.
     pub(super) fn request_bytes_max(&self) -> usize {
         self.node.config().max_request_bytes
     }
 
-    /// Where calls over gRPC are counted.
-    pub(super) fn calls(&self) -> &Arc<Calls> {
+    /// Returns the metrics of gRPC calls.
+    pub(super) fn calls(&self) -> &Arc<RpcMetrics> {
         &self.calls
     }
 
-    /// Starts a call: from here on its time runs.
-    pub(super) fn begin(&self, rpc: &'static str, presented: Presented) -> Call {
-        Call::begin(rpc, presented, self.node.config().request_timeout())
+    /// Creates the context for a new call of `rpc`. The call's request timeout starts now.
+    pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> CallContext {
+        CallContext::begin(rpc, metadata, self.node.config().request_timeout())
     }
 
-    /// Ends a call: logs what became of it.
-    pub(super) fn finish<R>(&self, call: &Call, answer: Result<R, ApiError>) -> Result<R, Failure> {
-        call.finish(answer, || self.node.next_request_id())
+    /// Logs the outcome of a call. If the call failed, returns the error together with the call's request id.
+    pub(super) fn finish<R>(
+        &self,
+        call: &CallContext,
+        result: Result<R, ApiError>,
+    ) -> Result<R, CallFailure> {
+        call.finish(result, || self.node.next_request_id())
     }
 
-    /// Proposes `op` for whoever calls, and waits until this member has applied it.
-    async fn write(&self, call: &Call, op: Op) -> Result<(pb::ResponseHeader, Response), ApiError> {
-        let view = self.view_for_write(call, &op).await?;
+    /// Proposes `op` on behalf of the caller and waits until this member has applied it.
+    async fn write(
+        &self,
+        call: &CallContext,
+        op: Op,
+    ) -> Result<(pb::ResponseHeader, ApplyResponse), ApiError> {
+        let view = self.planted_read_index_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;
         let view = Arc::clone(&resolved.view);
-        let caller = self.decide_write(resolved, &op)?;
-        // A token that names nobody means nothing while auth is off, as it may be here alone.
-        let is_ignored =
-            caller == Caller::ANONYMOUS && call.token().is_some() && !names_nobody(&op);
+        let caller = self.planted_check_write_early(resolved, &op)?;
+        // An invalid token is ignored while auth is disabled. This member may lag, however, and auth may be enabled by
+        // the time the entry is applied.
+        let token_was_ignored = caller == Caller::ANONYMOUS
+            && call.token().is_some()
+            && !adds_user_with_empty_name(&op);
         self.check_space(call, &view, &op).await?;
         drop(view);
-        window::pass(Window::TokenResolvedToProposed, self.node.member_id()).await;
+        window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
         let request_id = self.node.next_request_id();
-        self.tell_proposed(call, request_id, &op);
+        self.report_proposed(call, request_id, &op);
         let outcome = self
             .node
             .propose(
@@ -172,30 +198,32 @@ impl Api {
             .await?;
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {
-            // Its bearer must hear that it is the token, or would never log in again.
-            Err(ApplyError::UserEmpty) if is_ignored => Err(ApplyError::InvalidAuthToken.into()),
+            // Report that the token is invalid. Otherwise the client would never log in again.
+            Err(ApplyError::UserEmpty) if token_was_ignored => {
+                Err(ApplyError::InvalidAuthToken.into())
+            }
             result => Ok((header, result?)),
         }
     }
 
-    /// Tells the observer that an entry is proposed for a call.
-    fn tell_proposed(&self, call: &Call, request_id: u64, op: &Op) {
+    /// Notifies the observer (the simulator's event hook) that a log entry is being proposed for `call`.
+    fn report_proposed(&self, call: &CallContext, request_id: u64, op: &Op) {
         let call_id = call.id();
-        self.node.observer().observe(if call.has_steps() {
-            Observed::Step {
+        self.node.observer().observe(if call.is_composite() {
+            ObservedEvent::Step {
                 call: call_id,
                 request_id,
                 op,
             }
         } else {
-            Observed::Proposed {
+            ObservedEvent::Proposed {
                 call: call_id,
                 request_id,
             }
         });
     }
 
-    fn view_header(&self, view: &View) -> pb::ResponseHeader {
+    fn view_header(&self, view: &ReadView) -> pb::ResponseHeader {
         self.header(view.state.meta().kv_revision, view.term)
     }
 
@@ -210,7 +238,7 @@ impl Api {
     }
 }
 
-/// Whether what is asked for is refused because of an empty name, whoever asks.
-fn names_nobody(op: &Op) -> bool {
+/// Whether `op` adds a user with an empty name. Such an operation fails with `UserEmpty` for any caller.
+fn adds_user_with_empty_name(op: &Op) -> bool {
     matches!(op, Op::UserAdd(user) if user.name.as_str().is_empty())
 }

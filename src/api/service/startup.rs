@@ -1,23 +1,26 @@
-//! Holds calls while the member starts, until its own state is recent enough to answer from (`node/startup.rs`).
+//! Delays calls while the member is starting, until its state is recent enough to serve from (see `node/startup.rs`).
 
 use super::Api;
 use crate::node::NodeError;
 use tokio::time::{Instant, sleep};
 
-/// Reason that health checks give for a member that holds calls.
-pub(in crate::api) const STARTING: &str =
+/// Error text that the health checks report while a member that has just started is still catching up with the cluster.
+pub(in crate::api) const STILL_STARTING_REASON: &str =
     "the member is starting and has not caught up with the cluster yet";
 
 impl Api {
-    /// Whether the member may answer from its own state.
+    /// Whether this member has caught up with the cluster since it started. Only then may it serve requests from its
+    /// local state.
     pub(in crate::api) fn has_caught_up(&self) -> bool {
         self.node.has_caught_up()
     }
 
-    /// Waits until the member has caught up.
+    /// Waits until this member has caught up with the cluster after starting. The member catches up by replaying its
+    /// log or by completing a ReadIndex request.
     ///
     /// # Errors
-    /// Those of a ReadIndex that does not complete before `deadline`; [`NodeError::Stopped`] when the member shuts down.
+    /// Returns the error of the ReadIndex request if that request does not complete before `deadline`, or
+    /// [`NodeError::Stopped`] if the member shuts down.
     pub(in crate::api) async fn hold_until_caught_up(
         &self,
         deadline: Instant,
@@ -36,7 +39,8 @@ impl Api {
         .await
     }
 
-    /// Waits without a deadline until the member has caught up; `None` if it stops first.
+    /// Waits until this member has caught up with the cluster after starting. The wait has no deadline. Returns `None`
+    /// if the member stops first.
     pub(super) async fn caught_up(&self) -> Option<()> {
         let config = self.node.config();
         loop {

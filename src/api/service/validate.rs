@@ -1,5 +1,5 @@
-//! Requests that make no sense are refused before anything is spent on them, with the checks and in the order of etcd's
-//! `server/etcdserver/api/v3rpc/key.go`. Nothing here looks at state.
+//! Stateless validation of KV requests, before any work is done for them. The checks and their order follow etcd's
+//! `server/etcdserver/api/v3rpc/key.go`.
 
 use super::error::RequestError;
 use crate::pb::etcdserverpb as pb;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pb::request_op::Request;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Checks a read.
+/// Validates a `Range` request.
 pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestError> {
     non_empty(&request.key)?;
     let order = pb::range_request::SortOrder::try_from(request.sort_order);
@@ -18,8 +18,11 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Checks a read whose answer comes in parts: in the order of keys, which have been neither sorted nor filtered. (Etcd takes
-/// another field without an order for no order at all, and the parts do not fit together: its issue 22612.)
+/// Validates a `RangeStream` request. The request must ask for the keys in ascending key order, and it must not filter
+/// them by revision.
+///
+/// A request to sort by anything other than the key is rejected, even if the request gives no sort order. etcd treats
+/// such a request as unsorted and accepts it, but then returns inconsistent chunks (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;
@@ -38,7 +41,7 @@ pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), Req
     Ok(())
 }
 
-/// Checks a write.
+/// Validates a `Put` request.
 pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> {
     non_empty(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {
@@ -50,21 +53,27 @@ pub(in crate::api) fn put(request: &pb::PutRequest) -> Result<(), RequestError> 
     Ok(())
 }
 
-/// Checks a deletion.
+/// Validates a `DeleteRange` request.
 pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(), RequestError> {
     non_empty(&request.key)
 }
 
-/// Transactions inside each other. What decodes messages gives up at twice as many levels and a few, and a log entry has more
-/// around the transaction than the request has: what can be asked for must be readable in the log as well.
+/// Maximum depth to which transactions may be nested.
+///
+/// The limit ensures that every accepted request can be decoded again from the raft log. Each level of nesting adds two
+/// levels of protobuf messages, and the log entry adds a few more around the request. The recursion limit of the
+/// protobuf decoder is only slightly more than twice this value.
 const NESTING_MAX: usize = 40;
 
-/// Checks a transaction with everything in it. `ops_max` bounds the longest of its three lists, together with those of
-/// the transactions around it.
+/// Validates a transaction, including all transactions that are nested in it.
+///
+/// `ops_max` limits the size of a transaction. The size is the length of the longest of its three lists: `compare`,
+/// `success` and `failure`. For a nested transaction, the sizes of all enclosing transactions are added to its own size
+/// before the limit is checked.
 pub(in crate::api) fn txn(request: &pb::TxnRequest, ops_max: usize) -> Result<(), RequestError> {
     txn_ops(request, ops_max, NESTING_MAX)?;
-    branch_footprint(&request.success)?;
-    branch_footprint(&request.failure)?;
+    branch_write_set(&request.success)?;
+    branch_write_set(&request.failure)?;
     Ok(())
 }
 
@@ -113,47 +122,54 @@ fn txn_op(op: &pb::RequestOp, ops_max: usize, nesting_max: usize) -> Result<(), 
     }
 }
 
-/// The keys that a branch may change.
+/// The keys that one branch of a transaction may put or delete.
 #[derive(Default)]
-struct Footprint {
+struct TxnBranchWriteSet {
     puts: BTreeSet<Bytes>,
-    deletes: Deletes,
+    deletes: DeletedKeyRanges,
 }
 
-/// Refuses a branch that would change one key twice: by two puts, or by a put and a deletion. The two branches of one
-/// nested transaction exclude each other and may meet. As in etcd, a deletion in a nested transaction counts for the
-/// nested ones after it and for the branch's own puts, not for the nested ones before.
-fn branch_footprint(ops: &[pb::RequestOp]) -> Result<Footprint, RequestError> {
-    let mut footprint = Footprint::default();
+/// Collects the keys that `ops`, one branch of a transaction, writes. Fails if the branch puts the same key twice, or
+/// if it both puts and deletes a key.
+///
+/// The success and failure branches of a nested transaction may write the same key, because only one of them runs.
+///
+/// A delete inside a nested transaction is treated as in etcd. It conflicts with a put that is directly in `ops`, and
+/// with a put in a later nested transaction. It does not conflict with a put in an earlier nested transaction.
+fn branch_write_set(ops: &[pb::RequestOp]) -> Result<TxnBranchWriteSet, RequestError> {
+    let mut write_set = TxnBranchWriteSet::default();
     for op in ops {
         if let Some(Request::RequestDeleteRange(request)) = &op.request {
-            footprint.deletes.add(&request.key, &request.range_end);
+            write_set.deletes.add(&request.key, &request.range_end);
         }
     }
     for op in ops {
         if let Some(Request::RequestTxn(request)) = &op.request {
-            let success = branch_footprint(&request.success)?;
-            let failure = branch_footprint(&request.failure)?;
+            let success = branch_write_set(&request.success)?;
+            let failure = branch_write_set(&request.failure)?;
             for key in &success.puts {
-                footprint.put(key, None)?;
+                write_set.put(key, None)?;
             }
             for key in &failure.puts {
-                footprint.put(key, Some(&success.puts))?;
+                write_set.put(key, Some(&success.puts))?;
             }
-            footprint.deletes.add_all(&success.deletes);
-            footprint.deletes.add_all(&failure.deletes);
+            write_set.deletes.add_all(&success.deletes);
+            write_set.deletes.add_all(&failure.deletes);
         }
     }
     for op in ops {
         if let Some(Request::RequestPut(request)) = &op.request {
-            footprint.put(&request.key, None)?;
+            write_set.put(&request.key, None)?;
         }
     }
-    Ok(footprint)
+    Ok(write_set)
 }
 
-impl Footprint {
-    /// Adds a put; `excluded` are the puts of a branch that cannot run together with this one's.
+impl TxnBranchWriteSet {
+    /// Adds a put of `key` to this set of writes. Fails if the set already contains a put or a delete of `key`.
+    ///
+    /// There is one exception. If the put is in one branch of a nested transaction, `excluded` holds the keys that the
+    /// other branch puts. A put of one of those keys is not a conflict, because only one of the two branches runs.
     fn put(&mut self, key: &Bytes, excluded: Option<&BTreeSet<Bytes>>) -> Result<(), RequestError> {
         let other_branch = excluded.is_some_and(|puts| puts.contains(key));
         if self.deletes.contains(key) || (self.puts.contains(key) && !other_branch) {
@@ -164,14 +180,17 @@ impl Footprint {
     }
 }
 
-/// A union of deleted ranges: disjoint intervals by their first key, each with the first key after it.
+/// The set of keys that a transaction deletes, stored as key ranges that do not overlap. Each map entry leads from the
+/// first key of a range to the exclusive end of that range.
 #[derive(Default)]
-struct Deletes(BTreeMap<Bytes, Bytes>);
+struct DeletedKeyRanges(BTreeMap<Bytes, Bytes>);
 
-impl Deletes {
-    /// Adds a range as the wire spells it. An end of one zero byte, which means everything from the key on, is taken
-    /// literally as in etcd: it ends before the key, and the range counts for nothing. So `delete everything, then put`
-    /// is one transaction.
+impl DeletedKeyRanges {
+    /// Adds the key range that a delete operation covers. `key` and `range_end` are the fields of the delete request.
+    ///
+    /// In etcd's API, a `range_end` of one zero byte normally means "all keys from `key` on". This check instead treats
+    /// the zero byte as an ordinary end key, as etcd's check does. Such a range is therefore empty and conflicts with
+    /// no put. As a result, a transaction may delete all keys and then put new ones.
     fn add(&mut self, key: &Bytes, range_end: &Bytes) {
         let end = if range_end.is_empty() {
             successor(key)
@@ -181,7 +200,7 @@ impl Deletes {
         self.insert(key.clone(), end);
     }
 
-    fn add_all(&mut self, other: &Deletes) {
+    fn add_all(&mut self, other: &DeletedKeyRanges) {
         for (start, end) in &other.0 {
             self.insert(start.clone(), end.clone());
         }
@@ -189,15 +208,18 @@ impl Deletes {
 
     fn insert(&mut self, mut start: Bytes, mut end: Bytes) {
         if end <= start {
-            return; // Holds no key.
+            return; // The range is empty.
         }
-        // Whatever overlaps the new interval starts before its end; the last of those reaches furthest.
+        // Every overlapping interval starts before the new one ends. The last such interval extends furthest.
         while let Some((known, known_end)) = self.0.range::<Bytes, _>(..&end).next_back() {
             if *known_end < start {
                 break;
             }
             let known = known.clone();
-            let known_end = self.0.remove(&known).expect("it was just found");
+            let known_end = self
+                .0
+                .remove(&known)
+                .expect("the interval was just found in the map");
             start = start.min(known);
             end = end.max(known_end);
         }
@@ -210,7 +232,7 @@ impl Deletes {
     }
 }
 
-/// The smallest key above `key`.
+/// Returns the smallest key that is greater than `key`.
 fn successor(key: &Bytes) -> Bytes {
     let mut next = Vec::with_capacity(key.len() + 1);
     next.extend_from_slice(key);
@@ -267,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_branch_changes_a_key_once() {
+    fn txn_branch_cannot_write_the_same_key_twice() {
         let duplicate = Err(RequestError::DuplicateKey);
         check(vec![put_op("a"), put_op("b")], Ok(()));
         check(vec![put_op("a"), put_op("a")], duplicate);
@@ -305,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_transactions_count_for_the_branch_around_them() {
+    fn nested_txn_cannot_write_a_key_that_its_parent_branch_writes() {
         let duplicate = Err(RequestError::DuplicateKey);
         check(
             vec![put_op("a"), nested(vec![put_op("a")], vec![])],
@@ -350,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn the_two_branches_do_not_count_together() {
+    fn success_and_failure_branches_of_a_txn_may_write_the_same_key() {
         let request = pb::TxnRequest {
             success: vec![put_op("a")],
             failure: vec![put_op("a")],
@@ -360,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn nesting_uses_up_the_limit() {
+    fn nested_txn_operations_count_towards_the_operation_limit() {
         let two = || vec![put_op("a"), put_op("b")];
         let request = |success| pb::TxnRequest {
             success,
@@ -388,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_nested_can_be_read_in_the_log() {
+    fn txn_at_maximum_nesting_depth_can_be_decoded_from_the_raft_log() {
         let deep = |levels: usize| {
             let inner = pb::TxnRequest {
                 success: vec![put_op("a")],
@@ -417,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn single_requests_that_make_no_sense_are_refused() {
+    fn kv_requests_with_invalid_fields_are_rejected() {
         let ok = pb::PutRequest {
             key: "k".into(),
             ..Default::default()
@@ -456,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_a_transaction_that_make_no_sense_are_refused() {
+    fn txn_is_rejected_if_any_operation_or_comparison_is_invalid() {
         check(vec![put_op("")], Err(RequestError::EmptyKey));
         check(
             vec![pb::RequestOp { request: None }],

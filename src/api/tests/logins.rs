@@ -1,6 +1,7 @@
-//! Logins: the race with a password change, its planted bugs, the limit on rounds.
+//! Tests of logins: a login that races with a password change (also with deliberately planted bugs), and the limit on
+//! login retries.
 
-use super::world::{refusal, simulate};
+use super::test_cluster::{error_code_and_text, simulate};
 use crate::planted::Bug;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -10,148 +11,168 @@ const AUTH_FAILED: (i32, &str) = (
     "etcdserver: authentication failed, invalid user ID or password",
 );
 
-/// How a login with the old password ended that ran while the password was being changed.
+/// Outcome of a login that uses the old password while that password is being changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Race {
-    /// No token.
-    Refused,
-    /// A token that was dead once the change was acknowledged.
-    IssuedAndDropped,
-    /// A token that outlived the change: what must not be.
+enum LoginDuringPasswordChangeOutcome {
+    /// The login failed and no token was issued.
+    Rejected,
+    /// The login returned a token, but the token was no longer valid after the password change had been acknowledged.
+    IssuedAndRevoked,
+    /// The login returned a token, and the token was still valid after the password change. A correct server never
+    /// produces this outcome.
     Survived,
 }
 
-/// Changes a password while a login with the old one is under way.
-fn race(seed: u64, bug: Option<Bug>) -> Race {
-    simulate(seed, bug, move |world| async move {
-        let root = world.guard().await;
+/// Changes a user's password while a login with the old password is in progress, and returns the outcome of the login.
+/// `seed` determines when the login starts.
+fn run_login_race(seed: u64, bug: Option<Bug>) -> LoginDuringPasswordChangeOutcome {
+    simulate(seed, bug, move |cluster| async move {
+        let root = cluster.enable_auth().await;
         let login = tokio::spawn({
-            let client = world.client(1);
+            let client = cluster.client(1);
             async move {
                 sleep(Duration::from_millis(seed * 5)).await;
                 client.login("alice", "alicepw").await
             }
         });
-        // Hashing takes as long as comparing: the first logins are done before the change, the last ones begin before it
-        // and end after it.
+        // Hashing takes as long as verifying. Logins with low seeds finish before the change, and those with high seeds
+        // begin before it and finish after it.
         sleep(Duration::from_millis(60)).await;
         root.change_password("alice", "newpw").await.unwrap();
         let Ok(token) = login.await.unwrap() else {
-            return Race::Refused;
+            return LoginDuringPasswordChangeOutcome::Rejected;
         };
-        let used = world
+        let used = cluster
             .client(2)
             .with("token", &token)
             .get("foo", false)
             .await;
-        match refusal(&used) {
-            None => Race::Survived,
-            Some(refused) => {
-                assert_eq!(refused, (16, "etcdserver: invalid auth token"));
-                Race::IssuedAndDropped
+        match error_code_and_text(&used) {
+            None => LoginDuringPasswordChangeOutcome::Survived,
+            Some(error) => {
+                assert_eq!(error, (16, "etcdserver: invalid auth token"));
+                LoginDuringPasswordChangeOutcome::IssuedAndRevoked
             }
         }
     })
 }
 
-fn races(bug: Option<Bug>) -> Vec<Race> {
-    let mut seen: Vec<Race> = (0..24).map(|seed| race(seed, bug)).collect();
-    seen.sort_unstable();
-    seen.dedup();
-    seen
+fn distinct_race_outcomes(bug: Option<Bug>) -> Vec<LoginDuringPasswordChangeOutcome> {
+    let mut outcomes: Vec<LoginDuringPasswordChangeOutcome> =
+        (0..24).map(|seed| run_login_race(seed, bug)).collect();
+    outcomes.sort_unstable();
+    outcomes.dedup();
+    outcomes
 }
 
 #[test]
-fn no_token_of_an_old_password_outlives_its_change() {
-    assert_eq!(races(None), [Race::Refused, Race::IssuedAndDropped]);
+fn password_change_invalidates_tokens_from_concurrent_logins() {
+    assert_eq!(
+        distinct_race_outcomes(None),
+        [
+            LoginDuringPasswordChangeOutcome::Rejected,
+            LoginDuringPasswordChangeOutcome::IssuedAndRevoked
+        ]
+    );
 }
 
 #[test]
-fn reading_the_epoch_after_the_comparison_would_let_one_survive() {
-    assert!(races(Some(Bug::AuthnChangepwToctouC)).contains(&Race::Survived));
+fn token_survives_password_change_when_planted_bug_reads_version_late() {
+    assert!(
+        distinct_race_outcomes(Some(Bug::AuthnChangepwToctouC))
+            .contains(&LoginDuringPasswordChangeOutcome::Survived)
+    );
 }
 
 #[test]
-fn issuing_without_looking_at_the_epoch_would_let_one_survive() {
-    assert!(races(Some(Bug::AuthnChangepwToctouA)).contains(&Race::Survived));
+fn token_survives_password_change_when_planted_bug_skips_version_check() {
+    assert!(
+        distinct_race_outcomes(Some(Bug::AuthnChangepwToctouA))
+            .contains(&LoginDuringPasswordChangeOutcome::Survived)
+    );
 }
 
 #[test]
-fn a_password_that_becomes_right_during_its_comparison_is_compared_again() {
+fn login_retries_when_password_changes_during_verification() {
     for seed in 0..5 {
-        simulate(seed, None, |world| async move {
-            let root = world.guard().await;
+        simulate(seed, None, |cluster| async move {
+            let root = cluster.enable_auth().await;
             let change = tokio::spawn(async move { root.change_password("alice", "newpw").await });
-            // The new hash is stored 80 to 120 ms after the call; the comparison with the old one begins before that.
+            // The new hash is stored 80 to 120 ms after the call. The login starts to verify against the old hash
+            // before that.
             sleep(Duration::from_millis(60)).await;
-            world.client(1).login("alice", "newpw").await.unwrap();
+            cluster.client(1).login("alice", "newpw").await.unwrap();
             change.await.unwrap().unwrap();
         });
     }
 }
 
 #[test]
-fn a_wrong_password_and_an_unknown_user_cost_the_same() {
-    simulate(1, None, |world| async move {
-        world.guard().await;
-        let client = world.client(1);
+fn failed_login_takes_at_least_as_long_as_a_bcrypt_check() {
+    simulate(1, None, |cluster| async move {
+        cluster.enable_auth().await;
+        let client = cluster.client(1);
         for (name, password) in [("alice", "wrong"), ("nobody", "wrong")] {
             let start = tokio::time::Instant::now();
             assert_eq!(
-                refusal(&client.login(name, password).await),
+                error_code_and_text(&client.login(name, password).await),
                 Some(AUTH_FAILED)
             );
             assert!(
                 start.elapsed() >= Duration::from_millis(80),
-                "{name} was not compared"
+                "the login of {name} failed too quickly to include a hash comparison"
             );
         }
     });
 }
 
 #[test]
-fn a_login_gives_up_on_a_user_that_never_rests() {
-    simulate(1, None, |world| async move {
-        let root = world.guard().await;
+fn login_times_out_if_password_keeps_changing() {
+    simulate(1, None, |cluster| async move {
+        let root = cluster.enable_auth().await;
         let hash = bcrypt::hash("alicepw", 4).unwrap();
-        let restless = tokio::spawn(async move {
+        let password_changer = tokio::spawn(async move {
             loop {
                 root.change_hash("alice", &hash).await.unwrap();
             }
         });
-        let login = world.client(1).login("alice", "alicepw").await;
-        assert_eq!(refusal(&login), Some((14, "etcdserver: request timed out")));
-        restless.abort();
-        // Nobody else was disturbed, and now that it rests the user can log in.
-        world.client(1).login("root", "rootpw").await.unwrap();
-        world.client(1).login("alice", "alicepw").await.unwrap();
+        let login = cluster.client(1).login("alice", "alicepw").await;
+        assert_eq!(
+            error_code_and_text(&login),
+            Some((14, "etcdserver: request timed out"))
+        );
+        password_changer.abort();
+        // Other users are unaffected, and the user can log in once the password stops changing.
+        cluster.client(1).login("root", "rootpw").await.unwrap();
+        cluster.client(1).login("alice", "alicepw").await.unwrap();
     });
 }
 
-/// Logs in with a new password at a member that has not heard of it yet, but is about to.
-fn login_at_a_laggard(bug: Option<Bug>) -> Result<String, tonic::Status> {
-    simulate(3, bug, |world| async move {
-        let root = world.guard().await;
-        world.isolate(2);
-        // The leader may be the one that is cut off.
+/// Isolates one member, changes a user's password on the other members, and then logs in on the isolated member with
+/// the new password. The member is reconnected while the login is in progress. Returns the result of the login.
+fn login_on_lagging_member(bug: Option<Bug>) -> Result<String, tonic::Status> {
+    simulate(3, bug, |cluster| async move {
+        let root = cluster.enable_auth().await;
+        cluster.isolate(2);
+        // Retry, because the isolated member may have been the leader.
         while root.change_password("alice", "newpw").await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
-        let client = world.client(2);
+        let client = cluster.client(2);
         let login = tokio::spawn(async move { client.login("alice", "newpw").await });
         sleep(Duration::from_secs(1)).await;
-        world.heal(2);
+        cluster.heal(2);
         login.await.unwrap()
     })
 }
 
 #[test]
-fn a_lagging_member_does_not_refuse_a_new_password() {
-    login_at_a_laggard(None).unwrap();
+fn lagging_member_accepts_login_with_newly_changed_password() {
+    login_on_lagging_member(None).unwrap();
 }
 
 #[test]
-fn a_login_without_barriers_would_refuse_a_new_password() {
-    let login = login_at_a_laggard(Some(Bug::AuthnChangepwToctouB));
-    assert_eq!(refusal(&login), Some(AUTH_FAILED));
+fn login_rejects_new_password_when_planted_bug_skips_read_index() {
+    let login = login_on_lagging_member(Some(Bug::AuthnChangepwToctouB));
+    assert_eq!(error_code_and_text(&login), Some(AUTH_FAILED));
 }

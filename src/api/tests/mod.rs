@@ -1,16 +1,19 @@
-//! Stories about whole members in a simulation, told through their gRPC services: the races that real time would hit
-//! once in a thousand runs.
+//! Tests of complete members in a simulation, driven through their gRPC services. They reproduce races that would occur
+//! only rarely in real time.
 
-#![expect(clippy::unwrap_used, reason = "a story that cannot go on fails")]
+#![expect(
+    clippy::unwrap_used,
+    reason = "a test should fail when one of its steps fails"
+)]
 
 mod health;
 mod http;
 mod leases;
-mod lifetimes;
 mod logins;
-mod observed;
+mod observer;
 mod queues;
 mod range_stream;
+mod test_cluster;
+mod token_expiry;
 mod tokens;
 mod watches;
-mod world;

@@ -1,14 +1,15 @@
-//! Flags about what is answered without gRPC.
+//! Flags for the plain HTTP (non-gRPC) endpoints.
 
 use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, addresses, joined};
+use crate::args::url::{HttpUrl, joined, socket_addresses};
 use clap::ValueEnum;
 use gatehouse::config::{HttpAddress, HttpRules, V2Auth};
 
-/// What is answered over HTTP, and where.
+/// Flags for HTTP listeners, the JSON gateway, the v2 API and browser access.
 #[derive(clap::Args, Clone, Debug)]
 pub(in crate::args) struct HttpArgs {
-    /// URLs for HTTP requests, comma-separated; --listen-client-urls then serve only gRPC [default: they serve both].
+    /// URLs to listen on for HTTP requests, comma-separated; if set, --listen-client-urls serve only gRPC [default:
+    /// --listen-client-urls serve both].
     #[arg(
         long,
         env = "ETCD_LISTEN_CLIENT_HTTP_URLS",
@@ -26,27 +27,28 @@ pub(in crate::args) struct HttpArgs {
     )]
     listen_metrics_urls: Vec<HttpUrl>,
 
-    /// Answer etcd's calls as JSON, at `/v3/`.
+    /// Serve the v3 API as JSON at `/v3/`.
     #[arg(long, env = "ETCD_ENABLE_GRPC_GATEWAY", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_grpc_gateway: bool,
 
-    /// Answer etcd's v2 API as well: its keys and users are not those of v3.
+    /// Also serve etcd's v2 API, whose keys and users are separate from those of v3.
     #[arg(long, env = "ETCD_ENABLE_V2", value_name = "BOOL", num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_v2: bool,
 
-    /// Where v2 permissions are checked: at the request's log position, or on the receiving member as in etcd, which may still
-    /// honour revoked permissions.
+    /// Where v2 permissions are checked: when the request is applied from the raft log, or on the receiving member as
+    /// in etcd. A receiving member that lags may still honour revoked permissions.
     #[arg(
         long,
         env = "ETCD_V2_AUTH",
         value_name = "WHERE",
         default_value = "apply"
     )]
-    v2_auth: V2AuthArg,
+    v2_auth: V2AuthModeFlag,
 
-    /// Origins of web pages that may read answers over HTTP, comma-separated: `https://example.org`, or `*` for all.
+    /// Origins of web pages that may read HTTP responses (CORS), comma-separated: `https://example.org`, or `*` for
+    /// all.
     #[arg(
         long,
         env = "ETCD_CORS",
@@ -67,48 +69,51 @@ pub(in crate::args) struct HttpArgs {
     host_whitelist: Vec<String>,
 }
 
-/// Where it is decided what users of the v2 API may do.
+/// Value of the `--v2-auth` flag. It selects when the permissions of a v2 API request are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum V2AuthArg {
-    /// At the request's place in the log.
+enum V2AuthModeFlag {
+    /// Check permissions when the request is applied from the raft log.
     Apply,
-    /// At the member that takes the request.
+    /// Check on the member that receives the request.
     Receiver,
 }
 
 impl HttpArgs {
-    /// What was asked for. `secured` says whether there are certificates for clients.
+    /// Builds the HTTP settings from the flags. `secured` is true if the member has a TLS certificate for client
+    /// connections.
     ///
     /// # Errors
-    /// URLs that cannot be listened at.
+    /// Returns an error if a URL is not a valid listen address, or uses `https://` although `secured` is false.
     pub(in crate::args) fn rules(&self, secured: bool) -> Result<HttpRules, ArgsError> {
-        let places = |flag, urls: &[HttpUrl]| {
+        let listen_addresses = |flag, urls: &[HttpUrl]| {
             if !secured && urls.iter().any(|url| url.secure) {
-                let reason = "https:// needs it in --listen-client-urls as well";
+                let reason = "https:// requires an https:// URL in --listen-client-urls as well";
                 return Err(ArgsError::new(flag, joined(urls), reason));
             }
-            let place = |(address, url): (_, &HttpUrl)| HttpAddress {
+            let to_address = |(address, url): (_, &HttpUrl)| HttpAddress {
                 address,
                 secure: url.secure,
             };
-            Ok(addresses(flag, urls)?
+            Ok(socket_addresses(flag, urls)?
                 .into_iter()
                 .zip(urls)
-                .map(place)
+                .map(to_address)
                 .collect())
         };
         let mut rules = HttpRules::default();
-        rules.listen_client = places("listen-client-http-urls", &self.listen_client_http_urls)?;
-        rules.listen_metrics = places("listen-metrics-urls", &self.listen_metrics_urls)?;
+        rules.listen_client =
+            listen_addresses("listen-client-http-urls", &self.listen_client_http_urls)?;
+        rules.listen_metrics = listen_addresses("listen-metrics-urls", &self.listen_metrics_urls)?;
         rules.gateway = self.enable_grpc_gateway;
         rules.v2 = self.enable_v2.then_some(match self.v2_auth {
-            V2AuthArg::Apply => V2Auth::Apply,
-            V2AuthArg::Receiver => V2Auth::Receiver,
+            V2AuthModeFlag::Apply => V2Auth::Apply,
+            V2AuthModeFlag::Receiver => V2Auth::Receiver,
         });
-        // An empty list has everybody in it, as in etcd.
-        let given = |list: &[String]| list.iter().filter(|one| !one.is_empty()).cloned().collect();
-        rules.origins = given(&self.cors);
-        rules.hosts = given(&self.host_whitelist);
+        // As in etcd, an empty list allows everything.
+        let non_empty =
+            |list: &[String]| list.iter().filter(|one| !one.is_empty()).cloned().collect();
+        rules.origins = non_empty(&self.cors);
+        rules.hosts = non_empty(&self.host_whitelist);
         Ok(rules)
     }
 }

@@ -1,16 +1,17 @@
 //! Flags of `gatehouse mirror`.
 
 use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, joined, one_scheme};
+use crate::args::url::{HttpUrl, joined, require_same_scheme};
 use std::convert::Infallible;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// What every key begins with that says how far a copy is, unless `--position` names one.
-pub(crate) const POSITION: &str = "gatehouse-mirror/";
+/// Prefix of the default key under which `gatehouse mirror` records its progress. The user can choose a different key
+/// with `--position`.
+pub(crate) const POSITION_KEY_PREFIX: &str = "gatehouse-mirror/";
 
-/// Two clusters, and what is copied.
+/// Arguments of `gatehouse mirror`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct MirrorArgs {
     /// Endpoints of the source cluster, comma-separated.
@@ -27,37 +28,38 @@ pub(crate) struct MirrorArgs {
         hide_default_value = true
     )]
     prefix: String,
-    /// User in both clusters. Use the variable: other users of this machine can see the command line.
+    /// User to log in as in both clusters. Prefer the environment variable, because other users of this machine can see
+    /// the command line.
     #[arg(
         long,
         env = "GATEHOUSE_USER",
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    user: Option<Login>,
-    /// User for the source cluster, if it differs from the common one.
+    user: Option<MirrorCredentials>,
+    /// User for the source cluster, if it differs from --user.
     #[arg(
         long,
         env = "GATEHOUSE_FROM_USER",
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    from_user: Option<Login>,
-    /// User for the destination cluster, if it differs from the common one.
+    from_user: Option<MirrorCredentials>,
+    /// User for the destination cluster, if it differs from --user.
     #[arg(
         long,
         env = "GATEHOUSE_TO_USER",
         hide_env_values = true,
         value_name = "NAME:PASSWORD"
     )]
-    to_user: Option<Login>,
+    to_user: Option<MirrorCredentials>,
     /// CA certificates that verify the members of --from.
     #[arg(long, value_name = "FILE")]
     from_cacert: Option<PathBuf>,
     /// Client certificate for --from.
     #[arg(long, value_name = "FILE", requires = "from_key")]
     from_cert: Option<PathBuf>,
-    /// Its private key.
+    /// Private key for --from-cert.
     #[arg(long, value_name = "FILE", requires = "from_cert")]
     from_key: Option<PathBuf>,
     /// CA certificates that verify the members of --to.
@@ -66,30 +68,31 @@ pub(crate) struct MirrorArgs {
     /// Client certificate for --to.
     #[arg(long, value_name = "FILE", requires = "to_key")]
     to_cert: Option<PathBuf>,
-    /// Its private key.
+    /// Private key for --to-cert.
     #[arg(long, value_name = "FILE", requires = "to_cert")]
     to_key: Option<PathBuf>,
-    /// Start although --to already has such keys: delete those that --from does not have, and overwrite those that differ.
+    /// Start even if the destination already has keys with the prefix: delete keys that the source does not have, and
+    /// overwrite keys that differ.
     #[arg(long)]
     overwrite: bool,
     /// Key in the destination that stores the mirror's progress [default: gatehouse-mirror/PREFIX].
     #[arg(long, value_name = "KEY")]
     position: Option<String>,
-    /// Most operations in one transaction: no more than --to allows.
+    /// Maximum number of operations in one transaction; must not exceed the destination cluster's limit.
     #[arg(long, value_name = "COUNT", default_value_t = 128, value_parser = clap::value_parser!(u16).range(2..))]
     max_txn_ops: u16,
 }
 
-/// Who somebody is.
+/// User name and password with which the mirror logs in to a cluster.
 #[derive(Clone)]
-pub(crate) struct Login {
-    /// Its name.
+pub(crate) struct MirrorCredentials {
+    /// Name of the user that the mirror logs in as.
     pub(crate) name: String,
-    /// Its password, which nothing prints.
+    /// The password. It is omitted from `Debug` output.
     pub(crate) password: Option<String>,
 }
 
-impl fmt::Debug for Login {
+impl fmt::Debug for MirrorCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login")
             .field("name", &self.name)
@@ -97,70 +100,72 @@ impl fmt::Debug for Login {
     }
 }
 
-impl FromStr for Login {
-    /// An error would repeat the password.
+impl FromStr for MirrorCredentials {
+    /// Parsing `NAME:PASSWORD` must never fail. If it did, clap would print the value, including the password, in its
+    /// error message.
     type Err = Infallible;
 
-    fn from_str(text: &str) -> Result<Login, Infallible> {
+    fn from_str(text: &str) -> Result<MirrorCredentials, Infallible> {
         let (name, password) = match text.split_once(':') {
             Some((name, password)) => (name, Some(password.to_owned())),
             None => (text, None),
         };
-        Ok(Login {
+        Ok(MirrorCredentials {
             name: name.to_owned(),
             password,
         })
     }
 }
 
-/// How one of the clusters is reached.
+/// Connection settings for the source or the destination cluster of a mirror.
 #[derive(Debug)]
-pub(crate) struct Reached {
-    /// `http://host:port` and `host:port` of each member.
+pub(crate) struct MirrorConnectionSettings {
+    /// The members to connect to. Each item holds a member's URL (`http://host:port`) and the same member's address
+    /// (`host:port`).
     pub(crate) members: Vec<(String, String)>,
-    /// Who asks.
-    pub(crate) login: Option<Login>,
-    /// Whom to believe, where it is reached by https.
-    pub(crate) trust: Option<Trust>,
+    /// Credentials to log in with, if any.
+    pub(crate) login: Option<MirrorCredentials>,
+    /// Certificate files for connecting to the cluster. They are present only if the cluster's URLs use `https://`.
+    pub(crate) tls: Option<ClientTlsFiles>,
 }
 
-/// Certificates of one connecting side.
+/// Certificate files for a TLS client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Trust {
-    /// Whose certificates servers must have.
+pub(crate) struct ClientTlsFiles {
+    /// Path of the file with the CA certificates against which the servers' certificates are verified.
     pub(crate) authority: PathBuf,
-    /// The own certificate and its key.
-    pub(crate) own: Option<(PathBuf, PathBuf)>,
+    /// Client certificate and its private key, if any.
+    pub(crate) client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
-/// What a mirror needs, validated.
+/// Validated settings of `gatehouse mirror`.
 #[derive(Debug)]
-pub(crate) struct Mirror {
-    /// What is copied.
-    pub(crate) from: Reached,
-    /// Where it goes.
-    pub(crate) to: Reached,
-    /// What the keys begin with.
+pub(crate) struct MirrorSettings {
+    /// Settings for connecting to the source cluster.
+    pub(crate) from: MirrorConnectionSettings,
+    /// Settings for connecting to the destination cluster.
+    pub(crate) to: MirrorConnectionSettings,
+    /// Prefix of the keys to copy.
     pub(crate) prefix: String,
-    /// The key that says how far the copy is.
-    pub(crate) position: String,
-    /// Whether keys that are there already may be replaced and deleted.
+    /// Key under which the mirror records its progress. The key is stored in the destination cluster.
+    pub(crate) position_key: String,
+    /// Whether the mirror may overwrite or delete keys that already exist in the destination cluster.
     pub(crate) overwrite: bool,
-    /// Most operations in one transaction.
+    /// Maximum number of operations in one transaction.
     pub(crate) max_txn_ops: usize,
 }
 
 impl MirrorArgs {
-    /// What the mirror needs, from what was typed.
+    /// Validates the flags and builds the settings for the mirror.
     ///
     /// # Errors
-    /// [`ArgsError`] names the first flag that does not fit.
-    pub(crate) fn settings(self) -> Result<Mirror, ArgsError> {
+    /// Returns an [`ArgsError`] that names the first invalid flag.
+    pub(crate) fn settings(self) -> Result<MirrorSettings, ArgsError> {
         let own = |certificate: Option<PathBuf>, key| certificate.zip(key);
-        let login = |flag, own: Option<Login>| {
+        let login = |flag, own: Option<MirrorCredentials>| {
             let flag = if own.is_some() { flag } else { "user" };
             let login = own.or_else(|| self.user.clone());
-            // An empty variable says nothing.
+            // An empty environment variable counts as unset.
             let login = login.filter(|login| !login.name.is_empty());
             match login {
                 Some(login) if login.password.is_none() => {
@@ -170,25 +175,25 @@ impl MirrorArgs {
                 login => Ok(login),
             }
         };
-        Ok(Mirror {
-            from: reached(
+        Ok(MirrorSettings {
+            from: cluster_connection(
                 ("from", &self.from),
                 login("from-user", self.from_user)?,
                 ("from-cacert", self.from_cacert),
                 own(self.from_cert, self.from_key),
             )?,
-            to: reached(
+            to: cluster_connection(
                 ("to", &self.to),
                 login("to-user", self.to_user)?,
                 ("to-cacert", self.to_cacert),
                 own(self.to_cert, self.to_key),
             )?,
-            position: match self.position {
+            position_key: match self.position {
                 Some(key) if key.is_empty() => {
-                    return Err(ArgsError::new("position", key, "a key has a name"));
+                    return Err(ArgsError::new("position", key, "must not be empty"));
                 }
                 Some(key) => key,
-                None => format!("{POSITION}{}", self.prefix),
+                None => format!("{POSITION_KEY_PREFIX}{}", self.prefix),
             },
             prefix: self.prefix,
             overwrite: self.overwrite,
@@ -197,29 +202,33 @@ impl MirrorArgs {
     }
 }
 
-/// How the cluster behind `urls` is reached.
-fn reached(
+/// Builds the settings for connecting to one of the mirror's two clusters. The URLs and the TLS flags for that cluster
+/// are validated first.
+fn cluster_connection(
     (flag, urls): (&'static str, &[HttpUrl]),
-    login: Option<Login>,
+    login: Option<MirrorCredentials>,
     (authority_flag, authority): (&'static str, Option<PathBuf>),
-    own: Option<(PathBuf, PathBuf)>,
-) -> Result<Reached, ArgsError> {
-    let trust = match (one_scheme(flag, urls)?, authority) {
-        (true, Some(authority)) => Some(Trust { authority, own }),
+    client_certificate: Option<(PathBuf, PathBuf)>,
+) -> Result<MirrorConnectionSettings, ArgsError> {
+    let tls = match (require_same_scheme(flag, urls)?, authority) {
+        (true, Some(authority)) => Some(ClientTlsFiles {
+            authority,
+            client_certificate,
+        }),
         (true, None) => {
             let reason = "is needed for https://";
             return Err(ArgsError::new(authority_flag, "", reason));
         }
-        (false, None) if own.is_none() => None,
+        (false, None) if client_certificate.is_none() => None,
         (false, _) => {
-            let reason = "certificates are for https://";
+            let reason = "certificate flags require https://";
             return Err(ArgsError::new(flag, joined(urls), reason));
         }
     };
     let members = urls.iter().map(|url| (url.to_string(), url.address()));
-    Ok(Reached {
+    Ok(MirrorConnectionSettings {
         members: members.collect(),
         login,
-        trust,
+        tls,
     })
 }

@@ -1,4 +1,4 @@
-//! What the program does instead of serving.
+//! Subcommands, which run instead of the server.
 
 pub(crate) mod backup;
 pub(crate) mod mirror;
@@ -7,12 +7,13 @@ use backup::{RestoreArgs, SnapshotCommand};
 use clap::Subcommand;
 use mirror::MirrorArgs;
 
-/// What to do instead of serving.
+/// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
-    /// Makes the data directory of a member from a backup or an etcd snapshot. All members of the new cluster need the same file.
+pub(crate) enum CliSubcommand {
+    /// Creates a member's data directory from a backup or an etcd snapshot. All members of the new cluster must be
+    /// restored from the same file.
     Restore(RestoreArgs),
-    /// Checks backups, and makes them from stopped members.
+    /// Verifies a backup, or creates one from the data of a stopped member.
     Snapshot {
         #[command(subcommand)]
         command: SnapshotCommand,

@@ -1,118 +1,137 @@
-//! One flag: who has it, what it may be given, and what becomes of it.
+//! The definition of a flag: the etcd releases that have it, its value type, and how Gatehouse handles it.
 
-use super::value::Value;
+use super::value::FlagValueType;
 use std::fmt;
 
-/// One flag.
+/// Definition of one command-line flag: its name, its value type, the etcd releases that have it, and how Gatehouse
+/// handles it.
 #[derive(Debug)]
-pub(crate) struct Flag {
-    /// Without dashes.
+pub(crate) struct FlagDefinition {
+    /// Name of the flag, without dashes.
     pub(crate) name: &'static str,
-    pub(super) releases: Releases,
-    /// What may be given.
-    pub(crate) value: Value,
-    pub(crate) here: Here,
+    pub(super) releases: EtcdReleaseRange,
+    /// Type of value that the flag accepts.
+    pub(crate) value: FlagValueType,
+    pub(crate) support: FlagSupportLevel,
 }
 
-/// The first and the last minor release of etcd 3 that has a flag, of those from 3.4 to 3.6.
+/// The range of etcd releases that have a particular flag. The two fields are the minor versions of the first and the
+/// last such release. For example, `(5, 6)` means etcd 3.5 to 3.6. Only the releases 3.4 to 3.6 are taken into account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Releases(pub(super) u8, pub(super) u8);
+pub(super) struct EtcdReleaseRange(pub(super) u8, pub(super) u8);
 
-pub(super) const ALL: Releases = Releases(4, 6);
-pub(super) const SINCE_5: Releases = Releases(5, 6);
-pub(super) const SINCE_6: Releases = Releases(6, 6);
-pub(super) const UNTIL_5: Releases = Releases(4, 5);
-pub(super) const UNTIL_4: Releases = Releases(4, 4);
-pub(super) const BEFORE_4: Releases = Releases(0, 3);
-/// A flag of this server's alone.
-pub(super) const OURS: Releases = Releases(0, 0);
+pub(super) const ALL: EtcdReleaseRange = EtcdReleaseRange(4, 6);
+pub(super) const SINCE_5: EtcdReleaseRange = EtcdReleaseRange(5, 6);
+pub(super) const SINCE_6: EtcdReleaseRange = EtcdReleaseRange(6, 6);
+pub(super) const UNTIL_5: EtcdReleaseRange = EtcdReleaseRange(4, 5);
+pub(super) const UNTIL_4: EtcdReleaseRange = EtcdReleaseRange(4, 4);
+pub(super) const BEFORE_4: EtcdReleaseRange = EtcdReleaseRange(0, 3);
+/// Special value that marks a flag as specific to Gatehouse. No etcd release has such a flag.
+pub(super) const GATEHOUSE_ONLY: EtcdReleaseRange = EtcdReleaseRange(0, 0);
 
-/// What becomes of a flag.
+/// Level of support that Gatehouse has for one of etcd's flags.
 #[derive(Debug)]
-pub(crate) enum Here {
-    /// It does what it does in etcd.
-    Works,
-    /// It is another name of this one.
-    As(&'static str),
-    /// It is taken. Whoever gives something else than `same`, which is how the server is anyway, is told why nothing comes of it.
-    Idle {
-        same: &'static [&'static str],
-        why: &'static str,
+pub(crate) enum FlagSupportLevel {
+    /// The flag works as it does in etcd.
+    Supported,
+    /// The flag is an alias of another flag. The field is the name of that other flag.
+    AliasOf(&'static str),
+    /// Gatehouse accepts the flag but ignores it, and logs a warning that gives `reason`. There is no warning if the
+    /// flag's value is one of `neutral_values`, because those values ask for what the server does anyway.
+    Ignored {
+        neutral_values: &'static [&'static str],
+        reason: &'static str,
     },
-    /// Going on without it would do harm, unless it says `same`.
-    Refused {
-        same: &'static [&'static str],
+    /// Gatehouse rejects the flag with an error, because ignoring the flag would be harmful. The error message suggests
+    /// the alternative in `instead`. As an exception, the flag is accepted if its value is one of `neutral_values`,
+    /// which are harmless.
+    Rejected {
+        neutral_values: &'static [&'static str],
         instead: &'static str,
     },
 }
 
-pub(super) const fn works(name: &'static str, releases: Releases, value: Value) -> Flag {
-    let here = Here::Works;
-    Flag {
+pub(super) const fn supported(
+    name: &'static str,
+    releases: EtcdReleaseRange,
+    value: FlagValueType,
+) -> FlagDefinition {
+    let support = FlagSupportLevel::Supported;
+    FlagDefinition {
         name,
         releases,
         value,
-        here,
+        support,
     }
 }
 
-pub(super) const fn renamed(name: &'static str, releases: Releases, to: &'static str) -> Flag {
-    Flag {
+pub(super) const fn renamed(
+    name: &'static str,
+    releases: EtcdReleaseRange,
+    to: &'static str,
+) -> FlagDefinition {
+    FlagDefinition {
         name,
         releases,
-        value: Value::Text,
-        here: Here::As(to),
+        value: FlagValueType::Text,
+        support: FlagSupportLevel::AliasOf(to),
     }
 }
 
-pub(super) const fn idle(
+pub(super) const fn ignored(
     name: &'static str,
-    releases: Releases,
-    value: Value,
-    same: &'static [&'static str],
-    why: &'static str,
-) -> Flag {
-    Flag {
+    releases: EtcdReleaseRange,
+    value: FlagValueType,
+    neutral_values: &'static [&'static str],
+    reason: &'static str,
+) -> FlagDefinition {
+    FlagDefinition {
         name,
         releases,
         value,
-        here: Here::Idle { same, why },
+        support: FlagSupportLevel::Ignored {
+            neutral_values,
+            reason,
+        },
     }
 }
 
-pub(super) const fn refused(
+pub(super) const fn rejected(
     name: &'static str,
-    releases: Releases,
-    value: Value,
-    same: &'static [&'static str],
+    releases: EtcdReleaseRange,
+    value: FlagValueType,
+    neutral_values: &'static [&'static str],
     instead: &'static str,
-) -> Flag {
-    Flag {
+) -> FlagDefinition {
+    FlagDefinition {
         name,
         releases,
         value,
-        here: Here::Refused { same, instead },
+        support: FlagSupportLevel::Rejected {
+            neutral_values,
+            instead,
+        },
     }
 }
 
-impl fmt::Display for Here {
+impl fmt::Display for FlagSupportLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Here::Works => f.write_str("works"),
-            Here::As(newer) => write!(f, "the same as --{newer}"),
-            Here::Idle { why, .. } => write!(f, "no effect: {why}"),
-            Here::Refused { instead, .. } => write!(f, "refused: {instead}"),
+            FlagSupportLevel::Supported => f.write_str("works"),
+            FlagSupportLevel::AliasOf(newer) => write!(f, "the same as --{newer}"),
+            FlagSupportLevel::Ignored { reason, .. } => write!(f, "no effect: {reason}"),
+            FlagSupportLevel::Rejected { instead, .. } => write!(f, "refused: {instead}"),
         }
     }
 }
 
-impl fmt::Display for Releases {
+impl fmt::Display for EtcdReleaseRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            &OURS => f.write_str("none"),
+            &GATEHOUSE_ONLY => f.write_str("none"),
             &ALL => f.write_str("all"),
-            Releases(first, 6) => write!(f, "since 3.{first}"),
-            Releases(_, last) => write!(f, "until 3.{last}"),
+            EtcdReleaseRange(first, 6) => write!(f, "since 3.{first}"),
+            EtcdReleaseRange(_, last) => write!(f, "until 3.{last}"),
         }
     }
 }

@@ -1,10 +1,11 @@
-//! Every flag of etcd's, and what becomes of it here: the one list that the parser, `--help` and `docs/flags.md` agree on.
-//! A flag that works has an argument of the same name in [`super::Args`]; for all others the row says everything.
+//! The table of all etcd flags and how Gatehouse handles each. The parser, `--help` and `docs/flags.md` are all based
+//! on it. A supported flag also has an argument of the same name in [`super::Args`]. For all other flags, the table row
+//! is the only definition.
 
 mod features;
 mod flag;
 mod member;
-mod observation;
+mod monitoring;
 mod operation;
 mod retired;
 mod security;
@@ -12,46 +13,50 @@ mod security;
 mod tests;
 mod value;
 
-pub(crate) use flag::{Flag, Here};
-pub(crate) use value::Value;
+pub(crate) use flag::{FlagDefinition, FlagSupportLevel};
+pub(crate) use value::FlagValueType;
 
-/// All flags, in the order of the document, under its headings.
-const TABLES: [(&str, &[Flag]); 6] = [
+/// All flags, in groups. Each group has the heading under which it appears in `docs/flags.md`, and the groups are in
+/// the same order as in that file.
+const TABLES: [(&str, &[FlagDefinition]); 6] = [
     ("Members and their cluster", member::FLAGS),
     ("Running", operation::FLAGS),
     ("Security", security::FLAGS),
-    ("Logs, metrics and traces", observation::FLAGS),
+    ("Logs, metrics and traces", monitoring::FLAGS),
     ("Features", features::FLAGS),
     ("Retired", retired::FLAGS),
 ];
 
-fn flags() -> impl Iterator<Item = &'static Flag> {
+fn flags() -> impl Iterator<Item = &'static FlagDefinition> {
     TABLES.iter().flat_map(|(_, flags)| flags.iter())
 }
 
-/// The flag that `name` stands for, which may be a newer one.
-pub(crate) fn find(name: &str) -> Option<&'static Flag> {
+/// Looks up a flag by name. If `name` is an alias, the definition of the flag that it stands for is returned.
+pub(crate) fn find(name: &str) -> Option<&'static FlagDefinition> {
     let flag = flags().find(|flag| flag.name == name)?;
-    newest(flag)
+    resolve_alias(flag)
 }
 
-/// The flag that a name in `--feature-gates` stands for.
-pub(crate) fn gate(name: &str) -> Option<&'static Flag> {
+/// Looks up the flag that corresponds to a feature name in `--feature-gates`.
+pub(crate) fn find_feature_gate(name: &str) -> Option<&'static FlagDefinition> {
     let flag = features::GATES.iter().find(|flag| flag.name == name)?;
-    newest(flag)
+    resolve_alias(flag)
 }
 
-fn newest(flag: &'static Flag) -> Option<&'static Flag> {
-    match flag.here {
-        Here::As(newer) => find(newer),
+fn resolve_alias(flag: &'static FlagDefinition) -> Option<&'static FlagDefinition> {
+    match flag.support {
+        FlagSupportLevel::AliasOf(newer) => find(newer),
         _ => Some(flag),
     }
 }
 
-/// What `--help` says of flags that have no argument of their own.
-pub(crate) fn others() -> String {
-    let others = flags().filter(|flag| !matches!(flag.here, Here::Works));
-    let line = |flag: &Flag| format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.here);
+/// Returns the section of `--help` that lists the flag aliases and the unsupported flags. clap cannot generate this
+/// section, because these flags are not declared as clap arguments.
+pub(crate) fn other_flags_help() -> String {
+    let others = flags().filter(|flag| !matches!(flag.support, FlagSupportLevel::Supported));
+    let line = |flag: &FlagDefinition| {
+        format!("  --{} [{}]: {}\n", flag.name, flag.releases, flag.support)
+    };
     let lines: String = others.map(line).collect();
-    format!("Other flags, with the releases of etcd, from 3.4 on, that have them:\n{lines}")
+    format!("Other flags, with the etcd releases (from 3.4 on) that have them:\n{lines}")
 }

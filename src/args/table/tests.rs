@@ -1,4 +1,4 @@
-//! The table, the arguments and `docs/flags.md` say the same.
+//! Tests that the flag table, the clap arguments and `docs/flags.md` agree.
 
 use super::*;
 use crate::args::Args;
@@ -6,7 +6,7 @@ use clap::CommandFactory as _;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Arguments with their help.
+/// Returns the name and help text of each clap argument.
 fn arguments() -> Vec<(String, String)> {
     let mut command = Args::command();
     command.build();
@@ -18,35 +18,55 @@ fn arguments() -> Vec<(String, String)> {
 }
 
 #[test]
-fn a_flag_works_if_there_is_an_argument_for_it() {
+fn flag_table_and_clap_list_the_same_supported_flags() {
     let arguments: BTreeSet<String> = arguments().into_iter().map(|(name, _)| name).collect();
-    let works = flags().filter(|flag| matches!(flag.here, Here::Works));
+    let works = flags().filter(|flag| matches!(flag.support, FlagSupportLevel::Supported));
     let works: BTreeSet<String> = works.map(|flag| flag.name.to_owned()).collect();
     assert_eq!(works, arguments);
 }
 
 #[test]
-fn each_name_stands_for_one_flag() {
+fn flag_names_are_unique_and_every_alias_refers_to_a_known_flag() {
     let mut names = BTreeSet::new();
     for flag in flags() {
-        assert!(names.insert(flag.name), "{} stands there twice", flag.name);
+        assert!(
+            names.insert(flag.name),
+            "flag {} is listed twice",
+            flag.name
+        );
         let found = find(flag.name).expect(flag.name);
-        assert!(!matches!(found.here, Here::As(_)), "{}", flag.name);
+        assert!(
+            !matches!(found.support, FlagSupportLevel::AliasOf(_)),
+            "{}",
+            flag.name
+        );
     }
     for feature in features::GATES {
-        assert!(gate(feature.name).is_some(), "{}", feature.name);
+        assert!(
+            find_feature_gate(feature.name).is_some(),
+            "{}",
+            feature.name
+        );
     }
 }
 
 #[test]
-fn what_changes_nothing_is_a_value_of_the_flag() {
+fn values_allowed_for_unsupported_flags_have_the_correct_type() {
     for flag in flags().chain(features::GATES) {
-        let (Here::Idle { same, .. } | Here::Refused { same, .. }) = flag.here else {
+        let (FlagSupportLevel::Ignored {
+            neutral_values: same,
+            ..
+        }
+        | FlagSupportLevel::Rejected {
+            neutral_values: same,
+            ..
+        }) = flag.support
+        else {
             continue;
         };
         for value in same {
             assert!(
-                flag.value.normal(value).is_ok(),
+                flag.value.normalise(value).is_ok(),
                 "{} = '{value}'",
                 flag.name
             );
@@ -54,13 +74,13 @@ fn what_changes_nothing_is_a_value_of_the_flag() {
     }
 }
 
-/// The tables of the document.
+/// Generates the Markdown tables of `docs/flags.md`.
 fn tables() -> String {
     let arguments = arguments();
-    let row = |flag: &Flag| {
+    let row = |flag: &FlagDefinition| {
         let help = arguments.iter().find(|(name, _)| name == flag.name);
-        let here = match (&flag.here, help) {
-            (Here::Works, Some((_, help))) => format!("works: {help}"),
+        let here = match (&flag.support, help) {
+            (FlagSupportLevel::Supported, Some((_, help))) => format!("works: {help}"),
             (here, _) => here.to_string(),
         };
         let releases = flag.releases;
@@ -70,7 +90,7 @@ fn tables() -> String {
             here.replace('|', "\\|")
         )
     };
-    let table = |(heading, flags): &(&str, &[Flag])| {
+    let table = |(heading, flags): &(&str, &[FlagDefinition])| {
         let rows: String = flags.iter().map(row).collect();
         format!("## {heading}\n\n| flag | etcd | here |\n|---|---|---|\n{rows}")
     };
@@ -78,13 +98,16 @@ fn tables() -> String {
 }
 
 #[test]
-fn the_document_lists_every_flag() {
+fn generated_flag_documentation_is_up_to_date() {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
     let document = std::fs::read_to_string(project.join("docs/flags.md")).unwrap_or_default();
     let tables = tables();
     if !document.ends_with(&tables) {
         let made = project.join("target/flags.md");
         std::fs::write(&made, tables).unwrap();
-        panic!("docs/flags.md must end with what {} holds", made.display());
+        panic!(
+            "docs/flags.md is out of date: it must end with the contents of {}",
+            made.display()
+        );
     }
 }

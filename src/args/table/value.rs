@@ -1,72 +1,76 @@
-//! What a flag may be given.
+//! Types of flag values, and their normalisation.
 
 use crate::args::duration::duration;
 
-/// A kind of value.
+/// Type of value that a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Value {
-    /// On or off; on if nothing is said.
-    Switch,
-    /// A whole number.
+pub(crate) enum FlagValueType {
+    /// The flag takes a boolean. Giving the flag without a value means true.
+    Bool,
+    /// The flag takes an integer.
     Count,
-    /// A time, as `1h30m`.
-    Time,
-    /// URLs, which tell no secrets.
+    /// The flag takes a duration, such as `1h30m`.
+    Duration,
+    /// The flag takes a comma-separated list of URLs. The URLs must not contain a user name or a password.
     Urls,
-    /// Texts with commas between them.
+    /// A comma-separated list of strings.
     List,
-    /// Any text.
+    /// The flag takes any string.
     Text,
-    /// Any text or none, which is nobody's concern.
+    /// The flag takes any string, and it may also be given without a value. The server never uses the value.
     Any,
 }
 
-impl Value {
-    /// Whether the flag alone says something. A value has to stand behind a `=` then.
-    pub(crate) fn may_be_left_out(self) -> bool {
-        matches!(self, Value::Switch | Value::Any)
+impl FlagValueType {
+    /// Whether a flag of this type may be given without a value. If the user does give such a flag a value, the form
+    /// must be `--flag=value` and not `--flag value`.
+    pub(crate) fn value_is_optional(self) -> bool {
+        matches!(self, FlagValueType::Bool | FlagValueType::Any)
     }
 
-    /// One spelling for each meaning, where there are several.
+    /// Converts the flag value `text` to a canonical spelling, so that different spellings of one value compare equal.
+    /// For example, `1` and `TRUE` both become `true` for a boolean flag.
     ///
     /// # Errors
-    /// What the value must be.
-    pub(crate) fn normal(self, text: &str) -> Result<String, String> {
+    /// Returns a description of the expected format if the value is invalid.
+    pub(crate) fn normalise(self, text: &str) -> Result<String, String> {
         match self {
-            Value::Switch => match text {
+            FlagValueType::Bool => match text {
                 "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_owned()),
                 "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_owned()),
                 _ => Err("must be true or false".to_owned()),
             },
-            // Etcd reads 2_000 as well.
-            Value::Count => match text.replace('_', "").parse::<i128>() {
+            // etcd also accepts digit separators, as in `2_000`.
+            FlagValueType::Count => match text.replace('_', "").parse::<i128>() {
                 Ok(number) => Ok(number.to_string()),
                 Err(_) => Err("must be a whole number".to_owned()),
             },
-            Value::Time => Ok(format!("{}ns", duration(text)?.as_nanos())),
-            Value::Urls => urls(text),
-            Value::List | Value::Text | Value::Any => Ok(text.to_owned()),
+            FlagValueType::Duration => Ok(format!("{}ns", duration(text)?.as_nanos())),
+            FlagValueType::Urls => normalise_urls(text),
+            FlagValueType::List | FlagValueType::Text | FlagValueType::Any => Ok(text.to_owned()),
         }
     }
 
-    /// Whether `text` means the same as one of `others`.
+    /// Whether `text` equals one of the values in `others`. `text` must already be in normalised form. The values in
+    /// `others` are normalised before they are compared.
     pub(crate) fn is_one_of(self, text: &str, others: &[&str]) -> bool {
         others
             .iter()
-            .any(|other| *other == text || self.normal(other).is_ok_and(|other| other == text))
+            .any(|other| *other == text || self.normalise(other).is_ok_and(|other| other == text))
     }
 }
 
-/// The URLs of a list, which may end in a comma. An error about one of them repeats it, so that it must hold no secret.
-fn urls(text: &str) -> Result<String, String> {
+/// Normalises a comma-separated list of URLs. A trailing comma is allowed. A URL that contains a user name or a
+/// password is rejected at this early stage, because later error messages would print the URL.
+fn normalise_urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim);
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();
     let urls = urls.join(",");
     if urls.contains('@') {
-        return Err("no user and no password may stand in it".to_owned());
+        return Err("must not contain a user name or password".to_owned());
     }
     if urls.contains(char::is_control) {
-        return Err("no control character may stand in it".to_owned());
+        return Err("must not contain control characters".to_owned());
     }
     Ok(urls)
 }

@@ -1,46 +1,55 @@
-//! How long entries stay in the log where the past of keys is forgotten: a store that keeps five minutes of one and ten thousand
-//! entries of the other would hardly be smaller. Time is an argument.
+//! Time-based truncation of the raft log when automatic compaction is enabled. Without it, a store that keeps only five
+//! minutes of key history would still hold ten thousand log entries, and would hardly shrink. This module reads no
+//! clock; the caller passes in the time.
 
 use crate::config::Retention;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Least time for which an applied entry stays for members that lag; whoever is away for longer gets a snapshot.
-const KEPT_MIN: Duration = Duration::from_secs(300);
+/// Minimum time for which an applied entry is kept in the raft log, so that lagging members can catch up from the log.
+/// A member that is down for longer than this receives a snapshot instead.
+const RETENTION_MIN: Duration = Duration::from_secs(300);
 
-/// Notes taken in that time.
-const NOTES: u32 = 10;
+/// Number of times that the applied index is sampled during one retention period of the raft log.
+const SAMPLES_PER_RETENTION: u32 = 10;
 
-/// What had been applied when.
+/// Tracks the age of raft log entries, in order to find the entries that are old enough to truncate. It does so by
+/// periodically recording the applied index together with the current time.
 #[derive(Debug)]
-pub(super) struct LogAge {
-    kept: Duration,
-    notes: VecDeque<(Duration, u64)>,
+pub(super) struct RaftLogAgeTracker {
+    retention: Duration,
+    samples: VecDeque<(Duration, u64)>,
 }
 
-impl LogAge {
-    /// For a member that keeps so much of the past of keys.
-    pub(super) fn new(retention: Retention) -> LogAge {
+impl RaftLogAgeTracker {
+    /// Creates a tracker for the age of raft log entries. `retention` is the member's setting for automatic compaction,
+    /// which also determines how long log entries are kept.
+    pub(super) fn new(retention: Retention) -> RaftLogAgeTracker {
         let kept = match retention {
-            Retention::Time(time) => time.max(KEPT_MIN),
-            Retention::Revisions(_) | Retention::Everything => KEPT_MIN,
+            Retention::Time(time) => time.max(RETENTION_MIN),
+            Retention::Revisions(_) | Retention::Everything => RETENTION_MIN,
         };
-        let notes = VecDeque::new();
-        LogAge { kept, notes }
+        let samples = VecDeque::new();
+        RaftLogAgeTracker {
+            retention: kept,
+            samples,
+        }
     }
 
-    /// Takes note of the newest applied index, and gives the newest one that is old enough to go, unless it has been given.
-    pub(super) fn look(&mut self, now: Duration, applied: u64) -> Option<u64> {
-        let last = self.notes.back();
-        if last.is_none_or(|(at, _)| now >= *at + self.kept / NOTES) {
-            self.notes.push_back((now, applied));
+    /// Records that the applied index is `applied` at time `now`. Returns the highest log index whose entry is old
+    /// enough to truncate. Returns `None` if no entry is old enough, or if an earlier call has already returned that
+    /// index.
+    pub(super) fn sample(&mut self, now: Duration, applied: u64) -> Option<u64> {
+        let last = self.samples.back();
+        if last.is_none_or(|(at, _)| now >= *at + self.retention / SAMPLES_PER_RETENTION) {
+            self.samples.push_back((now, applied));
         }
         let mut old = None;
-        while let Some((at, index)) = self.notes.front()
-            && now >= *at + self.kept
+        while let Some((at, index)) = self.samples.front()
+            && now >= *at + self.retention
         {
             old = Some(*index);
-            self.notes.pop_front();
+            self.samples.pop_front();
         }
         old
     }
@@ -51,16 +60,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_are_as_old_as_the_retention_before_they_go_and_never_younger_than_five_minutes() {
+    fn raft_log_retention_follows_compaction_retention_with_five_minute_minimum() {
         for (retention, seconds) in [
             (Retention::Time(Duration::from_secs(1)), 300),
             (Retention::Revisions(7), 300),
             (Retention::Time(Duration::from_secs(600)), 600),
         ] {
-            let mut age = LogAge::new(retention);
-            // One entry and one look a second.
+            let mut age = RaftLogAgeTracker::new(retention);
+            // One entry and one sample per second.
             for now in 0..2_000_u64 {
-                let old = age.look(Duration::from_secs(now), now);
+                let old = age.sample(Duration::from_secs(now), now);
                 let expected = now.checked_sub(seconds);
                 let expected = expected.filter(|old| old.is_multiple_of(seconds / 10));
                 assert_eq!(old, expected, "{retention:?} at {now}");
@@ -69,9 +78,9 @@ mod tests {
     }
 
     #[test]
-    fn whoever_looks_rarely_gives_the_newest_that_is_old_enough() {
-        let mut age = LogAge::new(Retention::Revisions(7));
-        let looks = [0, 200, 290, 595, 600].map(|now| age.look(Duration::from_secs(now), now));
-        assert_eq!(looks, [None, None, None, Some(290), None]);
+    fn log_truncation_picks_the_latest_sampled_index_older_than_the_retention() {
+        let mut age = RaftLogAgeTracker::new(Retention::Revisions(7));
+        let results = [0, 200, 290, 595, 600].map(|now| age.sample(Duration::from_secs(now), now));
+        assert_eq!(results, [None, None, None, Some(290), None]);
     }
 }

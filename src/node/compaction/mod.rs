@@ -1,52 +1,56 @@
-//! Compaction that nobody has to ask for (`--auto-compaction-retention`). Every member looks at the revision from time to time, and
-//! whoever leads proposes, in the cluster's own name, to forget what is older than it was told to keep. What comes of the entry
-//! is decided where it is applied, and hangs on nobody's flags. Each member also lets go of log entries that are as old.
+//! Automatic compaction (`--auto-compaction-retention`). Every member periodically records the current revision, and
+//! the leader proposes a compaction of the history that is older than the leader's retention setting. The effect of
+//! that log entry does not depend on the flags of the members that apply it. Each member also truncates raft log
+//! entries that are older than the retention.
 
 mod log_age;
 mod schedule;
 pub(super) mod sweeper;
 
-use super::event::Event;
+use super::event::EventLoopInput;
 use super::{Node, NodeError};
 use crate::config::Retention;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{ApplyError, Caller, Command, Op};
-use log_age::LogAge;
-use schedule::Schedule;
+use log_age::RaftLogAgeTracker;
+use schedule::CompactionSchedule;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-/// Shortest sleep: a clock that runs slowly leaves a little to wait for, again and again.
+/// Shortest sleep that the compaction task makes. The task sleeps repeatedly until the member's clock reaches a target
+/// time. If that clock runs slow, each sleep ends a little early. Without this minimum, the sleeps would get ever
+/// shorter and the target time would never be reached.
 const SLEEP_MIN: Duration = Duration::from_micros(1);
 
-/// Compacts when it is time.
+/// Background task that compacts key history automatically, as set by `--auto-compaction-retention`.
 #[derive(Clone)]
-pub struct Compaction {
+pub struct AutoCompactor {
     node: Node,
     clock: Clock,
 }
 
-impl Compaction {
-    pub(super) fn new(node: Node, clock: Clock) -> Compaction {
-        Compaction { node, clock }
+impl AutoCompactor {
+    pub(super) fn new(node: Node, clock: Clock) -> AutoCompactor {
+        AutoCompactor { node, clock }
     }
 
-    /// Looks and compacts for as long as the member runs; ends at once where everything is to be kept.
+    /// Periodically records the current revision and compacts old history, for as long as the member runs. Returns
+    /// immediately if `retention` keeps all history.
     pub async fn run(self, retention: Retention) {
-        let Some(mut schedule) = Schedule::new(retention, self.clock.mono()) else {
+        let Some(mut schedule) = CompactionSchedule::new(retention, self.clock.mono()) else {
             return;
         };
-        let mut log_age = LogAge::new(retention);
+        let mut log_age = RaftLogAgeTracker::new(retention);
         loop {
-            schedule.remember(self.revision());
+            schedule.record_revision(self.revision());
             let applied = self.node.view().applied_index();
-            if let Some(index) = log_age.look(self.clock.mono(), applied) {
-                // A member that is too busy for it lets go of them with the next ones.
-                let _ = self.node.submit(Event::Outlived(index));
+            if let Some(index) = log_age.sample(self.clock.mono(), applied) {
+                // If the event queue is full, a later request truncates these entries too.
+                let _ = self.node.submit(EventLoopInput::TruncateLog(index));
             }
-            self.wait(schedule.pause()).await;
+            self.wait(schedule.sample_interval()).await;
             if self.node.check_leads().is_err() || planted(Bug::AutoCompactionB) {
                 continue;
             }
@@ -54,21 +58,21 @@ impl Compaction {
                 continue;
             };
             match self.compact(revision).await {
-                Ok(()) => schedule.done(self.clock.mono(), revision),
+                Ok(()) => schedule.record_compaction(self.clock.mono(), revision),
                 Err(reason) => {
-                    let retry = schedule.pause();
-                    tracing::warn!(revision, %reason, ?retry, "not compacted; it is tried again");
+                    let retry = schedule.sample_interval();
+                    tracing::warn!(revision, %reason, ?retry, "automatic compaction failed; will retry");
                 }
             }
         }
     }
 
-    /// The newest revision that this member knows.
+    /// Returns the newest revision that this member has applied.
     fn revision(&self) -> i64 {
         self.node.view().state.meta().kv_revision
     }
 
-    /// Waits until so much time has passed on the member's own clock.
+    /// Sleeps until `time` has passed on the member's own clock.
     async fn wait(&self, time: Duration) {
         let end = self.clock.mono() + time;
         loop {
@@ -80,7 +84,7 @@ impl Compaction {
         }
     }
 
-    async fn compact(&self, revision: i64) -> Result<(), Unfinished> {
+    async fn compact(&self, revision: i64) -> Result<(), AutoCompactionError> {
         let command = Command {
             request_id: self.node.next_request_id(),
             caller: Caller::INTERNAL,
@@ -89,22 +93,23 @@ impl Compaction {
         let deadline = Instant::now() + self.node.config().request_timeout();
         match self.node.propose(command, deadline).await?.result {
             Ok(_) => tracing::info!(revision, "compacted"),
-            // Somebody else has forgotten as much.
+            // The history has already been compacted to this revision or beyond.
             Err(ApplyError::Compacted) => {}
-            Err(refusal) => return Err(refusal.into()),
+            Err(error) => return Err(error.into()),
         }
         Ok(())
     }
 }
 
 impl Node {
-    /// Waits until this member has removed from its store what the compaction to `revision` has made obsolete.
+    /// Waits until the compaction to `revision` is physically complete on this member. It is complete once all key
+    /// versions that it made obsolete have been removed from the store.
     pub(crate) async fn await_compaction(&self, revision: i64) -> Result<(), NodeError> {
         loop {
             let (caller, done) = oneshot::channel();
-            match self.submit(Event::AwaitCompaction { revision, caller }) {
+            match self.submit(EventLoopInput::AwaitCompaction { revision, caller }) {
                 Ok(()) => return done.await.map_err(|_| NodeError::Stopped),
-                // The compaction has been applied, so the call must not be rejected any more.
+                // The compaction has already been applied, so retry instead of rejecting the call.
                 Err(NodeError::TooManyRequests) => sleep(self.config().heartbeat).await,
                 Err(error) => return Err(error),
             }
@@ -112,11 +117,12 @@ impl Node {
     }
 }
 
-/// Why nothing may have been compacted.
+/// Error from an automatic compaction. An error does not prove that the compaction had no effect, because its log entry
+/// may have been applied anyway.
 #[derive(Debug, thiserror::Error)]
-enum Unfinished {
+enum AutoCompactionError {
     #[error(transparent)]
     Node(#[from] NodeError),
     #[error(transparent)]
-    Refused(#[from] ApplyError),
+    Rejected(#[from] ApplyError),
 }

@@ -1,103 +1,118 @@
-//! When history is compacted, and up to where: etcd's rules (`server/etcdserver/api/v3compactor`). Every member keeps this, so that
-//! whoever becomes the leader knows what was the state how long ago. Time is an argument.
+//! Decides when to compact history and up to which revision, by etcd's rules (`server/etcdserver/api/v3compactor`).
+//! Every member keeps a schedule, so that a new leader already has samples of past revisions. This module reads no
+//! clock; the caller passes in the time.
 
 use crate::config::Retention;
 use crate::planted::{Bug, planted};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Longest time between two compactions that keep a stretch of time.
+/// Maximum time between two automatic compactions when the retention is given as a period of time.
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
-/// Looks at the revision in one such time.
-const LOOKS: u32 = 10;
+/// Number of times that the current revision is sampled between two automatic compactions.
+const SAMPLES_PER_INTERVAL: u32 = 10;
 
-/// Time between two compactions that keep a number of revisions.
-const COUNTING_INTERVAL: Duration = Duration::from_secs(300);
+/// Time between two automatic compactions when the retention is given as a number of revisions.
+const REVISION_MODE_INTERVAL: Duration = Duration::from_secs(300);
 
-/// What has been seen and done so far. Whoever keeps it asks again and again, a [`pause`](Schedule::pause) apart, what is
-/// [`due`](Schedule::due), and lets it [`remember`](Schedule::remember) the revision before each pause.
+/// Decides when the next automatic compaction is due, and up to which revision it compacts.
+///
+/// The compaction task uses the schedule in a loop of three steps:
+///
+/// 1. It records the current revision with [`CompactionSchedule::record_revision`].
+/// 2. It sleeps for [`CompactionSchedule::sample_interval`].
+/// 3. It calls [`CompactionSchedule::due`] to find out whether a compaction is due.
 #[derive(Debug)]
-pub(super) struct Schedule {
-    rule: Rule,
-    /// What was compacted last; 0 for nothing.
+pub(super) struct CompactionSchedule {
+    mode: CompactionRetentionMode,
+    /// Revision up to which the last automatic compaction removed history, or 0 if there has been no compaction yet.
     compacted: i64,
 }
 
 #[derive(Debug)]
-enum Rule {
-    /// Keeps what was the state within `retention`.
+enum CompactionRetentionMode {
+    /// Retention by time. Compaction keeps every revision that was the current revision at some moment during the last
+    /// `retention` period.
     Time {
         retention: Duration,
-        /// The revisions at the last looks, the oldest first: just as many as reach back so far.
-        seen: VecDeque<i64>,
-        /// When something was compacted last, or all this began.
+        /// Values that the current revision had in the past, sampled at regular intervals. The oldest sample comes
+        /// first. Together, the samples span the retention period.
+        samples: VecDeque<i64>,
+        /// Time of the last compaction. Before the first compaction, it is the time at which the schedule was created.
         since: Duration,
-        /// How long after that it is time again: the whole retention at first.
+        /// Time that must pass after `since` before the next compaction is due. Before the first compaction, this time
+        /// is the whole retention period.
         wait: Duration,
     },
-    /// Keeps so many revisions.
+    /// Retention by count. Compaction keeps this many of the most recent revisions.
     Count(i64),
 }
 
-impl Schedule {
-    /// A member has started. `None` if it is to keep everything.
-    pub(super) fn new(retention: Retention, now: Duration) -> Option<Schedule> {
-        let rule = match retention {
+impl CompactionSchedule {
+    /// Creates the compaction schedule for a member that starts at time `now`. Returns `None` if `retention` keeps all
+    /// history, because nothing is ever compacted then.
+    pub(super) fn new(retention: Retention, now: Duration) -> Option<CompactionSchedule> {
+        let mode = match retention {
             Retention::Everything => return None,
-            Retention::Time(retention) => Rule::Time {
+            Retention::Time(retention) => CompactionRetentionMode::Time {
                 retention,
-                seen: VecDeque::new(),
+                samples: VecDeque::new(),
                 since: now,
                 wait: retention,
             },
-            Retention::Revisions(count) => Rule::Count(count),
+            Retention::Revisions(count) => CompactionRetentionMode::Count(count),
         };
-        Some(Schedule { rule, compacted: 0 })
+        Some(CompactionSchedule { mode, compacted: 0 })
     }
 
-    /// How long to wait between two looks, and after a compaction that failed.
-    pub(super) fn pause(&self) -> Duration {
-        match &self.rule {
-            Rule::Time { retention, .. } => interval(*retention) / LOOKS,
-            Rule::Count(_) => COUNTING_INTERVAL,
+    /// Returns the interval at which the compaction task records the current revision. A failed compaction is also
+    /// retried after this interval.
+    pub(super) fn sample_interval(&self) -> Duration {
+        match &self.mode {
+            CompactionRetentionMode::Time { retention, .. } => {
+                interval(*retention) / SAMPLES_PER_INTERVAL
+            }
+            CompactionRetentionMode::Count(_) => REVISION_MODE_INTERVAL,
         }
     }
 
-    /// Takes note of the newest revision, before a pause.
-    pub(super) fn remember(&mut self, revision: i64) {
-        let pause = self.pause();
-        if let Rule::Time {
-            retention, seen, ..
-        } = &mut self.rule
+    /// Records `revision` as a sample of the current revision. The compaction task must call this method once per
+    /// sampling interval, before it sleeps for that interval.
+    pub(super) fn record_revision(&mut self, revision: i64) {
+        let pause = self.sample_interval();
+        if let CompactionRetentionMode::Time {
+            retention, samples, ..
+        } = &mut self.mode
         {
-            seen.push_back(revision);
-            // One more than the pauses in it, since what is due is looked at before the next revision is added.
-            let reach = retention.as_nanos() / pause.as_nanos().max(1) + 1;
-            if seen.len() as u128 > reach {
-                seen.pop_front();
+            samples.push_back(revision);
+            // Keep one more sample than there are intervals in the retention, because `due` runs before the next sample
+            // is added.
+            let samples_max = retention.as_nanos() / pause.as_nanos().max(1) + 1;
+            if samples.len() as u128 > samples_max {
+                samples.pop_front();
             }
         }
     }
 
-    /// The revision that is to become the oldest one now, after a pause, if this member is the one to say so. `newest` is the
-    /// one that there is.
+    /// Returns the revision to compact to, or `None` if no compaction is due. `newest` is the current revision. The
+    /// leader calls this method each time that the sampling interval has passed.
     pub(super) fn due(&mut self, now: Duration, newest: i64) -> Option<i64> {
-        let revision = match &mut self.rule {
-            Rule::Time {
+        let revision = match &mut self.mode {
+            CompactionRetentionMode::Time {
                 retention,
-                seen,
+                samples,
                 since,
                 wait,
             } => {
-                let oldest = *seen.front()?;
+                let oldest = *samples.front()?;
                 if now < *since + *wait || oldest == self.compacted {
                     return None;
                 }
                 *wait = interval(*retention);
                 oldest
             }
-            Rule::Count(count) => newest.saturating_sub(*count),
+            CompactionRetentionMode::Count(count) => newest.saturating_sub(*count),
         };
         let revision = if planted(Bug::AutoCompactionA) {
             newest
@@ -107,16 +122,17 @@ impl Schedule {
         (revision > 0 && revision != self.compacted).then_some(revision)
     }
 
-    /// Everything below `revision` has been compacted, whoever did it.
-    pub(super) fn done(&mut self, now: Duration, revision: i64) {
+    /// Records that the key history below `revision` has been compacted. Call it when an automatic compaction has
+    /// succeeded, and also when another request had already compacted that history.
+    pub(super) fn record_compaction(&mut self, now: Duration, revision: i64) {
         self.compacted = revision;
-        if let Rule::Time { since, .. } = &mut self.rule {
+        if let CompactionRetentionMode::Time { since, .. } = &mut self.mode {
             *since = now;
         }
     }
 }
 
-/// Time between two compactions that keep this much of it.
+/// Returns the time between two automatic compactions, for a member that keeps key history for the period `retention`.
 fn interval(retention: Duration) -> Duration {
     retention.min(INTERVAL_MAX)
 }
@@ -125,8 +141,11 @@ fn interval(retention: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// Leads a member whose revision is that of the minute for so many minutes, and gives what is compacted: minute and
-    /// revision. `leads` says whether it is the leader then, `works` whether the compaction succeeds.
+    /// Runs a compaction schedule for `minutes` minutes. Returns the minute and the target revision of each compaction
+    /// that the schedule attempts.
+    ///
+    /// Three callbacks describe the situation in a given minute. `revision` returns the current revision. `leads`
+    /// returns whether the member is the leader. `works` returns whether a compaction succeeds.
     fn compactions(
         retention: Retention,
         minutes: u32,
@@ -135,13 +154,13 @@ mod tests {
         works: fn(u32) -> bool,
     ) -> Vec<(u32, i64)> {
         let start = Duration::from_secs(17);
-        let mut schedule = Schedule::new(retention, start).unwrap();
+        let mut schedule = CompactionSchedule::new(retention, start).unwrap();
         let mut now = start;
         let mut compacted = Vec::new();
         loop {
             let minute = |now: Duration| u32::try_from((now - start).as_secs() / 60).unwrap();
-            schedule.remember(revision(i64::from(minute(now))));
-            now += schedule.pause();
+            schedule.record_revision(revision(i64::from(minute(now))));
+            now += schedule.sample_interval();
             let at = minute(now);
             if at > minutes {
                 return compacted;
@@ -152,7 +171,7 @@ mod tests {
             if let Some(due) = schedule.due(now, revision(i64::from(at))) {
                 compacted.push((at, due));
                 if works(at) {
-                    schedule.done(now, due);
+                    schedule.record_compaction(now, due);
                 }
             }
         }
@@ -163,13 +182,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_retention_goes_each_interval() {
+    fn periodic_compaction_removes_history_older_than_the_retention_period() {
         let each_minute = |minute| 100 + minute;
         for (retention, minutes, expected) in [
-            // One look a minute; what was seen at 0 is compacted at 10, and at 20 the oldest that is remembered is that of 9.
+            // One sample per minute. The sample of minute 0 is compacted at minute 10. At minute 20 the oldest sample
+            // is that of minute 9.
             (keep(10), 31, &[(10, 100), (20, 109), (30, 119)][..]),
             (keep(60), 130, &[(60, 100), (120, 154)]),
-            // Beyond an hour it is a matter of hours, with looks 6 minutes apart.
+            // With a retention above one hour, compactions are hourly and samples are 6 minutes apart.
             (keep(90), 220, &[(90, 100), (150, 154), (210, 214)]),
             (keep(24 * 60), 1510, &[(1440, 100), (1500, 154)]),
         ] {
@@ -179,33 +199,33 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_compacted_twice() {
+    fn same_revision_is_not_compacted_twice() {
         let still = |minute: i64| 100 + minute.min(3);
         let found = compactions(keep(10), 60, still, |_| true, |_| true);
         assert_eq!(found, [(10, 100), (20, 103)]);
-        // Where nothing was done for long, it need not wait for a whole interval.
+        // After a long idle period, the next compaction need not wait for a whole interval.
         let late = |minute: i64| if minute < 32 { 100 } else { 200 };
         let found = compactions(keep(10), 60, late, |_| true, |_| true);
         assert_eq!(found, [(10, 100), (43, 200)]);
     }
 
     #[test]
-    fn a_failure_is_made_up_for_after_a_pause() {
+    fn failed_auto_compaction_is_retried_after_one_sampling_interval() {
         let found = compactions(keep(10), 22, |m| 100 + m, |_| true, |at| at > 11);
         assert_eq!(found, [(10, 100), (11, 100), (12, 101), (22, 111)]);
     }
 
     #[test]
-    fn a_new_leader_knows_what_it_saw_before() {
+    fn new_leader_compacts_based_on_revisions_sampled_while_it_was_follower() {
         let found = compactions(keep(10), 47, |m| 100 + m, |at| at >= 36, |_| true);
         assert_eq!(found, [(36, 125), (46, 135)]);
-        // One that has just started knows nothing that is old enough.
+        // A member that has just started has no sample that is old enough.
         let found = compactions(keep(10), 12, |m| 100 + m, |at| at >= 3, |_| true);
         assert_eq!(found, [(10, 100)]);
     }
 
     #[test]
-    fn so_many_revisions_are_kept() {
+    fn compaction_in_revision_mode_keeps_the_configured_number_of_revisions() {
         let each_minute = |minute| 1 + 10 * minute;
         let found = compactions(
             Retention::Revisions(60),
@@ -219,7 +239,7 @@ mod tests {
         let found = compactions(Retention::Revisions(60), 60, still, |_| true, |at| at > 15);
         assert_eq!(found, [(10, 41), (15, 61), (20, 61)]);
         assert_eq!(
-            Schedule::new(Retention::Everything, Duration::ZERO).map(drop),
+            CompactionSchedule::new(Retention::Everything, Duration::ZERO).map(drop),
             None
         );
     }

@@ -1,82 +1,98 @@
-//! Completes compactions in the background: removes obsolete versions from the index and then from the store, one bounded step for
-//! each turn of the event loop.
+//! Completes compactions in the background. It removes obsolete key versions from the in-memory key index and then from
+//! the store, in one bounded step per iteration of the event loop.
 //!
-//! Progress is not stored. A start, and the install of a snapshot, find what is left with a new pass. The store loses its rows in
-//! order of revision, which touches few pages and never removes a tombstone before the versions that it hides.
+//! Progress is not stored. After a restart or a snapshot install, a new scan of the key index finds the remaining work.
+//! Versions are removed from the store in revision order, which touches few pages and never removes a tombstone before
+//! the versions that it hides.
 
-use crate::state::{KvRevision, State, Sweep, Write};
+use crate::state::{CompactionSweep, KvRevision, State, StoreWrite};
 use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 
-/// Versions that one step examines or removes: about a millisecond of work. A simulated run has few versions and wants several steps.
+/// Number of key versions that the background compaction examines or removes in one step. Such a step takes about a
+/// millisecond. Simulation builds use a much lower number, so that compacting their small stores still takes several
+/// steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
 
-/// Rows removed from the store between two syncs. The store reuses pages only after a sync, which takes longer the more has changed.
+/// Number of obsolete key versions that compaction removes from the store before it syncs the store to disk. The number
+/// is a trade-off. The store can reuse freed pages only after a sync, so syncs are needed. But the more changes have
+/// accumulated, the longer a sync takes.
 const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
-/// The background work of one member's compactions.
+/// Removes the key versions that a compaction has made obsolete. The work is split into small steps that run in the
+/// background.
 #[derive(Default)]
-pub(in crate::node) struct Sweeper {
-    /// Highest compacted revision whose obsolete versions are gone from the store.
+pub(in crate::node) struct CompactedVersionRemover {
+    /// Revision of the latest compaction that is physically complete. A compaction is complete once all key versions
+    /// that it made obsolete have been removed from the store.
     completed: i64,
-    sweep: Option<Sweep>,
-    /// Versions that the index has lost and the store still has.
-    stored: BTreeSet<KvRevision>,
-    /// Rows removed from the store since the last sync.
+    sweep: Option<CompactionSweep>,
+    /// Key versions that have been removed from the in-memory key index, but not yet from the store.
+    pending_removals: BTreeSet<KvRevision>,
+    /// Number of key versions removed from the store since the last disk sync.
     unsynced: usize,
-    /// Rows that log entries have written since the last step.
+    /// Number of rows that were written to the store by applying log entries. The count restarts at each step of the
+    /// background compaction.
     written: usize,
-    /// Callers of a physical compaction, with its revision.
+    /// Callers that are waiting until a compaction has physically removed the old key versions from the store. Each
+    /// item holds the revision of that compaction and the channel that notifies the caller.
     waiters: Vec<(i64, oneshot::Sender<()>)>,
 }
 
-/// Result of one step, for the event loop to carry out.
-pub(in crate::node) struct SweepStep {
-    /// Versions examined or removed.
+/// Result of one step of the background compaction. It describes the changes that the event loop must write to the
+/// store.
+pub(in crate::node) struct CompactionStepResult {
+    /// Number of key versions that this compaction step examined or removed.
     pub(in crate::node) rows: usize,
-    /// Whether the index or the store loses anything, so that older views pin memory or space.
-    pub(in crate::node) frees: bool,
-    /// Removals for the store.
-    pub(in crate::node) writes: Vec<Write>,
-    /// Whether the store has to be synced after them.
+    /// Whether this compaction step removes anything from the in-memory key index or from the store. The memory and the
+    /// disk space of the removed data are not freed at once. They are freed when all readers have dropped the older
+    /// state snapshots that still contain the data.
+    pub(in crate::node) removes_data: bool,
+    /// Deletions of obsolete key versions, which the event loop must write to the store.
+    pub(in crate::node) writes: Vec<StoreWrite>,
+    /// Whether the store must be synced to disk after the deletions of this compaction step have been written.
     pub(in crate::node) sync: bool,
 }
 
-impl Sweeper {
-    /// Whether a compaction of `state` is incomplete.
+impl CompactedVersionRemover {
+    /// Whether a compaction is unfinished. That is the case if `state` has been compacted, but some of the key versions
+    /// that the compaction made obsolete have not been removed yet.
     pub(in crate::node) fn has_work(&self, state: &State) -> bool {
         state.meta().compact_revision > self.completed
     }
 
-    /// Counts rows that log entries have written. Steps grow with them, or a sweep could fall behind under load for ever.
+    /// Records that applying log entries has written `rows` rows to the store. The more rows were written, the more old
+    /// key versions the next compaction step removes. Compaction therefore keeps up with a heavy write load.
     pub(in crate::node) fn count_written(&mut self, state: &State, rows: usize) {
         if self.has_work(state) {
             self.written += rows;
         }
     }
 
-    /// Starts over, because a snapshot has replaced the index and the store.
+    /// Restarts the background removal of compacted key versions from the beginning. Call it after installing a raft
+    /// snapshot, because the snapshot replaces both the key index and the store.
     pub(in crate::node) fn reset(&mut self) {
-        *self = Sweeper {
+        *self = CompactedVersionRemover {
             waiters: std::mem::take(&mut self.waiters),
-            ..Sweeper::default()
+            ..CompactedVersionRemover::default()
         };
     }
 
-    /// Takes one step in the index of `state`.
-    pub(in crate::node) fn step(&mut self, state: &mut State) -> SweepStep {
+    /// Performs one step of the background compaction. The step removes a limited number of obsolete key versions from
+    /// the in-memory key index of `state`. It returns the deletions that the caller must write to the store.
+    pub(in crate::node) fn step(&mut self, state: &mut State) -> CompactionStepResult {
         // A version costs one unit in the index and one in the store.
         let limit = STEP_ROWS + 2 * std::mem::take(&mut self.written);
         let mut budget = limit;
         let sweep = self.sweep.get_or_insert_with(|| state.begin_sweep());
         let removed = state.sweep(sweep, &mut budget);
         let has_removed = !removed.is_empty();
-        self.stored.extend(removed);
-        // Some budget is left only once the pass over the index is done.
-        let oldest = std::iter::from_fn(|| self.stored.pop_first()).take(budget);
-        let writes: Vec<Write> = oldest.map(Write::KvGone).collect();
+        self.pending_removals.extend(removed);
+        // Budget is left over only once the pass over the index is done.
+        let oldest = std::iter::from_fn(|| self.pending_removals.pop_first()).take(budget);
+        let writes: Vec<StoreWrite> = oldest.map(StoreWrite::KvGone).collect();
         self.unsynced += writes.len();
-        let is_done = sweep.is_done() && self.stored.is_empty();
+        let is_done = sweep.is_done() && self.pending_removals.is_empty();
         if is_done {
             self.completed = sweep.revision();
             self.sweep = None;
@@ -86,25 +102,26 @@ impl Sweeper {
         if sync || is_done {
             self.unsynced = 0;
         }
-        SweepStep {
+        CompactionStepResult {
             rows: limit - budget + writes.len(),
-            frees: has_removed || !writes.is_empty(),
+            removes_data: has_removed || !writes.is_empty(),
             writes,
             sync,
         }
     }
 
-    /// Registers a caller that waits until the compaction to `revision` is complete.
+    /// Registers the channel `caller`, which is notified when the compaction to `revision` is complete.
     pub(in crate::node) fn add_waiter(&mut self, revision: i64, caller: oneshot::Sender<()>) {
         self.waiters.push((revision, caller));
     }
 
-    /// Answers the callers whose compaction is complete. The last step must have been carried out.
+    /// Notifies each caller that waits for a compaction which is now complete. Compactions delete old key versions in
+    /// steps. Call this method only after the deletions of the latest step have been written to the store.
     pub(in crate::node) fn notify_waiters(&mut self) {
         let completed = self.completed;
         let is_due = |(revision, _): &mut (i64, _)| *revision <= completed;
         for (_, caller) in self.waiters.extract_if(.., is_due) {
-            // The caller may have gone.
+            // The caller may have been dropped.
             let _ = caller.send(());
         }
     }

@@ -1,10 +1,10 @@
-//! What nobody but the leader can tell of a change of the members, how they are right now, is looked at before the change is
-//! appended.
+//! Membership handling in the event loop. Only the leader knows which members are currently reachable, so the leader
+//! checks that a membership change is safe before appending it to the log.
 
 use super::EventLoop;
-use crate::node::conf_change::{Appended, Hindrance, conf_change};
+use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection, conf_change};
 use crate::node::failure::MemberError;
-use crate::observer::Observed;
+use crate::observer::ObservedEvent;
 use crate::planted::{Bug, planted};
 use crate::state::{MemberOp, MemberRole, Op};
 use crate::storage::conf_state;
@@ -16,25 +16,29 @@ use raft::eraftpb::{ConfChangeType, ConfChangeV2, Entry, EntryType, Message, Mes
 use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
-/// A learner may be promoted once it has this much of the leader's log, tenths: etcd's figure.
-const READY_TENTHS: u64 = 9;
+/// Share of the leader's log that a learner must have replicated before it can be promoted to a voter. The unit is
+/// tenths, so 9 means 90 %. etcd uses the same threshold.
+const LEARNER_READY_TENTHS: u64 = 9;
 
 impl EventLoop {
-    /// Appends, as leader, a change of the members, unless something speaks against it.
-    pub(super) fn append_change(&mut self, entry: &Bytes) -> Appended {
-        let command = entry::decode(entry).expect("what is not to be decoded is not proposed");
-        let change = conf_change(&command.op).expect("only changes come here");
-        // raft would put an empty entry in the place of a second change; and one that leaves must not decide on others.
-        let leaves = self.applier.state.is_removed(self.raft.raft.id);
-        if leaves || self.raft.raft.has_pending_conf() {
-            return Appended::No;
+    /// Appends a membership change to the leader's log. The change is not appended if an earlier membership change is
+    /// still pending. It is also not appended if it is unsafe, either because some members are unreachable or because
+    /// the learner to be promoted is too far behind.
+    pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAppendOutcome {
+        let command = entry::decode(entry).expect("only decodable entries are proposed");
+        let change = conf_change(&command.op).expect("the caller passes only membership changes");
+        // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
+        // changes.
+        let is_removed = self.applier.state.is_removed(self.raft.raft.id);
+        if is_removed || self.raft.raft.has_pending_conf() {
+            return ProposalAppendOutcome::Dropped;
         }
-        // Who may not change anything is to be told that, and nothing of how the members are.
+        // An unauthorised caller must get the permission error from apply, and learn nothing about the members' health.
         let state = &self.applier.state;
         if state.permit(&command.caller, &command.op).is_ok()
-            && let Some(hindrance) = self.hindrance(&command.op)
+            && let Some(rejection) = self.rejection_reason(&command.op)
         {
-            return Appended::Hindered(hindrance);
+            return ProposalAppendOutcome::Rejected(rejection);
         }
         let change = ConfChangeV2 {
             context: entry.clone(),
@@ -43,36 +47,47 @@ impl EventLoop {
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChangeV2);
         let data = change.write_to_bytes();
-        entry.data = data.expect("a small message always encodes").into();
+        entry.data = data
+            .expect("encoding a small ConfChangeV2 message cannot fail")
+            .into();
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.raft.raft.id;
         message.set_entries(vec![entry].into());
         match self.raft.step(message) {
-            Ok(()) => Appended::Yes,
-            Err(_) => Appended::No,
+            Ok(()) => ProposalAppendOutcome::Accepted,
+            Err(_) => ProposalAppendOutcome::Dropped,
         }
     }
 
-    /// Tells raft of changes that were accepted, but not that this member has been removed: raft-rs cannot lead without being
-    /// a member. Until it ends, it may count itself all the same, since a majority of before has somebody in any majority of
-    /// after.
-    pub(super) fn tell_raft_of(&mut self, changes: &[ConfChangeV2]) -> Result<(), MemberError> {
+    /// Passes membership changes to raft after the state machine has accepted them.
+    ///
+    /// The removal of this member itself is not passed to raft, because raft-rs requires a leader to be part of its own
+    /// configuration. A removed leader therefore still counts towards the quorum until it stops. This is safe, because
+    /// every quorum of the old configuration overlaps every quorum of the new configuration.
+    pub(super) fn apply_conf_changes(
+        &mut self,
+        changes: &[ConfChangeV2],
+    ) -> Result<(), MemberError> {
         let own = self.raft.raft.id;
         for change in changes {
             let mut parts = change.changes.iter();
-            let leaves = parts.any(|part| {
+            let is_removed = parts.any(|part| {
                 part.node_id == own && part.get_change_type() == ConfChangeType::RemoveNode
             });
-            if !leaves {
+            if !is_removed {
                 self.raft.apply_conf_change(change)?;
             }
         }
         Ok(())
     }
 
-    /// Tells reads whether they need a ReadIndex. Comes before anybody learns of what has been applied.
-    pub(super) fn publish_sole_index(&self) {
+    /// Publishes the index that lets linearizable reads skip the ReadIndex request in a single-member cluster. If this
+    /// member is the leader and the only member, the published value is its applied index. Otherwise the value is 0,
+    /// which means that reads need a ReadIndex request.
+    ///
+    /// Call this before newly applied log entries become visible to reads.
+    pub(super) fn publish_sole_member_index(&self) {
         let (raft, state) = (&self.raft.raft, &self.applier.state);
         let meta = state.meta();
         let is_sole = raft.state == StateRole::Leader
@@ -82,45 +97,53 @@ impl EventLoop {
         self.sole_index.store(index, Ordering::Release);
     }
 
-    /// In simulations, compares whom raft counts with whom a start would have it count. One that leaves starts no more.
-    pub(super) fn compare_members(&self) {
+    /// Compares the membership configuration that raft currently uses with the configuration that this member would
+    /// load after a restart. The result goes to the observer, so that a simulation can check that the two are equal.
+    /// The comparison is skipped on a member that has been removed from the cluster, because such a member never
+    /// restarts.
+    pub(super) fn check_raft_membership(&self) {
         if self.applier.state.is_removed(self.raft.raft.id) {
             return;
         }
-        let mut counted = self.raft.raft.prs().conf().to_conf_state();
-        counted.voters.sort_unstable();
-        counted.learners.sort_unstable();
-        let equal = counted == conf_state(&self.applier.state.image().members);
+        let mut raft_conf = self.raft.raft.prs().conf().to_conf_state();
+        raft_conf.voters.sort_unstable();
+        raft_conf.learners.sort_unstable();
+        let equal = raft_conf == conf_state(&self.applier.state.image().members);
         let index = self.applier.state.meta().applied_index;
-        self.observer.observe(Observed::Compared { index, equal });
+        self.observer
+            .observe(ObservedEvent::Compared { index, equal });
     }
 
-    /// As etcd's `mayAddMember`, `mayRemoveMember` and `isLearnerReady` (`server/etcdserver/server.go`).
-    fn hindrance(&self, op: &Op) -> Option<Hindrance> {
+    /// Checks whether the membership change `op` is safe at this moment. Returns the reason if it is unsafe, and `None`
+    /// otherwise. The rules follow etcd's `mayAddMember`, `mayRemoveMember` and `isLearnerReady`
+    /// (`server/etcdserver/server.go`).
+    fn rejection_reason(&self, op: &Op) -> Option<ProposalRejection> {
         let Op::Member(op) = op else { return None };
-        let is_away = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
+        let is_unreachable = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
         let voters = self.applier.state.members();
         let voters = voters.filter(|(_, member)| member.role == MemberRole::Voter);
         let voters: Vec<u64> = voters.map(|(id, _)| id).collect();
-        let active = voters.iter().filter(|id| !is_away(**id)).count();
+        let active = voters.iter().filter(|id| !is_unreachable(**id)).count();
         let is_unhealthy = match op {
             MemberOp::Add(_) => active < voters.len(),
-            // That the last one may not go is decided with the log, however it is.
+            // Apply rejects the removal of the last voter, regardless of its health.
             MemberOp::Remove(_) if voters.len() == 1 => false,
-            // One that is away is not missed.
+            // Removing an unreachable member cannot cost the quorum.
             MemberOp::Remove(id) => {
-                voters.contains(id) && !is_away(*id) && active - 1 <= (voters.len() - 1) / 2
+                voters.contains(id) && !is_unreachable(*id) && active - 1 <= (voters.len() - 1) / 2
             }
             MemberOp::Promote(id) => {
-                return self.lags(*id).then_some(Hindrance::LearnerLags);
+                return self.lags(*id).then_some(ProposalRejection::LearnerLags);
             }
             MemberOp::Publish(_) | MemberOp::Update(..) | MemberOp::Alarm(_) => false,
         };
-        is_unhealthy.then_some(Hindrance::Unhealthy)
+        is_unhealthy.then_some(ProposalRejection::Unhealthy)
     }
 
-    /// The other voter that can lead soonest, if this member leads: one that answers, and has most of the log.
-    pub(super) fn successor(&self) -> Option<u64> {
+    /// Returns the voter that is best suited to take over leadership, or `None` if this member is not the leader or
+    /// there is no other voter. A voter that is responding is preferred over one that is not. Among equally responsive
+    /// voters, the one that has replicated the most log entries is chosen.
+    pub(super) fn best_transferee(&self) -> Option<u64> {
         let raft = &self.raft.raft;
         if raft.state != StateRole::Leader {
             return None;
@@ -138,9 +161,11 @@ impl EventLoop {
     fn lags(&self, learner: u64) -> bool {
         let members = self.raft.raft.prs();
         let matched = |id| members.get(id).map(|progress| progress.matched);
-        let (Some(known), Some(own)) = (matched(learner), matched(self.raft.raft.id)) else {
+        let (Some(learner_index), Some(leader_index)) =
+            (matched(learner), matched(self.raft.raft.id))
+        else {
             return false;
         };
-        known * 10 < own * READY_TENTHS
+        learner_index * 10 < leader_index * LEARNER_READY_TENTHS
     }
 }

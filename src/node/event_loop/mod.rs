@@ -1,5 +1,5 @@
-//! The one task that owns raft and the state. Each wake takes everything that waits, so that proposals share a
-//! transaction and a sync; then raft's `Ready` is worked off, step by step, in [`EventLoop::work_off`].
+//! The event loop: the single task that owns raft and the state. Each iteration drains the queued events, so that
+//! proposals share a transaction and a sync. It then processes raft's `Ready` in [`EventLoop::process_ready`].
 
 mod defragment;
 mod members;
@@ -9,26 +9,26 @@ mod sweep;
 
 pub(super) use propose::APPEND_BYTES_MAX;
 
-use super::apply::{Applier, Done};
-use super::barriers::Barriers;
-use super::compaction::sweeper::Sweeper;
-use super::event::{Event, Forwarded};
+use super::apply::{AppliedBatchResults, LogEntryApplier};
+use super::barriers::ReadIndexBatcher;
+use super::compaction::sweeper::CompactedVersionRemover;
+use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
-use super::lease::LeaseKeeper;
-use super::log::Log;
-use super::peer::Peers;
+use super::lease::LeaseExpirer;
+use super::log::RaftLogStore;
+use super::peer::PeerTransport;
 use super::peer::guard;
-use super::proposal::{Proposal, Proposals};
-use super::snapshot::inbox::Inbox;
-use super::ticker::Ticker;
-use super::token::TokenKeeper;
-use super::versions::keeper::VersionKeeper;
-use super::versions::needed_by_own;
-use super::{NodeStatus, View, Watches};
+use super::proposal::{Proposal, ProposalTracker};
+use super::snapshot::inbox::SnapshotInbox;
+use super::ticker::RaftTicker;
+use super::token::TokenLifetimeManager;
+use super::versions::keeper::ClusterVersionUpgrader;
+use super::versions::required_version_for_internal;
+use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
-use crate::observer::{Observed, Observer};
-use crate::platform::{Setter, charge_rows};
-use crate::window::{self, Window};
+use crate::observer::{ObservedEvent, Observer};
+use crate::platform::{WatchedValueSetter, charge_rows};
+use crate::window::{self, DelayWindow};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
@@ -36,68 +36,77 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// Events taken in one wake: enough to share a sync, and few enough that a tick is not late.
+/// Maximum number of events handled per loop iteration. It is large enough that many proposals share one disk sync, and
+/// small enough not to delay a raft tick.
 const EVENTS_PER_WAKE_MAX: usize = 512;
 
 pub(super) struct EventLoop {
-    pub(super) raft: RawNode<Log>,
-    pub(super) applier: Applier,
-    pub(super) proposals: Proposals,
-    pub(super) barriers: Barriers,
-    pub(super) inbox: Inbox,
-    pub(super) peers: Peers,
-    pub(super) ticker: Ticker,
-    pub(super) token_keeper: TokenKeeper,
-    pub(super) lease_keeper: LeaseKeeper,
-    pub(super) version_keeper: VersionKeeper,
-    pub(super) watches: Arc<Watches>,
-    pub(super) queue: mpsc::Receiver<Event>,
+    pub(super) raft: RawNode<RaftLogStore>,
+    pub(super) applier: LogEntryApplier,
+    pub(super) proposals: ProposalTracker,
+    pub(super) barriers: ReadIndexBatcher,
+    pub(super) inbox: SnapshotInbox,
+    pub(super) peers: PeerTransport,
+    pub(super) ticker: RaftTicker,
+    pub(super) token_keeper: TokenLifetimeManager,
+    pub(super) lease_keeper: LeaseExpirer,
+    pub(super) version_keeper: ClusterVersionUpgrader,
+    pub(super) watches: Arc<OpenWatches>,
+    pub(super) queue: mpsc::Receiver<EventLoopInput>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn Observer>,
-    pub(super) view: Setter<Arc<View>>,
+    pub(super) view: WatchedValueSetter<Arc<ReadView>>,
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// Whether the store is being built anew.
-    pub(super) defragments: Setter<bool>,
-    /// What reads wait for while the cluster has no other member.
+    /// Whether the store is being defragmented.
+    pub(super) is_defragmenting: WatchedValueSetter<bool>,
+    /// This member's applied index if it is the leader and the sole member of its cluster, and 0 otherwise. If the
+    /// value is not 0, linearizable reads use it instead of sending a ReadIndex request.
     pub(super) sole_index: Arc<AtomicU64>,
-    /// Proposals of other members that wait for the end of this wake.
-    pub(super) forwarded: Vec<Forwarded>,
-    /// The term in which this member led when the observer was last told, if it did.
-    pub(super) led: Option<u64>,
+    /// Proposals that other members have forwarded to this member. They are appended to the log after the event loop
+    /// has handled all events of its current iteration.
+    pub(super) forwarded: Vec<ForwardedProposal>,
+    /// Term in which this member is the leader, or `None` if it is not the leader. This is the value that was last
+    /// reported to the observer (the hook through which tests and the simulator watch the member).
+    pub(super) leader_term: Option<u64>,
     /// Ticks since this member was removed from the cluster.
-    pub(super) farewell_ticks: u32,
-    /// What raft must be told, but not while a `Ready` is being worked off, and what the store is asked for then.
-    pub(super) later: Later,
+    pub(super) ticks_since_removal: u32,
+    /// Work that must wait until the current `Ready` has been processed. It is of two kinds: calls into raft, and
+    /// maintenance of the store, such as defragmentation.
+    pub(super) deferred: WorkAfterRaftReady,
 }
 
-/// raft may not be called between `ready` and `advance`, so some news waits until then.
+/// Work that the event loop postpones until it has processed the current `Ready`. The work has to wait because raft
+/// must not be called between `ready` and `advance`.
 #[derive(Default)]
-pub(super) struct Later {
-    /// Members whose messages were lost.
+pub(super) struct WorkAfterRaftReady {
+    /// Ids of the peers to which messages could not be sent.
     unreachable: BTreeSet<u64>,
-    /// Members whose snapshot cannot be sent.
+    /// Ids of the peers to which a snapshot could not be sent.
     pub(super) snapshot_lost: BTreeSet<u64>,
-    /// Who leads, or what the leader can answer, has changed: an outstanding ReadIndex round is asked again.
-    ask_again: bool,
-    /// Whoever waits for the store to be built anew.
+    /// Whether the pending ReadIndex request must be sent again. This is set when the leader has changed, or when the
+    /// leader has just become able to answer ReadIndex requests.
+    retry_read_index: bool,
+    /// Reply channels of the callers that have requested a defragmentation and are waiting for its result.
     defragment: Vec<oneshot::Sender<bool>>,
-    /// The log's entries up to this index are to go.
-    outlived: Option<u64>,
-    /// Versions that compactions have left to be removed.
-    sweeper: Sweeper,
+    /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
+    /// requested.
+    truncate_up_to: Option<u64>,
+    /// Background removal of the key versions that compactions made obsolete.
+    sweeper: CompactedVersionRemover,
 }
 
 impl EventLoop {
-    /// Runs until the member is told to stop. Whoever waits for an answer then learns that it has stopped.
+    /// Runs the event loop until the member shuts down. Any caller that is still waiting for a response at that point
+    /// gets an error saying that the member has stopped.
     ///
     /// # Errors
-    /// Why the member cannot go on.
+    /// Returns the fatal error that stopped the member.
     pub(super) async fn run(mut self) -> Result<(), MemberError> {
         self.observer
             .recalled(self.raft.raft.term, self.raft.raft.vote);
         if self.raft.store().voters() == [self.raft.raft.id] {
-            // Nobody else could answer, so there is nothing to wait for.
+            // The only voter need not wait for an election timeout.
             self.raft.campaign()?;
         }
         let mut events = Vec::with_capacity(EVENTS_PER_WAKE_MAX);
@@ -105,20 +114,20 @@ impl EventLoop {
             self.wait(&mut events).await;
             self.check_readers()?;
             for event in events.drain(..) {
-                if let Event::Stop = event {
+                if let EventLoopInput::Stop = event {
                     // With the applied index on disk, the next start can serve local reads without a quorum.
                     return self.applier.sync_store().await;
                 }
-                self.take(event)?;
+                self.handle_event(event)?;
             }
             self.propose();
-            self.ask();
+            self.begin_read_index();
             if self.raft.has_ready() {
-                self.work_off().await?;
+                self.process_ready().await?;
             }
-            if let Some(index) = self.later.outlived.take() {
+            if let Some(index) = self.deferred.truncate_up_to.take() {
                 let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
-                self.applier.let_go(index, log, observer).await?;
+                self.applier.truncate_and_sync(index, log, observer).await?;
             }
             self.sweep().await?;
             self.defragment().await?;
@@ -126,86 +135,95 @@ impl EventLoop {
         }
     }
 
-    /// Waits for events; not at all while raft or a compaction has something to do.
-    async fn wait(&mut self, events: &mut Vec<Event>) {
+    /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if old key
+    /// versions from a compaction still have to be removed.
+    async fn wait(&mut self, events: &mut Vec<EventLoopInput>) {
         let busy = self.raft.has_ready() || self.is_sweeping();
         tokio::select! {
             biased;
-            // A dropped sender counts as a stop: nobody could ever send one.
-            _ = self.stop.wait_for(|stop| *stop) => events.push(Event::Stop),
-            // The caller looks.
+            // A dropped sender counts as a stop, because no stop signal could ever arrive.
+            _ = self.stop.wait_for(|stop| *stop) => events.push(EventLoopInput::Stop),
+            // The caller checks for the storage failure.
             () = self.applier.storage.failed() => {}
-            () = self.ticker.tick() => events.push(Event::Tick),
+            () = self.ticker.tick() => events.push(EventLoopInput::Tick),
             _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
         if self.is_sweeping() {
-            // If a step takes longer than a heartbeat interval, a tick is always due, and the queue would never have its turn.
+            // If a step takes longer than a heartbeat interval, a tick is always due and would starve the queue.
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
             events.extend(waiting.take(EVENTS_PER_WAKE_MAX.saturating_sub(events.len())));
         }
     }
 
-    fn take(&mut self, event: Event) -> Result<(), MemberError> {
+    fn handle_event(&mut self, event: EventLoopInput) -> Result<(), MemberError> {
         match event {
-            Event::Tick => self.tick()?,
-            Event::Messages(messages) => {
+            EventLoopInput::Tick => self.tick()?,
+            EventLoopInput::Messages(messages) => {
                 for message in messages {
                     self.step(message)?;
                 }
             }
-            Event::Unreachable(peer) => {
-                self.peers.lost(peer);
+            EventLoopInput::Unreachable(peer) => {
+                self.peers.mark_unreachable(peer);
                 self.raft.report_unreachable(peer);
             }
-            Event::Propose(proposal) => self.proposals.add(proposal),
-            Event::Met { id, url } => self.peers.meet(id, &url),
-            Event::Removed => return Err(MemberError::Removed),
-            Event::Outdated(cluster) => {
+            EventLoopInput::Propose(proposal) => self.proposals.add(proposal),
+            EventLoopInput::PeerDiscovered { id, url } => self.peers.add_unknown_peer(id, &url),
+            EventLoopInput::Removed => return Err(MemberError::Removed),
+            EventLoopInput::Outdated(cluster) => {
                 let own = self.applier.version;
                 return Err(MemberError::Outdated { own, cluster });
             }
-            Event::Apart { index, others } => return Err(MemberError::Apart { index, others }),
-            Event::Refused {
+            EventLoopInput::Diverged { index, others } => {
+                return Err(MemberError::Apart { index, others });
+            }
+            EventLoopInput::NotAppended {
                 request_id,
                 term,
-                hindrance,
-            } => match hindrance {
-                None => self.proposals.refused(request_id, term),
-                Some(hindrance) => self.proposals.hindered(request_id, hindrance),
+                rejection,
+            } => match rejection {
+                None => self.proposals.mark_dropped(request_id, term),
+                Some(rejection) => self.proposals.reject(request_id, rejection),
             },
-            Event::Forwarded(forwarded) => self.forwarded.extend(forwarded),
-            Event::ReadIndex(caller) => self.barriers.join(caller),
-            Event::SnapshotPart { part, answer } => self.take_part(part, answer)?,
-            Event::SnapshotSent { to, id, complete } => self.snapshot_sent(to, id, complete),
-            Event::MoveLeader(to) => {
-                // A follower would pass it on to a leader whom nobody has asked.
+            EventLoopInput::Forwarded(forwarded) => self.forwarded.extend(forwarded),
+            EventLoopInput::ReadIndex(caller) => self.barriers.join(caller),
+            EventLoopInput::SnapshotPart { part, answer } => {
+                self.receive_snapshot_part(part, answer)?
+            }
+            EventLoopInput::SnapshotSent { to, id, complete } => {
+                self.snapshot_sent(to, id, complete)
+            }
+            EventLoopInput::MoveLeader(to) => {
+                // A follower would forward the transfer to a leader that did not receive the request.
                 if self.raft.raft.state == StateRole::Leader {
                     self.raft.transfer_leader(to);
                 }
             }
-            Event::HandOver(caller) => {
-                let successor = self.successor();
+            EventLoopInput::HandOver(caller) => {
+                let successor = self.best_transferee();
                 if let Some(id) = successor {
                     self.raft.transfer_leader(id);
                 }
-                // Whoever asked may have gone.
+                // The caller may have been dropped.
                 let _ = caller.send(successor.is_some());
             }
-            Event::Defragment(caller) => self.later.defragment.push(caller),
-            Event::Outlived(index) => self.later.outlived = Some(index),
-            Event::AwaitCompaction { revision, caller } => {
-                self.later.sweeper.add_waiter(revision, caller);
+            EventLoopInput::Defragment(caller) => self.deferred.defragment.push(caller),
+            EventLoopInput::TruncateLog(index) => self.deferred.truncate_up_to = Some(index),
+            EventLoopInput::AwaitCompaction { revision, caller } => {
+                self.deferred.sweeper.add_waiter(revision, caller);
             }
-            Event::Backup(caller) => {
+            EventLoopInput::Backup(caller) => {
                 let snapshot = self.applier.storage.snapshot()?;
-                // Whoever asked may have gone.
+                // The caller may have been dropped.
                 let _ = caller.send((self.applier.state.clone(), snapshot));
             }
             #[cfg(simulated)]
-            Event::CompareDerived => self.applier.compare_derived(self.observer.as_ref())?,
-            // The caller ends the loop instead of coming here.
-            Event::Stop => {}
+            EventLoopInput::CompareStateWithStore => {
+                self.applier.compare_derived(self.observer.as_ref())?
+            }
+            // `run` handles this event itself.
+            EventLoopInput::Stop => {}
         }
         Ok(())
     }
@@ -214,16 +232,17 @@ impl EventLoop {
         self.raft.tick();
         self.peers.tick();
         if self.applier.state.is_removed(self.raft.raft.id) {
-            // A removed member stays for an election timeout, so that the others hear of it: one that led is the only one to know
-            // that the change is committed, and without it they might still count on its vote.
-            self.farewell_ticks += 1;
-            if self.farewell_ticks > self.peers.election_ticks() {
+            // A removed member keeps running for one election timeout so that its peers learn of the removal. A removed
+            // leader may be the only member that knows the change is committed, and the others might otherwise still
+            // need its vote.
+            self.ticks_since_removal += 1;
+            if self.ticks_since_removal > self.peers.election_ticks() {
                 return Err(MemberError::Removed);
             }
         }
         self.tick_snapshots()?;
         self.proposals.prune();
-        self.proposals.try_refused_again();
+        self.proposals.retry_dropped();
         if let Some(context) = self.barriers.tick() {
             self.metrics.slow_reads.add(1);
             self.raft.read_index(context);
@@ -231,71 +250,79 @@ impl EventLoop {
         let tokens = self.token_keeper.tick(&self.applier.state);
         let leases = self.lease_keeper.tick(&self.applier.state);
         for proposal in tokens.chain(leases) {
-            let needs = needed_by_own(&self.applier.state, &proposal.entry);
-            self.proposals.add(Proposal { needs, ..proposal });
+            let required_version =
+                required_version_for_internal(&self.applier.state, &proposal.entry);
+            self.proposals.add(Proposal {
+                required_version,
+                ..proposal
+            });
         }
         let state = &self.applier.state;
         let others = || self.peers.lowest_version(state.members().map(|(id, _)| id));
         if let Some(proposal) = self.version_keeper.tick(state, others) {
-            // All members have just said that they understand it.
+            // No version check is needed: all members have just reported that they support the new version.
             self.proposals.add(proposal);
         }
         Ok(())
     }
 
     fn step(&mut self, mut message: Message) -> Result<(), MemberError> {
-        self.peers.heard(&message);
+        self.peers.record_received(&message);
         if guard::admit(&self.raft, &message)? {
-            let leads = self.raft.raft.state == StateRole::Leader;
-            if leads && message.get_msg_type() == MessageType::MsgReadIndex {
-                for question in message.mut_entries().iter_mut() {
-                    question.data = self.barriers.stamp(&question.data).into();
+            let is_leader = self.raft.raft.state == StateRole::Leader;
+            if is_leader && message.get_msg_type() == MessageType::MsgReadIndex {
+                for request in message.mut_entries().iter_mut() {
+                    request.data = self
+                        .barriers
+                        .context_for_follower_request(&request.data)
+                        .into();
                 }
             }
-            // raft refuses what is stale or unexpected, which on a network is nothing special.
+            // Raft rejects stale or unexpected messages, which are normal on a network.
             if let Err(reason) = self.raft.step(message) {
-                tracing::debug!(%reason, "raft refused a message");
+                tracing::debug!(%reason, "raft rejected a message");
             }
         }
         self.check_log()
     }
 
-    /// Begins a ReadIndex round if one is due.
-    fn ask(&mut self) {
+    /// Sends a ReadIndex request if reads are waiting and no request is outstanding.
+    fn begin_read_index(&mut self) {
         if let Some(context) = self.barriers.begin() {
             self.raft.read_index(context);
         }
     }
 
-    /// Works off one `Ready`. The order matters.
-    async fn work_off(&mut self) -> Result<(), MemberError> {
+    /// Processes one `Ready`. The order of the steps matters; see `ARCHITECTURE.md`.
+    async fn process_ready(&mut self) -> Result<(), MemberError> {
         let mut ready = self.raft.ready();
         self.check_log()?;
         if let Some(soft_state) = ready.ss() {
-            // A new leader need not refuse what the old one refused, and knows nothing of what the old one was asked.
+            // A new leader may accept proposals that the old one dropped, and it has not seen the pending ReadIndex
+            // request.
             if soft_state.leader_id != INVALID_ID {
-                self.proposals.try_refused_again();
-                self.later.ask_again = true;
+                self.proposals.retry_dropped();
+                self.deferred.retry_read_index = true;
             }
         }
         self.observe_role();
         for read in ready.take_read_states() {
-            self.barriers.answered(&read.request_ctx, read.index);
+            self.barriers.handle_response(&read.request_ctx, read.index);
         }
-        // A leader's appends leave before its own disk has them: it counts its own vote only after `advance`, and so the
-        // disks of all members work at the same time.
+        // A leader sends appends before it has synced them itself, so that all members write in parallel. This is safe
+        // because it counts its own copy towards the quorum only after `advance`.
         self.send(ready.take_messages());
-        if let Some(snapshot) = self.staged(ready.snapshot())? {
+        if let Some(snapshot) = self.snapshot_to_install(ready.snapshot())? {
             let hard_state = ready.hs().cloned();
             let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
             let observer = self.observer.as_ref();
             let applier = &mut self.applier;
             let installed = applier.install(&snapshot, hard_state, log, proposals, observer);
-            let done = installed.await?;
-            self.later.sweeper.reset();
-            self.publish(done).await?;
+            let results = installed.await?;
+            self.deferred.sweeper.reset();
+            self.publish(results).await?;
         }
-        // A quorum has these, so whoever waits for them need not wait for the disk again.
+        // These entries are durable on a quorum, so their callers need not wait for the sync below.
         self.apply(&ready.take_committed_entries()).await?;
         let (entries, hard_state) = (ready.take_entries(), ready.hs().cloned());
         let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
@@ -303,29 +330,29 @@ impl EventLoop {
             .applier
             .append(entries, hard_state, ready.must_sync(), log, observer);
         appended.await?;
-        // Votes and acknowledgements promise what is durable only now.
+        // Votes and acknowledgements may be sent only now that their data is durable.
         self.send(ready.take_persisted_messages());
         let mut light = self.raft.advance(ready);
         self.check_log()?;
         self.send(light.take_messages());
         self.apply(&light.take_committed_entries()).await?;
         self.raft.advance_apply();
-        self.tell_raft();
-        // What a new term gave back, or a freed window lets in, need not wait for the next event.
+        self.run_deferred_raft_calls();
+        // Proposals that a new term made retryable, or that fit again, need not wait for the next event.
         self.propose();
-        self.ask();
+        self.begin_read_index();
         Ok(())
     }
 
-    fn tell_raft(&mut self) {
-        for peer in std::mem::take(&mut self.later.unreachable) {
+    fn run_deferred_raft_calls(&mut self) {
+        for peer in std::mem::take(&mut self.deferred.unreachable) {
             self.raft.report_unreachable(peer);
         }
-        for peer in std::mem::take(&mut self.later.snapshot_lost) {
+        for peer in std::mem::take(&mut self.deferred.snapshot_lost) {
             self.raft.report_snapshot(peer, SnapshotStatus::Failure);
         }
-        if std::mem::take(&mut self.later.ask_again)
-            && let Some(context) = self.barriers.ask_again()
+        if std::mem::take(&mut self.deferred.retry_read_index)
+            && let Some(context) = self.barriers.retry()
         {
             self.raft.read_index(context);
         }
@@ -334,77 +361,85 @@ impl EventLoop {
     async fn apply(&mut self, committed: &[Entry]) -> Result<(), MemberError> {
         let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
         let observer = self.observer.as_ref();
-        let done = self.applier.apply(committed, log, proposals, observer)?;
-        let rows = done.happened.iter().map(|entry| entry.writes.len()).sum();
-        self.later.sweeper.count_written(&self.applier.state, rows);
+        let results = self.applier.apply(committed, log, proposals, observer)?;
+        let rows = results.effects.iter().map(|entry| entry.writes.len()).sum();
+        self.deferred
+            .sweeper
+            .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows).await;
-        self.tell_raft_of(&done.conf_changes)?;
-        if cfg!(simulated) && done.members_decided {
-            self.compare_members();
+        self.apply_conf_changes(&results.conf_changes)?;
+        if cfg!(simulated) && results.includes_membership_change {
+            self.check_raft_membership();
         }
-        // A caller that has been answered must find its own write in any later view: publish, then answer.
-        self.publish(done).await
+        // Publish before responding, so that a caller sees its own write in every later view.
+        self.publish(results).await
     }
 
-    async fn publish(&mut self, done: Done) -> Result<(), MemberError> {
-        if !done.applied {
+    async fn publish(&mut self, results: AppliedBatchResults) -> Result<(), MemberError> {
+        if !results.applied {
             return Ok(());
         }
         let term = self.raft.raft.term;
-        self.publish_sole_index();
+        self.publish_sole_member_index();
         self.token_keeper.applied(&self.applier.state);
-        self.token_keeper.hand_over(&done.happened).await;
-        if done.installed {
+        self.token_keeper
+            .planted_wait_for_login_queue(&results.effects)
+            .await;
+        if results.installed {
             self.lease_keeper.installed(&self.applier.state);
         }
-        self.lease_keeper.applied(done.leases);
-        if done.members_changed {
-            self.peers.follow(self.applier.state.members());
+        self.lease_keeper.applied(results.leases);
+        if results.members_changed {
+            self.peers.set_members(self.applier.state.members());
         }
-        self.peers.cluster_has(self.applier.state.version());
-        window::pass(Window::CommitToPublish, self.raft.raft.id).await;
+        self.peers.set_cluster_version(self.applier.state.version());
+        window::pass(DelayWindow::CommitToPublish, self.raft.raft.id).await;
         let state = self.applier.state.clone();
         let index = state.meta().applied_index;
         let values = self.applier.storage.reader()?;
-        let view = Arc::new(View {
+        let view = Arc::new(ReadView {
             state,
             term,
             values,
         });
-        self.watches
-            .announce(done.happened, done.installed, view, &self.view);
-        self.observer.observe(Observed::Published { index });
-        // A caller's next write is held against the quota with this one counted.
+        self.watches.queue_changes_and_publish(
+            results.effects,
+            results.installed,
+            view,
+            &self.view,
+        );
+        self.observer.observe(ObservedEvent::Published { index });
+        // Update the size first, so that the quota check of the caller's next write includes this write.
         self.publish_status();
-        for (answer, outcome) in done.answers {
-            // A caller whose time is over has gone.
+        for (answer, outcome) in results.answers {
+            // The caller may have timed out.
             let _ = answer.send(Ok(outcome));
         }
         if self.raft.raft.state == StateRole::Leader {
-            // What was refused because too much was uncommitted may fit now.
-            self.proposals.try_refused_again();
+            // Proposals dropped because of the limit on uncommitted entries may fit now.
+            self.proposals.retry_dropped();
         }
-        // Once it has committed in its own term, the leader answers.
-        self.later.ask_again |= done.term_began;
+        // A leader answers ReadIndex requests only after it has committed an entry in its own term.
+        self.deferred.retry_read_index |= results.term_began;
         Ok(())
     }
 
     fn observe_role(&mut self) {
         let raft = &self.raft.raft;
-        let leads = (raft.state == StateRole::Leader).then_some(raft.term);
-        self.token_keeper.lead(leads);
-        self.lease_keeper.lead(leads);
-        self.version_keeper.lead(leads);
-        if leads == self.led {
+        let leader_term = (raft.state == StateRole::Leader).then_some(raft.term);
+        self.token_keeper.set_leader_term(leader_term);
+        self.lease_keeper.set_leader_term(leader_term);
+        self.version_keeper.set_leader_term(leader_term);
+        if leader_term == self.leader_term {
             return;
         }
-        let (term, leader) = (raft.term, leads.is_some());
+        let (term, leader) = (raft.term, leader_term.is_some());
         if !leader {
             self.withdraw_snapshots();
         }
         tracing::info!(term, leader, "role changed");
-        self.observer.observe(Observed::Role { term, leader });
-        self.led = leads;
+        self.observer.observe(ObservedEvent::Role { term, leader });
+        self.leader_term = leader_term;
     }
 
     fn send(&mut self, messages: Vec<Message>) {
@@ -419,13 +454,14 @@ impl EventLoop {
         }
         let messages = self.send_snapshots(messages);
         if !messages.is_empty() {
-            self.later
+            self.deferred
                 .unreachable
                 .append(&mut self.peers.send(messages));
         }
     }
 
-    /// A store that fails while raft reads from it cannot tell raft, so it is asked here.
+    /// Returns an error if the store failed while raft was reading the log. The event loop has to check for this
+    /// itself, because raft cannot return such a failure to its caller.
     pub(super) fn check_log(&self) -> Result<(), MemberError> {
         self.raft
             .store()
@@ -433,7 +469,8 @@ impl EventLoop {
             .map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// A reader that finds the store corrupt can refuse its own call only; the next one may be given something wrong.
+    /// Returns an error if a request handler has hit a store failure while reading. A handler can only fail its own
+    /// call. The event loop must therefore stop the member, before another call reads corrupt data.
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))
@@ -447,7 +484,7 @@ impl EventLoop {
             last_index: raft.raft_log.last_index(),
             applied_index: self.applier.state.meta().applied_index,
             db_size: self.applier.storage.size_bytes(),
-            db_size_in_use: self.applier.storage.kept_bytes(),
+            db_size_in_use: self.applier.storage.kv_bytes(),
         };
         self.metrics.committed.raise_to(raft.raft_log.committed);
         let leader_before = self.status.borrow().leader;

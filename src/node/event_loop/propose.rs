@@ -1,27 +1,28 @@
-//! Hands waiting proposals to raft, or forwards them to the leader.
+//! Passes pending proposals to raft, or forwards them to the leader.
 
 use super::EventLoop;
-use crate::node::conf_change::{Appended, Hindrance};
-use crate::node::event::Forwarded;
-use crate::node::versions::is_early;
+use crate::node::conf_change::{ProposalAppendOutcome, ProposalRejection};
+use crate::node::event::ForwardedProposal;
+use crate::node::versions::needs_newer_cluster;
 use crate::planted::{Bug, planted};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use tokio::sync::oneshot;
 
-/// Bytes of entries proposed to raft in one message, which becomes one append to each follower.
+/// Maximum total size of the log entries in one `MsgPropose`, in bytes. Raft turns each such message into one append
+/// message per follower.
 pub(in crate::node) const APPEND_BYTES_MAX: usize = 1 << 20;
 
 impl EventLoop {
-    /// Hands everything that waits to the leader: to raft if that is this member, else to the member that is.
+    /// Passes all pending proposals to raft if this member is the leader, and otherwise forwards them to the leader.
     pub(super) fn propose(&mut self) {
         let term = self.raft.raft.term;
         if self.raft.raft.state == StateRole::Leader {
             self.append(term);
             return;
         }
-        for Forwarded { answer, .. } in self.forwarded.drain(..) {
-            let _ = answer.send(Appended::No);
+        for ForwardedProposal { answer, .. } in self.forwarded.drain(..) {
+            let _ = answer.send(ProposalAppendOutcome::Dropped);
         }
         let leader = self.raft.raft.leader_id;
         if leader != INVALID_ID {
@@ -29,38 +30,46 @@ impl EventLoop {
         }
     }
 
-    /// Appends, as leader of `term`, own and forwarded proposals, in as few messages to raft as their size allows.
+    /// Appends the pending proposals to the log. This member must be the leader of `term`. The pending proposals
+    /// include this member's own and those that peers have forwarded. They are passed to raft in as few messages as the
+    /// size limit allows.
     fn append(&mut self, term: u64) {
-        let mut batch = Batch::default();
+        let mut batch = ProposalBatch::default();
         for proposal in self.proposals.send(term) {
-            let origin = Origin::Own(proposal.request_id);
-            let (entry, alone) = (proposal.entry, proposal.is_conf_change);
-            if is_early(proposal.needs, &self.applier.state) {
-                self.tell(origin, Appended::Hindered(Hindrance::OlderMembers), term);
+            let origin = ProposalOrigin::Local(proposal.request_id);
+            let (entry, is_change) = (proposal.entry, proposal.is_conf_change);
+            if needs_newer_cluster(proposal.required_version, &self.applier.state) {
+                self.report_append_result(
+                    origin,
+                    ProposalAppendOutcome::Rejected(ProposalRejection::OlderMembers),
+                    term,
+                );
             } else {
-                self.append_to(&mut batch, entry, alone, origin, term);
+                self.append_to(&mut batch, entry, is_change, origin, term);
             }
         }
-        for Forwarded {
+        for ForwardedProposal {
             term: expected,
             entry,
             is_conf_change,
-            needs,
+            required_version,
             answer,
         } in std::mem::take(&mut self.forwarded)
         {
-            if expected == term && is_early(needs, &self.applier.state) {
-                let _ = answer.send(Appended::Hindered(Hindrance::OlderMembers));
+            if expected == term && needs_newer_cluster(required_version, &self.applier.state) {
+                let _ = answer.send(ProposalAppendOutcome::Rejected(
+                    ProposalRejection::OlderMembers,
+                ));
             } else if expected == term || planted(Bug::ForwardedInAnyTerm) {
                 self.append_to(
                     &mut batch,
                     entry,
                     is_conf_change,
-                    Origin::Peer(answer),
+                    ProposalOrigin::Peer(answer),
                     term,
                 );
             } else {
-                let _ = answer.send(Appended::No);
+                let _ = answer.send(ProposalAppendOutcome::Dropped);
             }
         }
         self.append_batch(batch, term);
@@ -68,16 +77,16 @@ impl EventLoop {
 
     fn append_to(
         &mut self,
-        batch: &mut Batch,
+        batch: &mut ProposalBatch,
         entry: bytes::Bytes,
         is_conf_change: bool,
-        origin: Origin,
+        origin: ProposalOrigin,
         term: u64,
     ) {
         if is_conf_change {
             self.append_batch(std::mem::take(batch), term);
-            let appended = self.append_change(&entry);
-            self.tell(origin, appended, term);
+            let appended = self.append_membership_change(&entry);
+            self.report_append_result(origin, appended, term);
             return;
         }
         if batch.bytes + entry.len() > APPEND_BYTES_MAX {
@@ -91,7 +100,7 @@ impl EventLoop {
         batch.origins.push(origin);
     }
 
-    fn append_batch(&mut self, batch: Batch, term: u64) {
+    fn append_batch(&mut self, batch: ProposalBatch, term: u64) {
         if batch.entries.is_empty() {
             return;
         }
@@ -99,43 +108,51 @@ impl EventLoop {
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.raft.raft.id;
         message.set_entries(batch.entries.into());
-        // Too much is uncommitted: a definite refusal of the whole batch.
+        // Raft drops the whole batch if too much is uncommitted, so none of it was appended.
         let appended = match self.raft.step(message) {
-            Ok(()) => Appended::Yes,
-            Err(_) => Appended::No,
+            Ok(()) => ProposalAppendOutcome::Accepted,
+            Err(_) => ProposalAppendOutcome::Dropped,
         };
         for origin in batch.origins {
-            self.tell(origin, appended, term);
+            self.report_append_result(origin, appended, term);
         }
     }
 
-    /// Reports to the proposer whether its entry was appended in `term`.
-    fn tell(&mut self, origin: Origin, appended: Appended, term: u64) {
+    /// Tells the source of a proposal, `origin`, whether the proposal was appended to the log in `term`.
+    fn report_append_result(
+        &mut self,
+        origin: ProposalOrigin,
+        appended: ProposalAppendOutcome,
+        term: u64,
+    ) {
         match (origin, appended) {
-            (Origin::Own(_), Appended::Yes) => {}
-            (Origin::Own(request_id), Appended::No) => self.proposals.refused(request_id, term),
-            (Origin::Own(request_id), Appended::Hindered(hindrance)) => {
-                self.proposals.hindered(request_id, hindrance);
+            (ProposalOrigin::Local(_), ProposalAppendOutcome::Accepted) => {}
+            (ProposalOrigin::Local(request_id), ProposalAppendOutcome::Dropped) => {
+                self.proposals.mark_dropped(request_id, term)
             }
-            (Origin::Peer(answer), appended) => {
+            (ProposalOrigin::Local(request_id), ProposalAppendOutcome::Rejected(hindrance)) => {
+                self.proposals.reject(request_id, hindrance);
+            }
+            (ProposalOrigin::Peer(answer), appended) => {
                 let _ = answer.send(appended);
             }
         }
     }
 }
 
-/// Proposals for one message to raft.
+/// Proposals that are passed to raft in one message.
 #[derive(Default)]
-struct Batch {
+struct ProposalBatch {
     entries: Vec<Entry>,
-    origins: Vec<Origin>,
+    origins: Vec<ProposalOrigin>,
     bytes: usize,
 }
 
-/// Source of a proposal, which receives its result.
-enum Origin {
-    /// A call of this member.
-    Own(u64),
-    /// Another member.
-    Peer(oneshot::Sender<Appended>),
+/// The source of a proposal: a request on this member, or a peer. After trying to append the proposal to the log, the
+/// leader reports the result to that source.
+enum ProposalOrigin {
+    /// The proposal comes from a request that this member handles itself. The value is the request id.
+    Local(u64),
+    /// The proposal was forwarded by a peer. The peer waits on this channel to learn whether the proposal was appended.
+    Peer(oneshot::Sender<ProposalAppendOutcome>),
 }

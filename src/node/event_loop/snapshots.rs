@@ -1,44 +1,47 @@
-//! What the event loop does with snapshots: takes those that come, and sends those that raft wants sent.
+//! Snapshot handling in the event loop: receives snapshots from the leader and sends those that raft requests.
 
 use super::EventLoop;
 use crate::node::failure::MemberError;
-use crate::node::snapshot::inbox::Standing;
-use crate::observer::Observed;
+use crate::node::snapshot::inbox::SnapshotReceiverState;
+use crate::observer::ObservedEvent;
 use crate::pb::gatehousepb as pb;
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tokio::sync::oneshot;
 
 impl EventLoop {
-    /// Takes a part of a snapshot. The last one lets raft hear of it.
-    pub(super) fn take_part(
+    /// Writes a received snapshot part to the store's staging area. After the last part, passes the snapshot message to
+    /// raft.
+    pub(super) fn receive_snapshot_part(
         &mut self,
         part: pb::SnapshotPart,
         answer: oneshot::Sender<pb::SnapshotProgress>,
     ) -> Result<(), MemberError> {
-        let standing = self.standing();
-        let taken = self.inbox.take(part, standing, &self.applier.storage)?;
-        if let Some(message) = taken.complete {
+        let receiver_state = self.receiver_state();
+        let result = self
+            .inbox
+            .receive(part, receiver_state, &self.applier.storage)?;
+        if let Some(message) = result.complete {
             if let Some(began) = self.inbox.began() {
-                let time = standing.now.saturating_sub(began);
+                let time = receiver_state.now.saturating_sub(began);
                 self.metrics.snapshots.observe(time);
             }
             if let Err(reason) = self.raft.step(message) {
-                tracing::debug!(%reason, "raft refused a snapshot");
+                tracing::debug!(%reason, "raft rejected a snapshot");
             }
             self.check_log()?;
             if self.raft.snap().is_none() {
-                // It was too old, or the log has caught up: raft has told the leader.
+                // The snapshot was stale, or the log has caught up. Raft has already responded to the leader.
                 self.inbox.discard(&self.applier.storage)?;
             }
         }
-        // A sender that is gone asks again.
-        let _ = answer.send(taken.progress);
+        // If the sender has disconnected, it will retry.
+        let _ = answer.send(result.progress);
         Ok(())
     }
 
-    fn standing(&self) -> Standing {
-        Standing {
+    fn receiver_state(&self) -> SnapshotReceiverState {
+        SnapshotReceiverState {
             term: self.raft.raft.term,
             applied: self.applier.state.meta().applied_index,
             installing: self.raft.snap().is_some(),
@@ -46,11 +49,11 @@ impl EventLoop {
         }
     }
 
-    /// What of a `Ready` is to be installed.
+    /// Returns the metadata of the snapshot that a `Ready` asks to install, or `None` if there is none.
     ///
     /// # Errors
-    /// [`MemberError::NotStaged`] for a snapshot that has not come through the inbox.
-    pub(super) fn staged(
+    /// Returns [`MemberError::NotStaged`] if the data of that snapshot is not in the store's staging area.
+    pub(super) fn snapshot_to_install(
         &mut self,
         snapshot: &Snapshot,
     ) -> Result<Option<SnapshotMetadata>, MemberError> {
@@ -66,7 +69,7 @@ impl EventLoop {
         Ok(Some(metadata.clone()))
     }
 
-    /// Begins to send the snapshots among raft's messages; gives the other messages.
+    /// Starts a transfer for each snapshot among `messages`, and returns the other messages.
     pub(super) fn send_snapshots(&mut self, messages: Vec<Message>) -> Vec<Message> {
         let is_snapshot = |message: &Message| message.get_msg_type() == MessageType::MsgSnapshot;
         let (snapshots, others): (Vec<_>, Vec<_>) = messages.into_iter().partition(is_snapshot);
@@ -74,17 +77,19 @@ impl EventLoop {
             let offer = self.raft.mut_store().offers().send(message.to);
             let is_sent = offer.is_some_and(|offer| self.peers.send_snapshot(&message, offer));
             if !is_sent {
-                // Raft waits for a word about every snapshot.
-                self.later.snapshot_lost.insert(message.to);
+                // Raft waits for a status report on every snapshot.
+                self.deferred.snapshot_lost.insert(message.to);
             }
         }
         others
     }
 
-    /// A transfer has ended; raft goes on with that member, or tries again.
+    /// Tells raft that the transfer of a snapshot to member `to` has ended. If the transfer was `complete`, raft
+    /// resumes normal replication to that member. Otherwise raft tries again.
     pub(super) fn snapshot_sent(&mut self, to: u64, id: u64, complete: bool) {
         if let Some(index) = self.raft.mut_store().offers().ended(to, id, complete) {
-            self.observer.observe(Observed::SnapshotSent { to, index });
+            self.observer
+                .observe(ObservedEvent::SnapshotSent { to, index });
         }
         let status = if complete {
             SnapshotStatus::Finish
@@ -99,12 +104,13 @@ impl EventLoop {
             .mut_store()
             .offers()
             .tick(self.peers.election_ticks());
-        self.inbox.keep_from(self.raft.raft.leader_id);
-        let standing = self.standing();
-        Ok(self.inbox.tick(standing, &self.applier.storage)?)
+        self.inbox.keep_if_sent_by(self.raft.raft.leader_id);
+        let receiver_state = self.receiver_state();
+        Ok(self.inbox.tick(receiver_state, &self.applier.storage)?)
     }
 
-    /// This member leads no more: what it offered is the new leader's concern.
+    /// Aborts all snapshot transfers and drops the snapshots kept for followers. Called when this member loses
+    /// leadership.
     pub(super) fn withdraw_snapshots(&mut self) {
         self.peers.end_transfers();
         self.raft.mut_store().offers().withdraw();

@@ -1,30 +1,33 @@
-//! The event loop's part in completing a compaction: one step of the sweeper between two batches of raft.
+//! Removes compacted key versions from the store (sweeping). The event loop does this in small steps, one between two
+//! raft batches.
 
 use super::EventLoop;
-use crate::node::apply::Done;
+use crate::node::apply::AppliedBatchResults;
 use crate::node::failure::MemberError;
 use crate::platform::charge_rows;
 
 impl EventLoop {
-    /// Whether a compaction is incomplete.
+    /// Whether a compaction has left old key versions that still have to be removed from the store.
     pub(super) fn is_sweeping(&self) -> bool {
-        self.later.sweeper.has_work(&self.applier.state)
+        self.deferred.sweeper.has_work(&self.applier.state)
     }
 
-    /// Takes one step if a compaction is incomplete.
+    /// Removes the next batch of old key versions from the store. These are the versions that a compaction has made
+    /// obsolete. Does nothing if none are left.
     pub(super) async fn sweep(&mut self) -> Result<(), MemberError> {
         if self.is_sweeping() {
-            let step = self.later.sweeper.step(&mut self.applier.state);
+            let step = self.deferred.sweeper.step(&mut self.applier.state);
             charge_rows(self.raft.raft.id, step.rows).await;
             self.applier
                 .remove_versions(&step.writes, step.sync)
                 .await?;
-            if step.frees {
-                // The last view holds on to what was removed. Releasing that for all steps at once would stall the loop.
-                self.publish(Done::nothing_new()).await?;
+            if step.removes_data {
+                // The published view pins the removed data. Release it after each step, because freeing it all at once
+                // would stall the loop.
+                self.publish(AppliedBatchResults::republish()).await?;
             }
         }
-        self.later.sweeper.notify_waiters();
+        self.deferred.sweeper.notify_waiters();
         Ok(())
     }
 }

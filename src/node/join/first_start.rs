@@ -1,11 +1,14 @@
-//! The first start of a member that founds a cluster with others. Its data may also be lost, with votes and acknowledgements on which
-//! the others rely: a majority that it completes then would not know what clients were told of. So it waits until as many members as
-//! make a majority with it have said that they do not know it, or have no data either.
+//! First start of a member that bootstraps a cluster with other members.
+//!
+//! A member without data may have run before and lost its data, including votes and acknowledgements that its peers
+//! rely on. A quorum that includes such a member could lose acknowledged writes. The member therefore asks its peers
+//! whether it has run before. It starts once enough peers to form a quorum with it have answered no, or have no data
+//! themselves.
 
-use super::{ask, lost, others};
-use crate::config::{Age, Config, Member as ConfigMember};
+use super::{fetch_members, lost_data_message, other_initial_members};
+use crate::config::{Config, Member as ConfigMember, VersionConfig};
 use crate::node::failure::MemberError;
-use crate::node::peer::service::another_cluster;
+use crate::node::peer::service::cluster_mismatch_message;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::etcdserverpb as rpc;
 use crate::pb::gatehousepb::{MembersRequest, MembersResponse};
@@ -21,42 +24,44 @@ use tonic::server::Grpc;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-/// How often the log says for whom the member waits.
-const REMINDER: Duration = Duration::from_secs(5);
+/// Interval at which this member logs the peers that it is still waiting for before its first start.
+const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What others ask whoever has no data.
-const MEMBERS: &str = "/gatehousepb.Peer/Members";
+/// gRPC path of the `Members` RPC. This is the only RPC from peers that a member answers while it has no data and is
+/// waiting for its first start.
+const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 
-/// Asks the other members until enough of them have answered. Tells `waits` for whom it waits, whenever that changes, and an empty
-/// text when it is over.
+/// Polls the peers until enough of them confirm that this member has never run before. Whenever the set of peers that
+/// have not confirmed yet changes, `on_wait` is called with a status message. When the wait is over, `on_wait` is
+/// called with an empty string.
 ///
 /// # Errors
-/// [`MemberError::CannotJoin`] if one knows this member from before.
-pub async fn ask_others(
+/// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before.
+pub async fn confirm_first_start(
     config: &Config,
-    age: Age,
+    version_config: VersionConfig,
     tls: Option<&ClientTls>,
-    mut waits: impl FnMut(&str),
+    mut on_wait: impl FnMut(&str),
 ) -> Result<(), MemberError> {
-    let mut silent: Vec<&ConfigMember> = others(config).collect();
+    let mut silent: Vec<&ConfigMember> = other_initial_members(config).collect();
     let mut missing = config.members.len() / 2;
-    let mut reminded: Option<Instant> = None;
-    let mut said = String::new();
+    let mut last_logged: Option<Instant> = None;
+    let mut last_status = String::new();
     let timeouts = PeerTimeouts::new(config);
     loop {
         let answers = join_all(
             silent
                 .iter()
-                .map(|other| ask(other, age.version, timeouts, tls)),
+                .map(|other| fetch_members(other, version_config.version, timeouts, tls)),
         )
         .await;
         let mut reasons = Vec::new();
         let answers = silent.into_iter().zip(answers);
         silent = Vec::new();
         for (other, answer) in answers {
-            match answer.and_then(|known| is_known(&known, config)) {
+            match answer.and_then(|known| has_run_before(&known, config)) {
                 Ok(true) => {
-                    let reason = lost(config.member_id);
+                    let reason = lost_data_message(config.member_id);
                     return Err(MemberError::CannotJoin { reason });
                 }
                 Ok(false) => missing = missing.saturating_sub(1),
@@ -67,8 +72,8 @@ pub async fn ask_others(
             }
         }
         if missing == 0 {
-            if !said.is_empty() {
-                waits("");
+            if !last_status.is_empty() {
+                on_wait("");
             }
             return Ok(());
         }
@@ -76,39 +81,46 @@ pub async fn ask_others(
         names.sort_unstable();
         let names = names.join(", ");
         let text = format!(
-            "this member has no data, and waits for {missing} of {names} to say whether they know it"
+            "this member has no data, and waits for {missing} of the peers {names} to confirm that it has not run before"
         );
-        if text != said {
-            waits(&text);
-            said.clone_from(&text);
+        if text != last_status {
+            on_wait(&text);
+            last_status.clone_from(&text);
         }
-        if reminded.is_none_or(|at| at.elapsed() >= REMINDER) {
+        if last_logged.is_none_or(|at| at.elapsed() >= WAIT_LOG_INTERVAL) {
             tracing::warn!(reasons = reasons.join("; "), "{text}");
-            reminded = Some(Instant::now());
+            last_logged = Some(Instant::now());
         }
         tokio::time::sleep(config.heartbeat).await;
     }
 }
 
-/// Whether a member that answered so knows this one from before: by where clients reach it, which it makes known at its start.
-fn is_known(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
+/// Returns whether the member list that a peer has sent, `answer`, shows that this member has run before. A member
+/// publishes its client URLs when it starts. This member has therefore run before if the list contains client URLs for
+/// it.
+fn has_run_before(answer: &MembersResponse, config: &Config) -> Result<bool, String> {
     if answer.cluster_id != config.cluster_id {
-        return Err(another_cluster(config.cluster_id, answer.cluster_id));
+        return Err(cluster_mismatch_message(
+            config.cluster_id,
+            answer.cluster_id,
+        ));
     }
     let has_run =
         |member: &rpc::Member| member.id == config.member_id && !member.client_ur_ls.is_empty();
     Ok(answer.members.iter().any(has_run))
 }
 
-/// What other members hear from one that waits: it knows nobody.
-pub fn blank_answers(cluster_id: u64) -> Router {
+/// Returns the router that serves the peer port before this member's first start. During that time, the member is
+/// waiting for its peers to confirm that it has never run before. The router answers the `Members` RPC with an empty
+/// list, and rejects all other RPCs as unavailable.
+pub fn first_start_peer_router(cluster_id: u64) -> Router {
     let members = move |request: HttpRequest| async move {
-        let nobody = MembersResponse {
+        let empty = MembersResponse {
             cluster_id,
             members: Vec::new(),
         };
         let answer = tower::service_fn(move |_: Request<MembersRequest>| {
-            ready(Ok::<_, Status>(Response::new(nobody.clone())))
+            ready(Ok::<_, Status>(Response::new(empty.clone())))
         });
         let codec = ProstCodec::<MembersResponse, MembersRequest>::default();
         Grpc::new(codec)
@@ -117,11 +129,11 @@ pub fn blank_answers(cluster_id: u64) -> Router {
             .into_response()
     };
     Router::new()
-        .route(MEMBERS, axum::routing::post(members))
-        .fallback(|| ready(waiting()))
+        .route(MEMBERS_RPC_PATH, axum::routing::post(members))
+        .fallback(|| ready(unavailable_response()))
 }
 
-fn waiting() -> HttpResponse {
-    Status::unavailable("the member waits for others before its first start")
+fn unavailable_response() -> HttpResponse {
+    Status::unavailable("the member is waiting for its peers before its first start")
         .into_http::<axum::body::Body>()
 }

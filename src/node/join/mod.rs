@@ -1,5 +1,6 @@
-//! What a member without data asks the others before it creates its store. One that joins a running cluster finds out which that
-//! is, and who it is in it; one that is to found a cluster must not have been in it before.
+//! Startup of a member that has no data. Before it creates its store, such a member queries its peers. If it joins a
+//! running cluster, it fetches the cluster id and its own id. If it bootstraps a new cluster, it verifies that it has
+//! not run in that cluster before.
 
 pub(super) mod first_start;
 
@@ -14,11 +15,11 @@ use crate::platform::{ClientTls, REPLACE, address_in};
 use crate::state::Version;
 use tokio::time::Instant;
 
-/// Completes `config` with the ids that the cluster knows.
+/// Fetches the cluster id and this member's id from the peers and stores them in `config`.
 ///
 /// # Errors
-/// [`MemberError::CannotJoin`] if nobody has told them within the time of a request.
-pub(super) async fn identify(
+/// Returns [`MemberError::CannotJoin`] if no peer supplies the ids within the request timeout.
+pub(super) async fn fetch_ids(
     config: &mut Config,
     version: Version,
     tls: Option<&ClientTls>,
@@ -33,15 +34,15 @@ pub(super) async fn identify(
     let mut reason = "--initial-cluster names no other member".to_owned();
     loop {
         for other in &others {
-            match ask(other, version, PeerTimeouts::new(config), tls)
+            match fetch_members(other, version, PeerTimeouts::new(config), tls)
                 .await
-                .and_then(|known| find(&known, &own))
+                .and_then(|response| find_own_ids(&response, &own))
             {
                 Ok((cluster_id, member_id)) => {
                     (config.cluster_id, config.member_id) = (cluster_id, member_id);
                     return Ok(());
                 }
-                Err(refusal) => reason = format!("{}: {refusal}", other.peer_address),
+                Err(error) => reason = format!("{}: {error}", other.peer_address),
             }
         }
         if others.is_empty() || Instant::now() >= deadline {
@@ -51,23 +52,25 @@ pub(super) async fn identify(
     }
 }
 
-/// Whether the others can tell later that this member has run: by where clients reach it, which it makes known at its start.
-pub(super) fn leaves_traces(config: &Config) -> bool {
+/// Returns whether, at a later start, the peers will be able to tell that this member has run before. The peers can
+/// tell this only from the client URLs that a member publishes when it starts. The result is therefore true only if the
+/// member has peers and advertises client URLs.
+pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }
 
-/// Every member that the cluster is created with but this one.
-fn others(config: &Config) -> impl Iterator<Item = &ConfigMember> {
+/// Returns the initial members other than this one.
+fn other_initial_members(config: &Config) -> impl Iterator<Item = &ConfigMember> {
     let others = config.members.iter();
     others.filter(|member| member.id != config.member_id)
 }
 
-/// What to do about a member whose data is gone.
-fn lost(member_id: u64) -> String {
+/// Returns the error message for a member that has run before and has lost its data.
+fn lost_data_message(member_id: u64) -> String {
     format!("member {member_id:016x} has run before, and its data is not here: {REPLACE}")
 }
 
-async fn ask(
+async fn fetch_members(
     member: &ConfigMember,
     version: Version,
     timeouts: PeerTimeouts,
@@ -77,24 +80,26 @@ async fn ask(
     let mut client = PeerClient::new(timeouts.channel(addresses, tls.cloned()));
     let mut request = tonic::Request::new(MembersRequest {});
     request.set_timeout(timeouts.first_response);
-    handshake::introduce(version, request.metadata_mut());
+    handshake::attach_version(version, request.metadata_mut());
     let answer = client.members(request).await;
     let answer = answer.map_err(|status| status.message().to_owned())?;
     Ok(answer.into_inner())
 }
 
-/// The ids of the cluster and of its member that is reached at `own`, or at one of them.
-fn find(known: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
+/// Finds the cluster id and this member's id in the member list that a peer has returned, and returns them in that
+/// order. This member is recognised in the list by its peer addresses. `own` holds those addresses, separated by
+/// commas.
+fn find_own_ids(response: &MembersResponse, own: &str) -> Result<(u64, u64), String> {
     let is_own = |member: &&rpc::Member| {
         let mut urls = member.peer_ur_ls.iter();
         urls.any(|url| address_in(url).is_some_and(|at| own.split(',').any(|own| own == at)))
     };
-    match known.members.iter().find(is_own) {
+    match response.members.iter().find(is_own) {
         None => Err(format!(
-            "the cluster has no member with the peer URL of this one, {own}: add it first"
+            "the cluster has no member with the peer address {own}: add this member to the cluster before starting it"
         )),
-        // Its votes and acknowledgements are gone with its data, and the others rely on them.
-        Some(member) if !member.name.is_empty() => Err(lost(member.id)),
-        Some(member) => Ok((known.cluster_id, member.id)),
+        // A member with a name has run before. It has lost votes and acknowledgements that its peers rely on.
+        Some(member) if !member.name.is_empty() => Err(lost_data_message(member.id)),
+        Some(member) => Ok((response.cluster_id, member.id)),
     }
 }

@@ -1,186 +1,205 @@
-//! Ends leases that nobody renews: the leader proposes it, and whether a renewal came first is decided when the entry is
-//! applied. Now and then it also notes in the log how much is left of long leases, so that they do not start anew with
-//! every restart.
+//! Lease expiry. The leader proposes the expiry of each lease that is not renewed in time. When that log entry is
+//! applied, the state machine ignores it if the lease has been renewed in the meantime. The leader also checkpoints the
+//! remaining time of long leases in the log, so that a restart does not reset them to their full TTL.
 
-pub(in crate::node) mod times;
+pub(in crate::node) mod deadlines;
 
 use crate::config::Config;
-use crate::node::proposal::errand::{Errand, Errands, Fate};
-use crate::node::proposal::{Proposal, RequestIds};
+use crate::node::proposal::internal::{
+    InternalProposalHandle, InternalProposalStatus, InternalProposer,
+};
+use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::platform::Clock;
-use crate::state::v2::{self, V2};
+use crate::state::v2::{self, V2State};
 use crate::state::{LeaseRecord, Op, State};
+use deadlines::{ExpiredLease, LeaseDeadlines};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use times::{Due, Times};
 
-/// Leases that are being ended at the same time; more wait for the next tick.
+/// Maximum number of lease expiry proposals that may be pending at the same time. If more leases have expired, they
+/// wait for the next tick.
 const EXPIRIES_MAX: usize = 1000;
 
-/// How much time of a lease may be given again because of restarts: etcd's `--experimental-lease-checkpoint-interval`.
+/// Interval between checkpoints of a lease's remaining TTL (etcd's `--experimental-lease-checkpoint-interval`). A
+/// restart extends a lease by at most this time.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Leases in one checkpoint.
+/// Maximum number of leases whose remaining TTL is recorded in one log entry (a lease checkpoint).
 const CHECKPOINTS_MAX: usize = 1000;
 
-/// When leases are due, for the event loop, which keeps it, and for calls that ask.
+/// The lease deadlines, measured on this member's clock. The event loop updates them, and the request handlers read
+/// them.
 #[derive(Debug)]
-pub(in crate::node) struct LeaseClock {
+pub(in crate::node) struct SharedLeaseDeadlines {
     clock: Clock,
-    times: Mutex<Times>,
+    deadlines: Mutex<LeaseDeadlines>,
 }
 
-impl LeaseClock {
-    pub(in crate::node) fn new(clock: Clock, state: &State) -> LeaseClock {
-        let times = Mutex::new(Times::restore(clock.mono(), state.leases()));
-        LeaseClock { clock, times }
+impl SharedLeaseDeadlines {
+    pub(in crate::node) fn new(clock: Clock, state: &State) -> SharedLeaseDeadlines {
+        let deadlines = Mutex::new(LeaseDeadlines::restore(clock.mono(), state.leases()));
+        SharedLeaseDeadlines { clock, deadlines }
     }
 
-    /// How long a lease lives on without a renewal, by this member's clock.
-    pub(in crate::node) fn left(&self, id: i64) -> Option<Duration> {
-        self.times().left(self.clock.mono(), id)
+    /// Returns the remaining time of lease `id` by this member's clock, or `None` if the lease is unknown.
+    pub(in crate::node) fn remaining_time(&self, id: i64) -> Option<Duration> {
+        self.deadlines().remaining_time(self.clock.mono(), id)
     }
 
-    fn times(&self) -> MutexGuard<'_, Times> {
-        // Nothing in there panics half-way but a lack of memory.
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+    fn deadlines(&self) -> MutexGuard<'_, LeaseDeadlines> {
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
+        self.deadlines
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-pub(in crate::node) struct LeaseKeeper {
-    clock: Arc<LeaseClock>,
-    errands: Errands,
-    /// How long whoever renews may need to find a new leader.
-    election: Duration,
-    /// The term in which this member leads, if it does.
-    leads: Option<u64>,
-    /// What has been proposed, by lease.
-    expiries: BTreeMap<i64, (Due, Errand)>,
-    checkpoint: Option<Errand>,
-    /// What ends keys of the v2 API, which say themselves when.
-    keys: Option<Errand>,
-    looked: Duration,
+/// Expires leases while this member is the leader, by proposing log entries. It also proposes two related kinds of
+/// entries: checkpoints of the remaining TTL of leases, and the deletion of expired keys of etcd's v2 API.
+pub(in crate::node) struct LeaseExpirer {
+    clock: Arc<SharedLeaseDeadlines>,
+    proposer: InternalProposer,
+    /// The raft election timeout. It serves as an estimate of the time that a client needs to find a new leader before
+    /// the client can renew its lease.
+    election_timeout: Duration,
+    /// Term in which this member is the leader; `None` if it is not.
+    leader_term: Option<u64>,
+    /// The proposals to expire a lease that have not been applied yet, by lease id.
+    expiries: BTreeMap<i64, (ExpiredLease, InternalProposalHandle)>,
+    checkpoint: Option<InternalProposalHandle>,
+    /// Pending proposal to expire keys of the v2 API. Such keys have their own expiry times instead of leases.
+    v2_expiry: Option<InternalProposalHandle>,
+    last_tick: Duration,
 }
 
-impl LeaseKeeper {
+impl LeaseExpirer {
     pub(in crate::node) fn new(
         config: &Config,
-        clock: &Arc<LeaseClock>,
-        request_ids: &Arc<RequestIds>,
-    ) -> LeaseKeeper {
-        LeaseKeeper {
+        clock: &Arc<SharedLeaseDeadlines>,
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> LeaseExpirer {
+        LeaseExpirer {
             clock: Arc::clone(clock),
-            errands: Errands::new(config, request_ids),
-            election: config.election,
-            leads: None,
+            proposer: InternalProposer::new(config, request_ids),
+            election_timeout: config.election,
+            leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint: None,
-            keys: None,
-            looked: Duration::ZERO,
+            v2_expiry: None,
+            last_tick: Duration::ZERO,
         }
     }
 
-    /// Takes note of the term in which this member leads, if it does. A new leader leaves those who renew the time of an
-    /// election to find it.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
-        if self.leads == term {
+    /// Records the term in which this member is the leader. `None` means that it is not the leader. After becoming the
+    /// leader, the member waits for one election timeout before it expires any lease. This gives clients time to find
+    /// the new leader and renew their leases.
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
+        if self.leader_term == term {
             return;
         }
-        self.leads = term;
+        self.leader_term = term;
         self.expiries.clear();
-        (self.checkpoint, self.keys) = (None, None);
+        (self.checkpoint, self.v2_expiry) = (None, None);
         if term.is_some() {
-            let earliest = self.clock.clock.mono() + self.election;
-            self.clock.times().put_off(earliest);
+            let earliest = self.clock.clock.mono() + self.election_timeout;
+            self.clock.deadlines().postpone_until(earliest);
         }
     }
 
-    /// Takes note of what entries did to leases.
+    /// Updates the lease deadlines after log entries have been applied. `changes` lists each lease that those entries
+    /// granted, changed or deleted.
     pub(in crate::node) fn applied(&mut self, changes: Vec<(i64, Option<LeaseRecord>)>) {
         if changes.is_empty() {
             return;
         }
         let now = self.clock.clock.mono();
-        let mut times = self.clock.times();
+        let mut deadlines = self.clock.deadlines();
         for (id, record) in changes {
-            times.applied(now, id, record);
+            deadlines.applied(now, id, record);
         }
     }
 
-    /// The state has been replaced by a snapshot's.
+    /// Rebuilds all lease deadlines from `state`. Called after a snapshot has been installed and has replaced the
+    /// previous state.
     pub(in crate::node) fn installed(&mut self, state: &State) {
         let now = self.clock.clock.mono();
-        *self.clock.times() = Times::restore(now, state.leases());
+        *self.clock.deadlines() = LeaseDeadlines::restore(now, state.leases());
     }
 
-    /// What is to be proposed now.
+    /// Returns the proposals that are due now. They expire leases, or record the remaining TTL of leases in the log
+    /// (lease checkpoints).
     pub(in crate::node) fn tick(&mut self, state: &State) -> Vec<Proposal> {
         let now = self.clock.clock.mono();
-        // Whoever stood still reads first what others have sent to it meanwhile.
-        let stood_still = self.looked + self.election < now;
-        self.looked = now;
-        if self.leads.is_none() || stood_still {
+        // After a process pause, skip one tick to first handle the renewals that arrived meanwhile.
+        let was_paused = self.last_tick + self.election_timeout < now;
+        self.last_tick = now;
+        if self.leader_term.is_none() || was_paused {
             return Vec::new();
         }
         let mut proposals = self.expire(now);
-        proposals.extend(self.note(now));
-        proposals.extend(self.end_keys(state.v2()));
+        proposals.extend(self.propose_checkpoint(now));
+        proposals.extend(self.expire_v2_keys(state.v2()));
         proposals
     }
 
-    /// Ends keys of the v2 API by the time of day, in which they say when they end.
-    fn end_keys(&mut self, state: &V2) -> Option<Proposal> {
+    /// Returns a proposal to delete those keys of etcd's v2 API that have expired, or `None` if no key has expired. The
+    /// expiry time of a v2 key is a wall-clock time.
+    fn expire_v2_keys(&mut self, state: &V2State) -> Option<Proposal> {
         let now = self.clock.clock.unix_nanos();
-        if state.next_end().is_none_or(|end| end > now) {
+        if state.next_expiry().is_none_or(|end| end > now) {
             return None;
         }
-        if let Some(Fate::Unknown) = self.keys.as_mut().map(Errand::fate) {
+        if let Some(InternalProposalStatus::Pending) =
+            self.v2_expiry.as_mut().map(InternalProposalHandle::status)
+        {
             return None;
         }
         let (caller, op) = (v2::Caller::Decided, v2::Op::Expire(now));
         let command = Box::new(v2::Command { caller, op });
-        let (errand, proposal) = self.errands.begin(Op::V2(command));
-        self.keys = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::V2(command));
+        self.v2_expiry = Some(pending);
         Some(proposal)
     }
 
     fn expire(&mut self, now: Duration) -> Vec<Proposal> {
-        let times = self.clock.times();
+        let deadlines = self.clock.deadlines();
         self.expiries
-            .retain(|_, (_, errand)| matches!(errand.fate(), Fate::Unknown));
+            .retain(|_, (_, pending)| matches!(pending.status(), InternalProposalStatus::Pending));
         let free = EXPIRIES_MAX.saturating_sub(self.expiries.len());
-        let unasked = |due: &Due| {
-            let asked = self.expiries.get(&due.id);
-            asked.is_none_or(|(asked, _)| asked != due)
+        let not_proposed = |due: &ExpiredLease| {
+            let proposed = self.expiries.get(&due.id);
+            proposed.is_none_or(|(proposed, _)| proposed != due)
         };
-        let due: Vec<Due> = times.due(now).filter(unasked).take(free).collect();
-        drop(times);
+        let due: Vec<ExpiredLease> = deadlines.due(now).filter(not_proposed).take(free).collect();
+        drop(deadlines);
         due.into_iter()
             .map(|due| {
-                let (errand, proposal) = self
-                    .errands
+                let (pending, proposal) = self
+                    .proposer
                     .begin(Op::LeaseExpire(due.id, due.renewed_index));
-                self.expiries.insert(due.id, (due, errand));
+                self.expiries.insert(due.id, (due, pending));
                 proposal
             })
             .collect()
     }
 
-    fn note(&mut self, now: Duration) -> Option<Proposal> {
-        if let Some(Fate::Unknown) = self.checkpoint.as_mut().map(Errand::fate) {
+    fn propose_checkpoint(&mut self, now: Duration) -> Option<Proposal> {
+        if let Some(InternalProposalStatus::Pending) =
+            self.checkpoint.as_mut().map(InternalProposalHandle::status)
+        {
             return None;
         }
         self.checkpoint = None;
-        let times = self.clock.times();
-        let left = times.checkpoints(now, CHECKPOINT_INTERVAL);
+        let deadlines = self.clock.deadlines();
+        let left = deadlines.checkpoints(now, CHECKPOINT_INTERVAL);
         let left: Vec<_> = left.take(CHECKPOINTS_MAX).collect();
-        drop(times);
+        drop(deadlines);
         if left.is_empty() {
             return None;
         }
-        let (errand, proposal) = self.errands.begin(Op::LeaseCheckpoint(left));
-        self.checkpoint = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::LeaseCheckpoint(left));
+        self.checkpoint = Some(pending);
         Some(proposal)
     }
 }

@@ -1,54 +1,58 @@
-//! The two connections from one member to another, and the metadata that describes a stream on them.
+//! The two connections (lanes) from one member to another, and the metadata that names a stream's lane.
 //!
-//! Everything goes over the main connection until that carries bulk data. From then on a second connection takes the messages on
-//! which leadership depends, because within one TCP connection nothing can overtake data that has been written already.
+//! All messages use the main connection until it carries bulk data. From then on, heartbeats and ReadIndex messages use
+//! a second connection, because within one TCP connection they cannot overtake data that has already been written.
 
 use raft::eraftpb::{Message, MessageType};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// Metadata that names the lane of a stream. A sender that sets it also accepts empty frames in the response.
-const LANE: &str = "gatehouse-lane";
+/// gRPC metadata key whose value says whether a stream uses the main connection or the heartbeat connection. By setting
+/// this key, the sender also declares that it accepts empty keepalive frames in the response stream.
+const LANE_METADATA_KEY: &str = "gatehouse-lane";
 
-/// One of the two connections.
+/// Identifies one of the two connections to a peer: the main connection, or the separate connection for heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lane {
-    /// Appends, votes, snapshots and forwarded proposals.
+pub(super) enum PeerConnectionKind {
+    /// The main connection to a peer. It carries log appends, votes, snapshots and forwarded proposals.
     Main,
-    /// Heartbeats and ReadIndex messages.
+    /// The separate heartbeat connection to a peer. It carries heartbeats and ReadIndex messages.
     Heartbeat,
 }
 
-impl Lane {
-    /// The lane that `message` takes if both are connected.
-    pub(super) fn of_message(message: &Message) -> Lane {
+impl PeerConnectionKind {
+    /// Returns which of the two connections to a peer carries `message` when both are open: the main connection or the
+    /// heartbeat connection.
+    pub(super) fn of_message(message: &Message) -> PeerConnectionKind {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat
             | MessageType::MsgHeartbeatResponse
             | MessageType::MsgReadIndex
-            | MessageType::MsgReadIndexResp => Lane::Heartbeat,
-            _ => Lane::Main,
+            | MessageType::MsgReadIndexResp => PeerConnectionKind::Heartbeat,
+            _ => PeerConnectionKind::Main,
         }
     }
 
-    /// The lane that a sender has named; `None` for a sender of an earlier release.
-    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<Lane> {
-        let is_heartbeat = metadata.get(LANE)? == Lane::Heartbeat.name();
+    /// Reads from the gRPC `metadata` of a stream whether the stream uses the main connection or the heartbeat
+    /// connection. Returns `None` if the sender runs an earlier release, which does not send this information.
+    pub(super) fn of_stream(metadata: &MetadataMap) -> Option<PeerConnectionKind> {
+        let is_heartbeat = metadata.get(LANE_METADATA_KEY)? == PeerConnectionKind::Heartbeat.name();
         Some(if is_heartbeat {
-            Lane::Heartbeat
+            PeerConnectionKind::Heartbeat
         } else {
-            Lane::Main
+            PeerConnectionKind::Main
         })
     }
 
-    /// Names the lane in the request that opens a stream.
+    /// Records in `metadata` whether this is the main connection or the heartbeat connection. `metadata` belongs to the
+    /// gRPC request that opens the stream to a peer.
     pub(super) fn announce(self, metadata: &mut MetadataMap) {
-        metadata.insert(LANE, MetadataValue::from_static(self.name()));
+        metadata.insert(LANE_METADATA_KEY, MetadataValue::from_static(self.name()));
     }
 
     fn name(self) -> &'static str {
         match self {
-            Lane::Main => "main",
-            Lane::Heartbeat => "heartbeat",
+            PeerConnectionKind::Main => "main",
+            PeerConnectionKind::Heartbeat => "heartbeat",
         }
     }
 }

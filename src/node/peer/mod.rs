@@ -1,105 +1,113 @@
-//! Connections to the other members: one task and one stream for each of them, and a second for heartbeats where needed ([`lane`]).
+//! Connections to peers. Each peer has one task that sends raft messages over one gRPC stream. Once a peer receives
+//! bulk data, heartbeats get a second task and stream ([`lane`]).
 //!
-//! raft copes with lost messages, so nothing here waits: a full mailbox loses messages and says so, a broken stream loses
-//! what was in it and is opened again. Proposals for the leader are calls of their own on the same connection, one for all that wait.
+//! Raft tolerates lost messages, so nothing here blocks. If a peer's send queue (mailbox) is full, messages are dropped
+//! and the peer is reported as unreachable. A broken stream loses the messages in flight and is reopened. Proposals are
+//! forwarded to the leader in batches, as separate RPCs on the same connection.
 
+mod connection_log;
 pub(in crate::node) mod guard;
 mod lane;
-mod letter;
+mod message_info;
 mod repeated_append;
 pub(in crate::node) mod service;
 mod stream;
 pub(in crate::node) mod timeouts;
-mod trouble;
 
 use crate::config::Config;
-use crate::mail::{self, Call, Fate, Letter, Mark};
+use crate::message_hooks::{
+    self, MessageFate, MessageInfo, RaftMessageRpcId, TrackedRaftMessageId,
+};
 use crate::metrics::{MemberMetrics, PeerMetrics};
-use crate::node::conf_change::Appended;
-use crate::node::event::Event;
-use crate::node::handle::Common;
-use crate::node::proposal::Outgoing;
-use crate::node::snapshot::offers::Offer;
-use crate::node::snapshot::sender::Transfer;
+use crate::node::conf_change::ProposalAppendOutcome;
+use crate::node::event::EventLoopInput;
+use crate::node::proposal::OutgoingProposal;
+use crate::node::shared::SharedNodeState;
+use crate::node::snapshot::offers::SnapshotOffer;
+use crate::node::snapshot::sender::SnapshotTransfer;
 use crate::pb::gatehousepb::ForwardRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ClientTls, Clock, address_in, addresses_in, is_unsent};
 use crate::state::{MemberRecord, Version};
-use lane::Lane;
-use letter::letter;
+use lane::PeerConnectionKind;
+use message_info::summarise_message;
 use raft::eraftpb::{Message, MessageType};
-use repeated_append::{RepeatedAppends, entry_bytes};
+use repeated_append::{RepeatedMsgAppendFilter, entry_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use stream::{FRAME_BYTES_SOFT_MAX, NO_VERSION, PeerStream, encode};
+use stream::{FRAME_BYTES_SOFT_MAX, NO_VERSION, PeerStreamSender, encode};
 use timeouts::PeerTimeouts;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Messages that wait for a member's stream. Twice raft's window of unanswered appends.
-const MAILBOX_MESSAGES_MAX: usize = 1024;
+/// Maximum number of raft messages in the send queue of one connection to a peer. It is twice the number of
+/// unacknowledged append messages that raft allows per follower.
+const SEND_QUEUE_MESSAGES_MAX: usize = 1024;
 
-/// Bytes for one member within one tick from which heartbeats get a connection of their own.
+/// Number of bytes sent to one peer within one raft tick at which this member opens a separate heartbeat connection to
+/// that peer.
 const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
-/// The other members.
-pub(in crate::node) struct Peers {
+/// Outgoing connections to all peers.
+pub(in crate::node) struct PeerTransport {
     cluster_id: u64,
     member_id: u64,
     tls: Option<ClientTls>,
     timeouts: PeerTimeouts,
-    /// Where others reach this member.
+    /// This member's peer URL.
     own_url: String,
-    links: BTreeMap<u64, Link>,
-    events: mpsc::Sender<Event>,
+    links: BTreeMap<u64, PeerConnectionState>,
+    events: mpsc::Sender<EventLoopInput>,
     clock: Clock,
     metrics: Arc<MemberMetrics>,
-    /// This member's.
+    /// This member's version.
     version: Version,
-    /// The cluster's, as a number.
+    /// The cluster version (the newest version that all members support), encoded as a number.
     cluster_version: Arc<AtomicU32>,
 }
 
-struct Link {
-    /// Where the member is reached: at any of these.
+struct PeerConnectionState {
+    /// Addresses of the peer. Any of them may be used.
     addresses: Vec<String>,
     metrics: Arc<PeerMetrics>,
-    main: Outbox,
-    /// Exists once the main connection has carried bulk data.
-    heartbeats: Option<Outbox>,
-    /// Bytes of entries sent since the last tick.
+    main: PeerOutbox,
+    /// A second connection to the peer, which keeps heartbeats from queueing behind log entries. It is opened only
+    /// after a large amount of data has been sent on the main connection.
+    heartbeats: Option<PeerOutbox>,
+    /// Bytes of log entries sent to the peer since the last tick.
     tick_bytes: usize,
-    appends: RepeatedAppends,
-    /// When a heartbeat was sent that has not been answered.
-    beat: Option<Duration>,
-    /// The snapshot on its way, if one is.
+    appends: RepeatedMsgAppendFilter,
+    /// Send time of the oldest unanswered heartbeat.
+    heartbeat_sent_at: Option<Duration>,
+    /// Task of the snapshot transfer in progress, if any.
     transfer: Option<JoinHandle<()>>,
-    /// Ticks since something came from there.
+    /// Ticks since the last message from the peer.
     silent_ticks: u32,
 }
 
-/// The sending end of one connection. Its task ends when this is dropped.
-struct Outbox {
-    mailbox: mpsc::Sender<(Message, Mark)>,
+/// The sending end of one peer connection. Dropping it ends the connection's task.
+struct PeerOutbox {
+    mailbox: mpsc::Sender<(Message, TrackedRaftMessageId)>,
     channel: Channel,
-    /// Version that the member reported when this one connected, as a number; [`NO_VERSION`] while they are not connected.
+    /// Gatehouse version that the peer reported when this connection was opened, encoded as a number. The value is
+    /// [`NO_VERSION`] while the peer is disconnected.
     version: Arc<AtomicU32>,
 }
 
-impl Peers {
-    /// Nobody so far.
+impl PeerTransport {
+    /// Creates a transport without any peers.
     pub(in crate::node) fn new(
         config: &Config,
         tls: Option<ClientTls>,
-        events: mpsc::Sender<Event>,
+        events: mpsc::Sender<EventLoopInput>,
         clock: &Clock,
-        common: &Common,
-    ) -> Peers {
-        Peers {
+        common: &SharedNodeState,
+    ) -> PeerTransport {
+        PeerTransport {
             cluster_id: config.cluster_id,
             member_id: config.member_id,
             tls,
@@ -114,8 +122,9 @@ impl Peers {
         }
     }
 
-    /// Has a way to each of `members` but this one, and to nobody else.
-    pub(in crate::node) fn follow<'a>(
+    /// Updates the peer connections to match `members`. Connects to each member other than this one, and disconnects
+    /// from peers that are not in the list.
+    pub(in crate::node) fn set_members<'a>(
         &mut self,
         members: impl Iterator<Item = (u64, &'a MemberRecord)>,
     ) {
@@ -125,26 +134,28 @@ impl Peers {
                 self.own_url = member.peer_urls.first().cloned().unwrap_or_default();
                 continue;
             }
-            let places = addresses_in(&member.peer_urls);
-            if !places.is_empty() {
-                addresses.insert(id, places);
+            let peer_addresses = addresses_in(&member.peer_urls);
+            if !peer_addresses.is_empty() {
+                addresses.insert(id, peer_addresses);
             }
         }
         self.links
             .retain(|id, link| addresses.get(id) == Some(&link.addresses));
-        for (id, places) in addresses {
-            self.connect(id, places);
+        for (id, peer_addresses) in addresses {
+            self.connect(id, peer_addresses);
         }
-        self.metrics.peers.keep(|id| self.links.contains_key(&id));
+        self.metrics.peers.retain(|id| self.links.contains_key(&id));
     }
 
-    /// Sends nothing any more to members that do not understand this version.
-    pub(in crate::node) fn cluster_has(&self, version: Version) {
+    /// Records the cluster version. From then on, no stream is opened to a peer whose version is older than the cluster
+    /// version.
+    pub(in crate::node) fn set_cluster_version(&self, version: Version) {
         self.cluster_version
             .store(version.number(), Ordering::Relaxed);
     }
 
-    /// The lowest version of `members` but this one, if all are connected.
+    /// Returns the lowest Gatehouse version that this member or any of `members` runs. Returns `None` if this member is
+    /// not connected to one of `members`, because that member's version is then unknown.
     pub(in crate::node) fn lowest_version(
         &self,
         members: impl Iterator<Item = u64>,
@@ -157,8 +168,9 @@ impl Peers {
         versions.try_fold(self.version, |lowest, version| Some(lowest.min(version?)))
     }
 
-    /// Has a way to a member that is not known here yet, so that it gets answers.
-    pub(in crate::node) fn meet(&mut self, id: u64, url: &str) {
+    /// Connects to a peer that has sent a message but is not in this member's list of cluster members yet. The
+    /// connection is needed to answer that peer.
+    pub(in crate::node) fn add_unknown_peer(&mut self, id: u64, url: &str) {
         if id != self.member_id
             && let Some(address) = address_in(url)
         {
@@ -166,39 +178,45 @@ impl Peers {
         }
     }
 
-    /// Starts a task for a member, unless there is one; it ends when its link is dropped.
+    /// Starts the task that connects to peer `id` and sends raft messages to it. Does nothing if that task is already
+    /// running. The task ends when the peer is removed from the map `links`.
     fn connect(&mut self, id: u64, addresses: Vec<String>) {
         if self.links.contains_key(&id) {
             return;
         }
-        let metrics = self.metrics.peers.meet(id);
-        let link = Link {
-            main: self.spawn_stream(id, &addresses, Lane::Main, &metrics),
+        let metrics = self.metrics.peers.register(id);
+        let link = PeerConnectionState {
+            main: self.spawn_stream(id, &addresses, PeerConnectionKind::Main, &metrics),
             heartbeats: None,
             tick_bytes: 0,
-            appends: RepeatedAppends::default(),
+            appends: RepeatedMsgAppendFilter::default(),
             addresses,
             metrics,
-            beat: None,
+            heartbeat_sent_at: None,
             transfer: None,
-            // Nothing has come yet.
+            // The peer counts as silent until its first message.
             silent_ticks: u32::MAX,
         };
         self.links.insert(id, link);
     }
 
-    /// Counts bytes for the main connection to a member, and opens the one for heartbeats once they are many.
+    /// Adds `bytes` to the amount of data that has been sent to peer `id` on the main connection during this tick. If
+    /// the amount reaches `BULK_BYTES_PER_TICK`, opens a separate heartbeat connection to that peer.
     fn count_bulk(&mut self, id: u64, bytes: usize) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
         };
         link.tick_bytes += bytes;
-        let is_shared = planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
-        if link.tick_bytes < BULK_BYTES_PER_TICK || link.heartbeats.is_some() || is_shared {
+        let planted_shares_connection =
+            planted(Bug::FixedPeerTimeouts) || planted(Bug::HeartbeatsBehindAppends);
+        if link.tick_bytes < BULK_BYTES_PER_TICK
+            || link.heartbeats.is_some()
+            || planted_shares_connection
+        {
             return;
         }
         let (addresses, metrics) = (link.addresses.clone(), Arc::clone(&link.metrics));
-        let outbox = self.spawn_stream(id, &addresses, Lane::Heartbeat, &metrics);
+        let outbox = self.spawn_stream(id, &addresses, PeerConnectionKind::Heartbeat, &metrics);
         self.links
             .entry(id)
             .and_modify(|link| link.heartbeats = Some(outbox));
@@ -208,14 +226,14 @@ impl Peers {
         &self,
         id: u64,
         addresses: &[String],
-        lane: Lane,
+        lane: PeerConnectionKind,
         metrics: &Arc<PeerMetrics>,
-    ) -> Outbox {
+    ) -> PeerOutbox {
         let peer_name = format!("{id:x} ({})", addresses.join(", "));
         let channel = self.timeouts.channel(addresses.to_vec(), self.tls.clone());
-        let (mailbox, letters) = mpsc::channel(MAILBOX_MESSAGES_MAX);
+        let (mailbox, outgoing) = mpsc::channel(SEND_QUEUE_MESSAGES_MAX);
         let version = Arc::new(AtomicU32::new(NO_VERSION));
-        let stream = PeerStream {
+        let stream = PeerStreamSender {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
             own_url: self.own_url.clone(),
@@ -224,23 +242,23 @@ impl Peers {
             lane,
             timeouts: self.timeouts,
             channel: channel.clone(),
-            letters,
+            mailbox: outgoing,
             events: self.events.clone(),
             metrics: Arc::clone(metrics),
-            stream: mail::Stream::default(),
+            stream: message_hooks::TrackedRaftMessageStream::default(),
             version: self.version,
             peer_version: Arc::clone(&version),
             cluster_version: Arc::clone(&self.cluster_version),
         };
         tokio::spawn(stream.run());
-        Outbox {
+        PeerOutbox {
             mailbox,
             channel,
             version,
         }
     }
 
-    /// The election timeout in ticks, and at least ten.
+    /// Returns the election timeout in ticks. The result is never less than ten.
     pub(in crate::node) fn election_ticks(&self) -> u32 {
         self.timeouts.election_ticks
     }
@@ -249,8 +267,8 @@ impl Peers {
         &self.clock
     }
 
-    /// Something came from a member.
-    pub(in crate::node) fn heard(&mut self, message: &Message) {
+    /// Records that `message` has arrived from a peer. This marks the peer as alive and updates the peer's metrics.
+    pub(in crate::node) fn record_received(&mut self, message: &Message) {
         let Some(link) = self.links.get_mut(&message.from) else {
             return;
         };
@@ -260,7 +278,7 @@ impl Peers {
             link.metrics.appends_received.add(1);
         }
         if message.get_msg_type() == MessageType::MsgHeartbeatResponse
-            && let Some(sent) = link.beat.take()
+            && let Some(sent) = link.heartbeat_sent_at.take()
         {
             let time = self.clock.mono().saturating_sub(sent);
             link.metrics.round_trips.observe(time);
@@ -268,16 +286,18 @@ impl Peers {
         }
     }
 
-    /// There is no connection to a member: it is away until it is heard again.
-    pub(in crate::node) fn lost(&mut self, id: u64) {
+    /// Marks peer `id` as unreachable, because the connection to it has failed. The peer counts as reachable again as
+    /// soon as a message from it arrives.
+    pub(in crate::node) fn mark_unreachable(&mut self, id: u64) {
         if let Some(link) = self.links.get_mut(&id) {
             link.silent_ticks = u32::MAX;
-            link.appends = RepeatedAppends::default();
-            link.beat = None;
+            link.appends = RepeatedMsgAppendFilter::default();
+            link.heartbeat_sent_at = None;
         }
     }
 
-    /// A tick.
+    /// Updates two counters for each peer on a raft tick. The number of ticks since the peer's last message goes up by
+    /// one. The number of bytes sent to the peer during the current tick is reset to zero.
     pub(in crate::node) fn tick(&mut self) {
         for link in self.links.values_mut() {
             link.silent_ticks = link.silent_ticks.saturating_add(1);
@@ -285,13 +305,14 @@ impl Peers {
         }
     }
 
-    /// Whether a member seems to be away.
+    /// Whether peer `id` is disconnected or has sent nothing for an election timeout.
     pub(in crate::node) fn is_silent(&self, id: u64) -> bool {
         let link = self.links.get(&id);
         link.is_none_or(|link| link.silent_ticks >= self.timeouts.election_ticks)
     }
 
-    /// Sends what can be sent; the members whose messages were lost come back.
+    /// Queues `messages` for sending. If the send queue for a peer is full, the messages to that peer are dropped.
+    /// Returns the ids of the peers for which messages were dropped.
     pub(in crate::node) fn send(&mut self, messages: Vec<Message>) -> BTreeSet<u64> {
         let mut unreachable = BTreeSet::new();
         for mut message in messages {
@@ -301,25 +322,29 @@ impl Peers {
                 continue;
             };
             let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
-            if is_heartbeat && link.beat.is_none() {
-                link.beat = Some(self.clock.mono());
+            if is_heartbeat && link.heartbeat_sent_at.is_none() {
+                link.heartbeat_sent_at = Some(self.clock.mono());
             }
             if message.get_msg_type() == MessageType::MsgAppend {
                 link.metrics.appends_sent.add(1);
             }
             link.appends.filter(&mut message);
-            let fate = mail::fate(self.member_id, to);
-            let mark = mail::sent(fate, || letter(&message));
+            let fate = message_hooks::fate(self.member_id, to);
+            let message_id = message_hooks::sent(fate, || summarise_message(&message));
             match fate {
-                Fate::Sent => {}
-                Fate::Lost => continue,
-                Fate::Late(pause) => {
-                    link.send_later(message, mark, pause);
+                MessageFate::Sent => {}
+                MessageFate::Lost => continue,
+                MessageFate::Late(delay) => {
+                    link.send_later(message, message_id, delay);
                     continue;
                 }
-                Fate::Twice(pause) => link.send_later(message.clone(), mark, pause),
+                MessageFate::Twice(delay) => link.send_later(message.clone(), message_id, delay),
             }
-            if link.mailbox(&message).try_send((message, mark)).is_err() {
+            if link
+                .send_queue(&message)
+                .try_send((message, message_id))
+                .is_err()
+            {
                 unreachable.insert(to);
                 link.metrics.lost.add(1);
                 self.metrics.lost_heartbeats.add(is_heartbeat.into());
@@ -328,17 +353,23 @@ impl Peers {
         unreachable
     }
 
-    /// Hands a snapshot to the member that `message` is for, in place of any that is on its way there. One
-    /// [`Event::SnapshotSent`] follows; false if there is no such member.
-    pub(in crate::node) fn send_snapshot(&mut self, message: &Message, offer: Arc<Offer>) -> bool {
+    /// Starts a snapshot transfer to the receiver of `message`, replacing any transfer in progress to that peer. When
+    /// the transfer ends, the event loop receives one [`EventLoopInput::SnapshotSent`]. Returns false if the peer is
+    /// unknown.
+    pub(in crate::node) fn send_snapshot(
+        &mut self,
+        message: &Message,
+        offer: Arc<SnapshotOffer>,
+    ) -> bool {
         let to = message.to;
         self.count_bulk(to, BULK_BYTES_PER_TICK);
         let Some(link) = self.links.get_mut(&to) else {
             return false;
         };
         let (id, index) = (offer.id, offer.index());
-        mail::sent(Fate::Sent, || letter(message)).call(to, Call::Snapshot(id));
-        let transfer = Transfer {
+        message_hooks::sent(MessageFate::Sent, || summarise_message(message))
+            .sent_as_rpc(to, RaftMessageRpcId::Snapshot(id));
+        let transfer = SnapshotTransfer {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
             channel: link.main.channel.clone(),
@@ -352,49 +383,62 @@ impl Peers {
             tracing::info!(peer = to, index, "sending a snapshot");
             let outcome = transfer.run().await;
             if let Err(reason) = &outcome {
-                tracing::warn!(peer = to, index, %reason, "the snapshot did not arrive");
+                tracing::warn!(peer = to, index, %reason, "snapshot transfer failed");
             }
             let complete = outcome.is_ok();
             // Fails only when the member has stopped.
-            let _ = events.send(Event::SnapshotSent { to, id, complete }).await;
+            let _ = events
+                .send(EventLoopInput::SnapshotSent { to, id, complete })
+                .await;
         }));
         true
     }
 
-    /// Ends every transfer of a snapshot; no event follows.
+    /// Aborts all snapshot transfers. The event loop receives no [`EventLoopInput::SnapshotSent`] for them.
     pub(in crate::node) fn end_transfers(&mut self) {
-        self.links.values_mut().for_each(Link::end_transfer);
+        self.links
+            .values_mut()
+            .for_each(PeerConnectionState::end_transfer);
     }
 
-    /// Hands proposals to `leader`, to be accepted in `term` only. An [`Event::Refused`] follows for each that certainly
-    /// was not; anything else, a lost answer included, shows in the log.
-    pub(in crate::node) fn forward(&mut self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
+    /// Forwards `proposals` to `leader`. The leader may append them to its log only if its current term is `term`.
+    ///
+    /// For each proposal that the leader has definitely not appended, the event loop receives a
+    /// [`EventLoopInput::NotAppended`]. In all other cases no event is sent, even if the leader's response is lost. This
+    /// member then learns the outcome from the log entries that it applies.
+    pub(in crate::node) fn forward(
+        &mut self,
+        leader: u64,
+        term: u64,
+        proposals: Vec<OutgoingProposal>,
+    ) {
         let mut batch = Vec::new();
         let mut bytes = 0;
         for proposal in proposals {
             self.count_bulk(leader, proposal.entry.len());
             bytes += proposal.entry.len();
             if bytes > FRAME_BYTES_SOFT_MAX && !batch.is_empty() {
-                self.forward_together(leader, term, std::mem::take(&mut batch));
+                self.forward_batch(leader, term, std::mem::take(&mut batch));
                 bytes = proposal.entry.len();
             }
             batch.push(proposal);
         }
         if !batch.is_empty() {
-            self.forward_together(leader, term, batch);
+            self.forward_batch(leader, term, batch);
         }
     }
 
-    /// One call for all of `proposals`: one each would take longer than what they ask for.
-    fn forward_together(&self, leader: u64, term: u64, proposals: Vec<Outgoing>) {
+    /// Forwards all `proposals` to the leader in a single RPC. With one RPC per proposal, the RPCs would cost more than
+    /// executing the proposed writes.
+    fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
         let Some(link) = self.links.get(&leader) else {
             return;
         };
         let mut client = PeerClient::new(link.main.channel.clone());
         let events = self.events.clone();
         let cluster_id = self.cluster_id;
-        let fate = mail::fate(self.member_id, leader);
-        let mark = mail::sent(fate, || Letter {
+        let fate = message_hooks::fate(self.member_id, leader);
+        let message_id = message_hooks::sent(fate, || MessageInfo {
             from: self.member_id,
             to: leader,
             kind: "prop",
@@ -404,69 +448,79 @@ impl Peers {
             commit: 0,
         });
         if let Some(first) = proposals.first() {
-            mark.call(leader, Call::Proposal(first.request_id));
+            message_id.sent_as_rpc(leader, RaftMessageRpcId::Proposal(first.request_id));
         }
         tokio::spawn(async move {
             match fate {
-                // A call is made once: it cannot be doubled.
-                Fate::Sent | Fate::Twice(_) => {}
-                Fate::Lost => return,
-                Fate::Late(pause) => tokio::time::sleep(pause).await,
+                // An RPC is sent once and cannot be duplicated.
+                MessageFate::Sent | MessageFate::Twice(_) => {}
+                MessageFate::Lost => return,
+                MessageFate::Late(delay) => tokio::time::sleep(delay).await,
             }
-            let entries = proposals.iter().map(|it| it.entry.clone()).collect();
+            let entries = proposals
+                .iter()
+                .map(|queued| queued.entry.clone())
+                .collect();
             let mut request = tonic::Request::new(ForwardRequest {
                 cluster_id,
                 term,
                 entries,
             });
-            // Whoever gives up earlier does so without the leader's word.
-            if let Some(last) = proposals.iter().map(|it| it.deadline).max() {
+            // Use the latest deadline. Callers with an earlier one time out without waiting for the leader's response.
+            if let Some(last) = proposals.iter().map(|queued| queued.deadline).max() {
                 request.set_timeout(last.saturating_duration_since(Instant::now()));
             }
-            let appended: Vec<Appended> = match client.propose(request).await {
+            let appended: Vec<ProposalAppendOutcome> = match client.propose(request).await {
                 Ok(response) => {
                     let entries = response.into_inner().entries;
-                    entries.into_iter().map(Appended::from).collect()
+                    entries
+                        .into_iter()
+                        .map(ProposalAppendOutcome::from)
+                        .collect()
                 }
-                Err(status) if is_unsent(&status) => vec![Appended::No; proposals.len()],
+                Err(status) if is_unsent(&status) => {
+                    vec![ProposalAppendOutcome::Dropped; proposals.len()]
+                }
                 Err(_) => return,
             };
             for (proposal, appended) in proposals.iter().zip(appended) {
-                let hindrance = match appended {
-                    Appended::Yes => continue,
-                    Appended::No => None,
-                    Appended::Hindered(hindrance) => Some(hindrance),
+                let rejection = match appended {
+                    ProposalAppendOutcome::Accepted => continue,
+                    ProposalAppendOutcome::Dropped => None,
+                    ProposalAppendOutcome::Rejected(rejection) => Some(rejection),
                 };
-                let refused = Event::Refused {
+                let event = EventLoopInput::NotAppended {
                     request_id: proposal.request_id,
                     term,
-                    hindrance,
+                    rejection,
                 };
                 // Fails only when the member has stopped.
-                let _ = events.send(refused).await;
+                let _ = events.send(event).await;
             }
         });
     }
 }
 
-impl Link {
-    /// The mailbox for `message`. The main one takes everything while there is no other connection.
-    fn mailbox(&self, message: &Message) -> &mpsc::Sender<(Message, Mark)> {
-        let is_usable = |outbox: &&Outbox| {
-            Lane::of_message(message) == Lane::Heartbeat
+impl PeerConnectionState {
+    /// Returns the send queue into which `message` must be put. The heartbeat connection and the main connection each
+    /// have their own queue. While the heartbeat connection is down, all messages go to the queue of the main
+    /// connection.
+    fn send_queue(&self, message: &Message) -> &mpsc::Sender<(Message, TrackedRaftMessageId)> {
+        let is_usable = |outbox: &&PeerOutbox| {
+            PeerConnectionKind::of_message(message) == PeerConnectionKind::Heartbeat
                 && outbox.version.load(Ordering::Relaxed) != NO_VERSION
         };
         let heartbeats = self.heartbeats.as_ref().filter(is_usable);
         &heartbeats.unwrap_or(&self.main).mailbox
     }
 
-    /// Sends a message after others that come meanwhile. Only simulations do that.
-    fn send_later(&self, message: Message, mark: Mark, pause: Duration) {
-        let mailbox = self.mailbox(&message).clone();
+    /// Sends `message` after a delay, so that later messages overtake it. Used only in simulations.
+    fn send_later(&self, message: Message, message_id: TrackedRaftMessageId, delay: Duration) {
+        let mailbox = self.send_queue(&message).clone();
         tokio::spawn(async move {
-            tokio::time::sleep(pause).await;
-            // What does not fit is lost, as always.
-            let _ = mailbox.try_send((message, mark));
+            tokio::time::sleep(delay).await;
+            // As with any message, a full mailbox drops it.
+            let _ = mailbox.try_send((message, message_id));
         });
     }
 
@@ -477,7 +531,7 @@ impl Link {
     }
 }
 
-impl Drop for Link {
+impl Drop for PeerConnectionState {
     fn drop(&mut self) {
         self.end_transfer();
     }

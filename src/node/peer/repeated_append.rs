@@ -1,25 +1,35 @@
 //! Keeps a large append from being sent again while it is still in transit.
 //!
-//! Raft repeats its probe of a follower after every heartbeat response. Heartbeats overtake appends, so on a slow link the copies
-//! would pile up faster than they leave. A repetition goes without its entries instead. It follows the original on the same stream,
-//! so the response to it also reveals an original that was lost, and raft's next attempt is sent in full.
+//! While raft probes a follower, it repeats the same append after every heartbeat response. Heartbeats overtake
+//! appends, so on a slow network link the copies would pile up faster than they are sent. A repeated append is
+//! therefore sent without its entries. The empty copy follows the original on the same stream, so the follower's
+//! response to it shows whether the original was lost. If it was, raft's next attempt is sent in full.
 
 use raft::eraftpb::{Message, MessageType};
 
-/// Size of an append from which repetitions are emptied, bytes. Smaller ones cost less than the additional round trip.
-const BYTES_MIN: usize = 512;
+/// Size from which a raft append message counts as large, measured in bytes of its log entries. If raft repeats a large
+/// append message before the follower has answered, the repeat is sent without its entries. A smaller message is
+/// repeated in full, because that costs less than an extra round trip.
+const LARGE_APPEND_BYTES_MIN: usize = 512;
 
-/// The last large append to one follower, as long as it has no response.
+/// Keeps the entries of a large `MsgAppend` from being sent to a follower twice. It remembers the last large
+/// `MsgAppend` that the follower has not answered yet. If raft repeats that message, the repeat is sent without its
+/// entries.
 #[derive(Debug, Default)]
-pub(super) struct RepeatedAppends {
-    /// Its term, and the index of the entry before its first.
+pub(super) struct RepeatedMsgAppendFilter {
+    /// Identifies the large append message that the follower has not answered yet. The pair holds the message's term
+    /// and the log index just before its first entry.
     unanswered: Option<(u64, u64)>,
 }
 
-impl RepeatedAppends {
-    /// Removes the entries of an outgoing `message` that repeats the unanswered append.
+impl RepeatedMsgAppendFilter {
+    /// Removes the log entries from the outgoing `message` if it is a repeat of a large `MsgAppend` that the follower
+    /// has not answered yet. The original message may still be in transit, so sending the entries again would waste
+    /// bandwidth.
     pub(super) fn filter(&mut self, message: &mut Message) {
-        if message.get_msg_type() != MessageType::MsgAppend || entry_bytes(message) < BYTES_MIN {
+        if message.get_msg_type() != MessageType::MsgAppend
+            || entry_bytes(message) < LARGE_APPEND_BYTES_MIN
+        {
             return;
         }
         let position = (message.term, message.index);
@@ -28,7 +38,8 @@ impl RepeatedAppends {
         }
     }
 
-    /// Takes note of a message from the follower.
+    /// Handles a `message` received from the follower. If it is the response to the large append message that this
+    /// filter remembers as unanswered, the filter forgets that append message.
     pub(super) fn received(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse {
             self.unanswered.take_if(|(_, index)| {
@@ -38,7 +49,7 @@ impl RepeatedAppends {
     }
 }
 
-/// Payload of the entries of `message`, bytes.
+/// Returns the payload size of the entries in `message`, in bytes.
 pub(super) fn entry_bytes(message: &Message) -> usize {
     message.entries.iter().map(|entry| entry.data.len()).sum()
 }
@@ -55,10 +66,10 @@ mod tests {
         message
     }
 
-    fn is_sent_in_full(appends: &mut RepeatedAppends, index: u64) -> bool {
+    fn is_sent_in_full(appends: &mut RepeatedMsgAppendFilter, index: u64) -> bool {
         let mut append = message(MessageType::MsgAppend, index, false);
         append.entries.push(Entry {
-            data: vec![0; BYTES_MIN].into(),
+            data: vec![0; LARGE_APPEND_BYTES_MIN].into(),
             ..Entry::default()
         });
         appends.filter(&mut append);
@@ -66,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_is_repeated_in_full_only_after_a_response_to_it() {
+    fn repeated_large_append_omits_its_entries_until_the_follower_responds() {
         for (index, reject, is_response) in [
             (7, false, true),
             (8, false, true),
@@ -74,7 +85,7 @@ mod tests {
             (6, false, false),
             (9, true, false),
         ] {
-            let mut appends = RepeatedAppends::default();
+            let mut appends = RepeatedMsgAppendFilter::default();
             assert!(is_sent_in_full(&mut appends, 7));
             assert!(!is_sent_in_full(&mut appends, 7));
             appends.received(&message(MessageType::MsgAppendResponse, index, reject));

@@ -1,25 +1,25 @@
-//! What other members ask of this one. Members of a cluster trust each other, but not the bytes that come in: whatever
-//! cannot be decoded, or is not meant for this member, ends here.
+//! The gRPC service for peers. Members of a cluster trust each other but still validate their input: anything that
+//! cannot be decoded, or is not addressed to this member, is rejected or dropped here.
 
-use super::lane::Lane;
+use super::lane::PeerConnectionKind;
 use super::timeouts::PeerTimeouts;
 use crate::config::{Config, REQUEST_BYTES_MAX};
-use crate::mail::{self, Call};
+use crate::message_hooks::{self, RaftMessageRpcId};
 use crate::metrics::MemberMetrics;
-use crate::node::View;
-use crate::node::conf_change::{Appended, conf_change};
-use crate::node::digests::Digests;
-use crate::node::event::{Event, Forwarded};
-use crate::node::handle::Common;
-use crate::node::versions::{check_readable, handshake, needed};
+use crate::node::ReadView;
+use crate::node::conf_change::{ProposalAppendOutcome, conf_change};
+use crate::node::digests::StateHashHistory;
+use crate::node::event::{EventLoopInput, ForwardedProposal};
+use crate::node::shared::SharedNodeState;
+use crate::node::versions::{check_readable, handshake, required_cluster_version};
 use crate::pb::gatehousepb::peer_server::{Peer, PeerServer};
 use crate::pb::gatehousepb::{
     DigestRequest, DigestResponse, ForwardRequest, ForwardResponse, MembersRequest,
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
-use crate::platform::{Sleep, Watched};
+use crate::platform::{SingleTimerSleep, WatchedValue};
 use crate::state::Version;
-use crate::wire::{entry, shown_member};
+use crate::wire::{entry, member_record_to_pb};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::Message;
@@ -29,36 +29,43 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
-/// Largest frame, bytes: the largest entry that any member may have let in, and beside it other messages, other entries of the
-/// same message, and their heads. This member's own limit is one for its clients: what is in the log, all have to take.
+/// Maximum size of an incoming frame (a batch of raft messages), in bytes. The limit leaves room for the largest log
+/// entry that any member can accept, and in addition for other entries, messages and headers.
+///
+/// The limit does not depend on the request size limit that is configured on this member. Another member may have a
+/// higher limit, and every member must accept every log entry.
 const FRAME_BYTES_MAX: usize = REQUEST_BYTES_MAX + (4 << 20);
 
-/// What a member hears that has been removed from the cluster.
-pub(in crate::node) const REMOVED: &str = "the sender has been removed from the cluster";
+/// Error message returned to a member that has been removed from the cluster. The removed member recognises its removal
+/// by this exact text.
+pub(in crate::node) const SENDER_REMOVED_MESSAGE: &str =
+    "the sender has been removed from the cluster";
 
-/// How a refusal begins for who takes itself for a member of another cluster.
-pub(in crate::node) const ANOTHER_CLUSTER: &str = "cluster ID mismatch";
+/// Prefix of the error message returned to a member of a different cluster.
+pub(in crate::node) const CLUSTER_ID_MISMATCH: &str = "cluster ID mismatch";
 
-/// What a member is told that takes itself for one of cluster `got`, by one of `want`.
-pub(in crate::node) fn another_cluster(got: u64, want: u64) -> String {
+/// Returns the error message with which a member rejects a peer from another cluster. `want` is the id of the member's
+/// own cluster, and `got` is the cluster id that the peer sent.
+pub(in crate::node) fn cluster_mismatch_message(got: u64, want: u64) -> String {
     format!(
-        "{ANOTHER_CLUSTER}: got {got:x}, want {want:x}; who joins a running cluster starts with \
-         --initial-cluster-state existing, on an empty data directory"
+        "{CLUSTER_ID_MISMATCH}: got {got:x}, want {want:x}; to join a running cluster, start with \
+         --initial-cluster-state existing and an empty data directory"
     )
 }
 
-/// The service's side of the `Peer` protocol; clones share the member.
+/// The gRPC service that handles requests from the other members of the cluster. All clones of it belong to the same
+/// member.
 #[derive(Clone)]
 pub struct PeerService {
-    member: Arc<Member>,
+    member: Arc<PeerServiceInner>,
 }
 
-struct Member {
+struct PeerServiceInner {
     cluster_id: u64,
     member_id: u64,
-    view: Watched<Arc<View>>,
-    digests: Arc<Digests>,
-    events: mpsc::Sender<Event>,
+    view: WatchedValue<Arc<ReadView>>,
+    digests: Arc<StateHashHistory>,
+    events: mpsc::Sender<EventLoopInput>,
     metrics: Arc<MemberMetrics>,
     version: Version,
     timeouts: PeerTimeouts,
@@ -67,12 +74,12 @@ struct Member {
 impl PeerService {
     pub(in crate::node) fn new(
         config: &Config,
-        view: Watched<Arc<View>>,
-        common: &Common,
-        events: mpsc::Sender<Event>,
+        view: WatchedValue<Arc<ReadView>>,
+        common: &SharedNodeState,
+        events: mpsc::Sender<EventLoopInput>,
     ) -> PeerService {
         PeerService {
-            member: Arc::new(Member {
+            member: Arc::new(PeerServiceInner {
                 cluster_id: config.cluster_id,
                 member_id: config.member_id,
                 view,
@@ -85,7 +92,7 @@ impl PeerService {
         }
     }
 
-    /// The gRPC service, with the limit on a frame's size.
+    /// Returns the gRPC server for this service, with the frame size limit applied.
     pub fn into_server(self) -> PeerServer<PeerService> {
         PeerServer::new(self).max_decoding_message_size(FRAME_BYTES_MAX)
     }
@@ -101,22 +108,22 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let member = Arc::clone(&self.member);
         member.check_version(request.metadata())?;
-        let lane = Lane::of_stream(request.metadata());
+        let lane = PeerConnectionKind::of_stream(request.metadata());
         let mut frames = request.into_inner();
-        // Dropping the sender ends the answer stream.
-        let (answer, answers) = mpsc::channel(1);
+        // Dropping the sender ends the response stream.
+        let (response_sender, responses) = mpsc::channel(1);
         tokio::spawn(async move {
-            let ended = tokio::select! {
+            let result = tokio::select! {
                 biased;
-                ended = member.receive(&mut frames, lane.unwrap_or(Lane::Main)) => ended,
-                () = member.signal_progress(&answer), if lane.is_some() => Ok(()),
+                result = member.receive(&mut frames, lane.unwrap_or(PeerConnectionKind::Main)) => result,
+                () = member.send_keepalive_frames(&response_sender), if lane.is_some() => Ok(()),
             };
-            if let Err(reason) = ended {
-                let _ = answer.send(Err(reason)).await;
+            if let Err(reason) = result {
+                let _ = response_sender.send(Err(reason)).await;
             }
         });
-        let mut response = Response::new(ReceiverStream::new(answers));
-        handshake::introduce(self.member.version, response.metadata_mut());
+        let mut response = Response::new(ReceiverStream::new(responses));
+        handshake::attach_version(self.member.version, response.metadata_mut());
         Ok(response)
     }
 
@@ -134,19 +141,19 @@ impl Peer for PeerService {
         let mut accepted = Vec::with_capacity(entries.len());
         for entry in entries {
             let (answer, outcome) = oneshot::channel();
-            forwarded.push(self.member.proposal(term, entry, answer)?);
+            forwarded.push(self.member.validate_proposal(term, entry, answer)?);
             accepted.push(outcome);
         }
-        let event = Event::Forwarded(forwarded);
-        let is_taken = self.member.events.try_send(event).is_ok();
+        let event = EventLoopInput::Forwarded(forwarded);
+        let is_queued = self.member.events.try_send(event).is_ok();
         let mut entries = Vec::with_capacity(accepted.len());
         for outcome in accepted {
-            let appended = if is_taken {
+            let appended = if is_queued {
                 let stopping = |_| Status::unavailable("the member is stopping");
-                // A member that stops now may have appended it.
+                // Do not report a definite rejection: a stopping member may already have appended the entry.
                 outcome.await.map_err(stopping)?
             } else {
-                Appended::No
+                ProposalAppendOutcome::Dropped
             };
             entries.push(appended.into());
         }
@@ -160,15 +167,15 @@ impl Peer for PeerService {
         let part = request.into_inner();
         self.member.check_cluster(part.cluster_id)?;
         self.member.check_sender(part.sender)?;
-        if let Some(sender) = self.member.metrics.peers.known(part.sender) {
+        if let Some(sender) = self.member.metrics.peers.get(part.sender) {
             sender
                 .received
                 .add(prost::Message::encoded_len(&part) as u64);
         }
-        let call = Call::Snapshot(part.snapshot_id);
+        let call = RaftMessageRpcId::Snapshot(part.snapshot_id);
         let (answer, progress) = oneshot::channel();
-        let event = Event::SnapshotPart { part, answer };
-        // The sender comes again.
+        let event = EventLoopInput::SnapshotPart { part, answer };
+        // If the queue is full, the sender retries.
         let sent = self.member.events.try_send(event);
         sent.map_err(|_| Status::unavailable("the member is busy or stopping"))?;
         let progress = progress
@@ -191,7 +198,7 @@ impl Peer for PeerService {
         Ok(Response::new(MembersResponse {
             cluster_id: self.member.cluster_id,
             members: members
-                .map(|(id, member)| shown_member(id, member))
+                .map(|(id, member)| member_record_to_pb(id, member))
                 .collect(),
         }))
     }
@@ -203,7 +210,7 @@ impl Peer for PeerService {
         let DigestRequest { cluster_id, index } = request.into_inner();
         self.member.check_cluster(cluster_id)?;
         let view = &self.member.view;
-        // Whoever asks does not wait for long, and takes the call back.
+        // This wait needs no timeout: the caller has a deadline and cancels the RPC.
         let reached = view.wait_for(|view| view.applied_index() >= index).await;
         reached.ok_or_else(|| Status::unavailable("the member is stopping"))?;
         let digest = self.member.digests.at(index);
@@ -214,14 +221,14 @@ impl Peer for PeerService {
     }
 }
 
-impl Member {
-    /// A proposal of another member, if it is one that can be applied.
-    fn proposal(
+impl PeerServiceInner {
+    /// Validates a proposal that a peer has forwarded. Rejects an entry that this member cannot decode.
+    fn validate_proposal(
         &self,
         term: u64,
         entry: Bytes,
-        answer: oneshot::Sender<Appended>,
-    ) -> Result<Forwarded, Status> {
+        answer: oneshot::Sender<ProposalAppendOutcome>,
+    ) -> Result<ForwardedProposal, Status> {
         // An entry that cannot be decoded would stop every member once it is committed.
         let command = entry::decode(&entry);
         let command = command.and_then(|command| {
@@ -229,11 +236,11 @@ impl Member {
             Ok(command)
         });
         let command = command.map_err(|cause| Status::invalid_argument(cause.to_string()))?;
-        Call::Proposal(command.request_id).arrived(self.member_id);
-        Ok(Forwarded {
+        RaftMessageRpcId::Proposal(command.request_id).arrived(self.member_id);
+        Ok(ForwardedProposal {
             term,
             is_conf_change: conf_change(&command.op).is_some(),
-            needs: needed(&self.view.get().state, &command, &entry),
+            required_version: required_cluster_version(&self.view.get().state, &command, &entry),
             entry,
             answer,
         })
@@ -243,84 +250,101 @@ impl Member {
         if cluster_id == self.cluster_id {
             return Ok(());
         }
-        let refusal = another_cluster(cluster_id, self.cluster_id);
-        Err(Status::failed_precondition(refusal))
+        let message = cluster_mismatch_message(cluster_id, self.cluster_id);
+        Err(Status::failed_precondition(message))
     }
 
-    /// Refuses whoever would not understand what the log may hold by now.
+    /// Rejects a peer whose version is older than the cluster version.
     fn check_version(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let cluster = self.view.get().state.version();
         handshake::admit(handshake::version_of(metadata), cluster)
     }
 
-    /// A sender may belong to the cluster before this member knows; one that has been removed never does again.
+    /// Returns an error if `id`, the member id of a message's sender, is this member's own id or the id of a removed
+    /// member. An unknown id is allowed, because this member may not yet have applied the log entry that added the
+    /// sender.
     fn check_sender(&self, id: u64) -> Result<(), Status> {
         if id == self.member_id {
-            return Err(Status::failed_precondition("the sender is no other member"));
+            return Err(Status::failed_precondition(
+                "the sender has the same member id as the receiver",
+            ));
         }
         if self.view.get().state.is_removed(id) {
-            return Err(Status::failed_precondition(REMOVED));
+            return Err(Status::failed_precondition(SENDER_REMOVED_MESSAGE));
         }
         Ok(())
     }
 
-    /// Lets the event loop know where a sender is reached that is not known here.
-    fn meet(&self, id: u64, url: &str) {
+    /// Tells the event loop the `url` of the sender `id`, if that sender is not in this member's list of cluster
+    /// members. The event loop needs the URL to answer the sender's messages.
+    fn report_unknown_peer(&self, id: u64, url: &str) {
         if !url.is_empty() && self.view.get().state.member(id).is_none() {
             let url = url.to_owned();
-            // It comes again with the next frame.
-            let _ = self.events.try_send(Event::Met { id, url });
+            // If the queue is full, the next frame repeats the URL.
+            let _ = self
+                .events
+                .try_send(EventLoopInput::PeerDiscovered { id, url });
         }
     }
 
-    /// Sends empty frames until the sender of a stream has gone. Its pings wait behind its own data, so during a long transfer it
-    /// would receive nothing else.
-    async fn signal_progress(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
+    /// Sends empty frames to the peer as keepalives, until the peer disconnects. Without these frames, the peer would
+    /// receive nothing while it sends a large amount of data. Its own HTTP/2 pings do not help, because they wait in
+    /// the queue behind that data.
+    async fn send_keepalive_frames(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
         while !answer.is_closed() {
-            Sleep::new(self.timeouts.progress_interval()).await;
-            // If the last frame is still queued, that one serves the purpose.
+            SingleTimerSleep::new(self.timeouts.keepalive_frame_interval()).await;
+            // If the previous frame is still queued, no new one is needed.
             let _ = answer.try_send(Ok(RaftFrame::default()));
         }
-        // Frames that have arrived may still be unread.
+        // Never return, because received frames may still be unread.
         std::future::pending().await
     }
 
-    /// Takes frames until the sender ends the stream.
-    async fn receive(&self, frames: &mut Streaming<RaftFrame>, lane: Lane) -> Result<(), Status> {
+    /// Passes the raft messages that arrive on the stream `frames` to the event loop, until the peer ends the stream.
+    /// Each frame is a batch of raft messages.
+    async fn receive(
+        &self,
+        frames: &mut Streaming<RaftFrame>,
+        lane: PeerConnectionKind,
+    ) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {
             self.check_cluster(frame.cluster_id)?;
             self.check_sender(frame.sender)?;
-            self.meet(frame.sender, &frame.sender_url);
-            // A stream is one member's.
-            sender = sender.or_else(|| self.metrics.peers.known(frame.sender));
+            self.report_unknown_peer(frame.sender, &frame.sender_url);
+            // All frames of a stream come from the same member.
+            sender = sender.or_else(|| self.metrics.peers.get(frame.sender));
             if let Some(sender) = &sender {
                 let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
                 sender.received.add(bytes as u64);
             }
             let mut messages = Vec::with_capacity(frame.messages.len());
             for bytes in &frame.messages {
-                messages.extend(self.accept(bytes, frame.sender)?);
+                messages.extend(self.decode_message(bytes, frame.sender)?);
             }
-            let taken = self.events.try_send(Event::Messages(messages));
+            let queued = self.events.try_send(EventLoopInput::Messages(messages));
             stream
                 .get_or_insert_with(|| {
-                    mail::Stream::newest(frame.sender, self.member_id, lane as u8)
+                    message_hooks::TrackedRaftMessageStream::newest(
+                        frame.sender,
+                        self.member_id,
+                        lane as u8,
+                    )
                 })
-                .take(frame.messages.len(), taken.is_ok());
-            if let Err(mpsc::error::TrySendError::Closed(_)) = taken {
+                .record_received(frame.messages.len(), queued.is_ok());
+            if let Err(mpsc::error::TrySendError::Closed(_)) = queued {
                 return Err(Status::unavailable("the member is stopping"));
             }
-            // A full queue loses the frame, as a network might: raft sends again.
+            // A full queue drops the frame, as a network might. Raft retransmits.
         }
         Ok(())
     }
 
-    /// The message, unless it is not for this member.
-    fn accept(&self, bytes: &Bytes, sender: u64) -> Result<Option<Message>, Status> {
+    /// Decodes a raft message. Returns `None` if it is not from `sender` or not addressed to this member.
+    fn decode_message(&self, bytes: &Bytes, sender: u64) -> Result<Option<Message>, Status> {
         let message = Message::parse_from_carllerche_bytes(bytes)
             .map_err(|_| Status::invalid_argument("a raft message cannot be decoded"))?;
-        let is_meant = message.to == self.member_id && message.from == sender;
-        Ok(is_meant.then_some(message))
+        let is_addressed_correctly = message.to == self.member_id && message.from == sender;
+        Ok(is_addressed_correctly.then_some(message))
     }
 }

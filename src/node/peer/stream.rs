@@ -1,12 +1,12 @@
-//! The task that sends raft messages to one member over one stream, and opens the stream again when it breaks.
+//! The task that sends raft messages to one peer over one stream, and reopens the stream when it breaks.
 
-use super::lane::Lane;
-use super::service::REMOVED;
+use super::connection_log::{PeerConnectionLogger, error_chain};
+use super::lane::PeerConnectionKind;
+use super::service::SENDER_REMOVED_MESSAGE;
 use super::timeouts::PeerTimeouts;
-use super::trouble::{Trouble, cause};
-use crate::mail::{self, Mark};
+use crate::message_hooks::{self, TrackedRaftMessageId};
 use crate::metrics::PeerMetrics;
-use crate::node::event::Event;
+use crate::node::event::EventLoopInput;
 use crate::node::versions::handshake;
 use crate::pb::gatehousepb::RaftFrame;
 use crate::pb::gatehousepb::peer_client::PeerClient;
@@ -23,83 +23,93 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-/// Messages put into one frame while their bytes stay below [`FRAME_BYTES_SOFT_MAX`].
+/// Maximum number of raft messages in one frame. A frame is a batch of raft messages that is sent to a peer as one gRPC
+/// message. The size of a frame is limited separately, by [`FRAME_BYTES_SOFT_MAX`].
 const FRAME_MESSAGES_MAX: usize = 256;
 
-/// A frame that has reached this size, bytes, takes no more messages. A single message may be larger.
+/// Soft limit on the size of a frame (a batch of raft messages), in bytes. Once a frame has reached this size, no
+/// further message is added to it. A frame can still be larger, because a single message may exceed the limit.
 pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
 
-/// Frames that wait for the connection. Few, so that a slow connection fills the mailbox, which notices.
+/// Maximum number of frames (batches of raft messages) that may wait to be written to the connection. The limit is
+/// small on purpose. On a slow connection, further messages then pile up in the send queue for the peer, and the member
+/// notices when that queue overflows.
 const FRAMES_WAITING_MAX: usize = 4;
 
-/// Shortest pause before a broken stream is opened again, and the most that chance adds to it.
+/// Minimum delay before a broken stream is reopened. With random jitter, the actual delay is up to twice as long.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
-/// Placeholder version of a member that is not connected.
+/// Special value that is stored in place of a peer's version while that peer is not connected.
 pub(super) const NO_VERSION: u32 = u32::MAX;
 
-/// The task of one connection.
-pub(super) struct PeerStream {
+/// State of the task that sends raft messages to one peer over one connection.
+pub(super) struct PeerStreamSender {
     pub(super) cluster_id: u64,
     pub(super) member_id: u64,
-    /// This member's peer URL, for a peer that does not know it yet.
+    /// This member's own peer URL. It is sent to the peer, so that the peer can answer even if it does not know this
+    /// member yet.
     pub(super) own_url: String,
     pub(super) peer_id: u64,
     pub(super) peer_name: String,
-    pub(super) lane: Lane,
+    pub(super) lane: PeerConnectionKind,
     pub(super) timeouts: PeerTimeouts,
     pub(super) channel: Channel,
-    pub(super) letters: mpsc::Receiver<(Message, Mark)>,
-    pub(super) events: mpsc::Sender<Event>,
+    pub(super) mailbox: mpsc::Receiver<(Message, TrackedRaftMessageId)>,
+    pub(super) events: mpsc::Sender<EventLoopInput>,
     pub(super) metrics: Arc<PeerMetrics>,
-    pub(super) stream: mail::Stream,
+    pub(super) stream: message_hooks::TrackedRaftMessageStream,
     pub(super) version: Version,
     pub(super) peer_version: Arc<AtomicU32>,
     pub(super) cluster_version: Arc<AtomicU32>,
 }
 
-impl PeerStream {
+impl PeerStreamSender {
     pub(super) async fn run(mut self) {
-        let mut trouble = Trouble::default();
-        // Heartbeats fall back to the main connection, so only that one decides whether the member is reachable.
-        let is_main = self.lane == Lane::Main;
+        let mut connection_log = PeerConnectionLogger::default();
+        // Heartbeats fall back to the main connection, so only the main connection decides whether the peer is
+        // reachable.
+        let is_main = self.lane == PeerConnectionKind::Main;
         loop {
             match self.open().await {
-                Ok((frames, answers)) => {
-                    self.stream = mail::Stream::open(self.member_id, self.peer_id, self.lane as u8);
+                Ok((frames, responses)) => {
+                    self.stream = message_hooks::TrackedRaftMessageStream::open(
+                        self.member_id,
+                        self.peer_id,
+                        self.lane as u8,
+                    );
                     if is_main {
-                        trouble.connected(&self.peer_name);
+                        connection_log.connected(&self.peer_name);
                         self.metrics.set_connected(true);
                     }
-                    let ended = self.pump(frames, answers).await;
+                    let ended = self.send_queued_messages(frames, responses).await;
                     self.peer_version.store(NO_VERSION, Ordering::Relaxed);
                     if is_main {
                         self.metrics.set_connected(false);
                     }
                     match ended {
-                        Some(Some(reason)) if reason.message() == REMOVED => {
+                        Some(Some(reason)) if reason.message() == SENDER_REMOVED_MESSAGE => {
                             // Fails only when the member has stopped.
-                            let _ = self.events.send(Event::Removed).await;
+                            let _ = self.events.send(EventLoopInput::Removed).await;
                             return;
                         }
-                        Some(end) if is_main => trouble.ended(&self.peer_name, end.as_ref()),
+                        Some(end) if is_main => connection_log.ended(&self.peer_name, end.as_ref()),
                         Some(_) => {}
                         None => return,
                     }
                 }
-                Err(reason) if is_main => trouble.away(&self.peer_name, reason),
+                Err(reason) if is_main => connection_log.unreachable(&self.peer_name, reason),
                 Err(_) => {}
             }
             // Raft stops streaming to a member it cannot reach, and probes it instead.
-            let unreachable = Event::Unreachable(self.peer_id);
+            let unreachable = EventLoopInput::Unreachable(self.peer_id);
             if is_main && self.events.send(unreachable).await.is_err() {
                 return;
             }
             let jitter = random_u64() % u64::try_from(REOPEN_PAUSE.as_millis()).unwrap_or(u64::MAX);
             tokio::time::sleep(REOPEN_PAUSE + Duration::from_millis(jitter)).await;
-            // What waited is stale by now: raft sends again what still matters.
+            // The queued messages are stale by now. Raft resends those that still matter.
             loop {
-                match self.letters.try_recv() {
+                match self.mailbox.try_recv() {
                     Ok(_) => self.metrics.lost.add(1),
                     Err(TryRecvError::Empty) => break,
                     Err(TryRecvError::Disconnected) => return,
@@ -108,12 +118,12 @@ impl PeerStream {
         }
     }
 
-    /// A stream to the peer, or why there is none.
+    /// Opens a stream to the peer. On failure, returns a description of the cause.
     async fn open(&self) -> Result<(mpsc::Sender<RaftFrame>, Streaming<RaftFrame>), String> {
         let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
         let mut client = PeerClient::new(self.channel.clone());
         let mut request = Request::new(ReceiverStream::new(outgoing));
-        handshake::introduce(self.version, request.metadata_mut());
+        handshake::attach_version(self.version, request.metadata_mut());
         if self.timeouts.counts_progress {
             self.lane.announce(request.metadata_mut());
         }
@@ -122,39 +132,43 @@ impl PeerStream {
             Ok(Ok(response)) => {
                 let version = handshake::version_of(response.metadata());
                 let cluster = Version::from_number(self.cluster_version.load(Ordering::Relaxed));
-                handshake::admit(version, cluster).map_err(|refusal| cause(&refusal))?;
+                handshake::admit(version, cluster).map_err(|rejection| error_chain(&rejection))?;
                 self.peer_version.store(version.number(), Ordering::Relaxed);
                 Ok((frames, response.into_inner()))
             }
             Ok(Err(status)) => {
-                if let Some(cluster) = handshake::too_high(self.version, &status) {
+                if let Some(cluster) = handshake::cluster_version_in_error(self.version, &status) {
                     // Fails only when the member has stopped.
-                    let _ = self.events.send(Event::Outdated(cluster)).await;
+                    let _ = self.events.send(EventLoopInput::Outdated(cluster)).await;
                 }
-                Err(cause(&status))
+                Err(error_chain(&status))
             }
-            Err(_) => Err("no answer in time".to_owned()),
+            Err(_) => Err("timed out opening the stream".to_owned()),
         }
     }
 
-    /// Sends until the stream ends, and gives the reason if there is one; `None` if nobody sends any more.
-    async fn pump(
+    /// Sends the queued raft messages to the peer, until the stream ends or the send queue is closed. The result says
+    /// which of these happened:
+    /// - `None`: the send queue was closed.
+    /// - `Some(None)`: the stream ended without an error.
+    /// - `Some(Some(status))`: the stream ended with the error `status`.
+    async fn send_queued_messages(
         &mut self,
         frames: mpsc::Sender<RaftFrame>,
-        mut answers: Streaming<RaftFrame>,
+        mut responses: Streaming<RaftFrame>,
     ) -> Option<Option<Status>> {
         loop {
             let first = tokio::select! {
                 biased;
-                end = end_of(&mut answers) => return Some(end),
-                first = self.letters.recv() => first?,
+                end = end_of(&mut responses) => return Some(end),
+                first = self.mailbox.recv() => first?,
             };
             let frame = self.frame(first);
             let messages = frame.messages.len();
             let bytes = frame.messages.iter().map(Bytes::len).sum::<usize>();
             let end = tokio::select! {
                 biased;
-                end = end_of(&mut answers) => Some(end),
+                end = end_of(&mut responses) => Some(end),
                 sent = frames.send(frame) => sent.is_err().then_some(None),
             };
             if end.is_some() {
@@ -165,16 +179,17 @@ impl PeerStream {
         }
     }
 
-    /// One frame of all that waits, within the limits.
-    fn frame(&mut self, (first, mark): (Message, Mark)) -> RaftFrame {
-        self.stream.put(mark);
+    /// Builds one frame, which is a batch of raft messages. The frame starts with the message `first`. Further messages
+    /// are taken from the send queue until the queue is empty or the frame is full.
+    fn frame(&mut self, (first, message_id): (Message, TrackedRaftMessageId)) -> RaftFrame {
+        self.stream.record_sent(message_id);
         let mut messages = vec![encode(&first)];
         let mut bytes = messages[0].len();
         while messages.len() < FRAME_MESSAGES_MAX
             && bytes < FRAME_BYTES_SOFT_MAX
-            && let Ok((next, mark)) = self.letters.try_recv()
+            && let Ok((next, message_id)) = self.mailbox.try_recv()
         {
-            self.stream.put(mark);
+            self.stream.record_sent(message_id);
             let message = encode(&next);
             bytes += message.len();
             messages.push(message);
@@ -188,10 +203,11 @@ impl PeerStream {
     }
 }
 
-/// Waits for the end of a response stream, and returns its error. Its frames are empty and only keep the connection alive.
-async fn end_of(answers: &mut Streaming<RaftFrame>) -> Option<Status> {
+/// Waits for the end of a response stream and returns its error, if any. The frames on that stream are only keepalives
+/// and are ignored.
+async fn end_of(responses: &mut Streaming<RaftFrame>) -> Option<Status> {
     loop {
-        match answers.message().await {
+        match responses.message().await {
             Ok(Some(_)) => {}
             end => return end.err(),
         }
@@ -201,6 +217,6 @@ async fn end_of(answers: &mut Streaming<RaftFrame>) -> Option<Status> {
 pub(super) fn encode(message: &Message) -> Bytes {
     message
         .write_to_bytes()
-        .expect("a message is smaller than protobuf's 2 GiB, and a Vec takes it all")
+        .expect("a raft message is below protobuf's 2 GiB limit, and writing to a Vec cannot fail")
         .into()
 }

@@ -1,45 +1,53 @@
-//! Timeouts and flow control of connections between members. The election timeout is the operator's statement of how slow the
-//! network is, so every timeout grows with it. Transfers have no time limit: they go on for as long as bytes arrive.
+//! Timeouts and flow control of peer connections. The election timeout expresses how slow the operator expects the
+//! network to be, so every timeout scales with it. Transfers have no time limit and continue for as long as bytes
+//! arrive.
 
 use crate::config::Config;
 use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ChannelOptions, ClientTls, Keepalive, ServeOptions};
 use std::time::Duration;
 
-/// Pings on connections between members, from both ends, for election timeouts of up to a second; longer ones stretch both times.
-/// A partition is silent, and without pings a connection needs seven seconds to recover from it.
+/// Keepalive settings for both ends of a connection between peers. These values are used if the election timeout is at
+/// most one second. For a longer election timeout, the values are scaled up.
+///
+/// Keepalive pings are needed because a network partition causes no error on the connection. Without pings, a
+/// connection takes seven seconds to recover from a partition.
 pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_secs(1),
 };
 
-/// Lower limit of the timeouts for connecting and for a first response.
+/// Smallest value of two timeouts for peer connections. One is the timeout for establishing a connection. The other is
+/// the timeout for receiving the first response on a new connection.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-/// HTTP/2 window of one call, bytes: enough for 160 MB/s at a round trip of 100 ms.
+/// Size of the HTTP/2 flow-control window for one call between peers, in bytes. It allows a throughput of 160 MB/s when
+/// the round-trip time is 100 ms.
 const WINDOW_BYTES: u32 = 16 << 20;
 
-/// Lower limit of [`PeerTimeouts::election_ticks`].
+/// Smallest value that [`PeerTimeouts::election_ticks`] can have. A shorter election timeout is raised to this number
+/// of raft ticks.
 const ELECTION_TICKS_MIN: u32 = 10;
 
-/// Timeouts between members.
+/// Timeouts of peer connections, derived from the election timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerTimeouts {
     /// Time limit for the TCP and TLS handshakes together.
     connect: Duration,
-    /// Time limit for connecting and the first response on the new connection.
+    /// Total time limit for connecting to a peer and receiving the first response on the new connection.
     pub(in crate::node) first_response: Duration,
-    /// The election timeout in ticks, and at least ten.
+    /// The raft election timeout in ticks. If the configured timeout is shorter than ten ticks, this value is ten.
     pub(in crate::node) election_ticks: u32,
-    /// Whether a connection lives for as long as bytes arrive. Only a planted bug switches it off.
+    /// Whether keepalive counts progress, that is, any received data, as proof that a connection is alive, even if the
+    /// acknowledgement of a ping is late. The value is always true, unless the simulator has switched on a planted bug.
     pub(in crate::node) counts_progress: bool,
     keepalive: Keepalive,
 }
 
 impl PeerTimeouts {
     pub(crate) fn new(config: &Config) -> PeerTimeouts {
-        let is_fixed = planted(Bug::FixedPeerTimeouts);
-        let election = if is_fixed {
+        let planted_fixed_timeouts = planted(Bug::FixedPeerTimeouts);
+        let election = if planted_fixed_timeouts {
             Duration::ZERO
         } else {
             config.election
@@ -49,7 +57,7 @@ impl PeerTimeouts {
             connect: TIMEOUT_MIN.max(2 * election),
             first_response: TIMEOUT_MIN.max(3 * election),
             election_ticks: ELECTION_TICKS_MIN.max(u32::try_from(ticks).unwrap_or(u32::MAX)),
-            counts_progress: !is_fixed,
+            counts_progress: !planted_fixed_timeouts,
             keepalive: Keepalive {
                 interval: PEER_KEEPALIVE.interval.max(election / 2),
                 timeout: PEER_KEEPALIVE.timeout.max(election),
@@ -57,12 +65,13 @@ impl PeerTimeouts {
         }
     }
 
-    /// Interval at which the receiver of a stream signals that it is alive. It is shorter than that of pings, which it replaces.
-    pub(in crate::node) fn progress_interval(self) -> Duration {
+    /// Returns the interval at which the member that receives a stream of raft messages sends empty frames back as
+    /// keepalives. These frames replace HTTP/2 pings, so the interval is shorter than the ping interval.
+    pub(in crate::node) fn keepalive_frame_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }
 
-    /// A channel to the member at `addresses`, of which there is at least one.
+    /// Returns a gRPC channel to the peer that can be reached at `addresses`. The list of addresses must not be empty.
     pub(in crate::node) fn channel(
         self,
         addresses: Vec<String>,
@@ -72,10 +81,11 @@ impl PeerTimeouts {
             connect_timeout: self.connect,
             keepalive: Some(self.keepalive),
         };
-        Channel::with_progress(addresses, options, self.counts_progress, tls)
+        Channel::with_keepalive_mode(addresses, options, self.counts_progress, tls)
     }
 
-    /// Options of a peer listener, without TLS.
+    /// Returns the server options for a listener that accepts connections from peers. The returned options contain no
+    /// TLS configuration.
     pub(crate) fn serve_options(self) -> ServeOptions {
         let default = ServeOptions::default();
         ServeOptions {

@@ -1,15 +1,16 @@
-//! Proposals that wait to be applied here.
+//! Tracks this member's proposals until they are applied here.
 //!
-//! The answer to a proposal is always this member's own apply of its request id. What was sent in term T is appended in
-//! term T or never, so what has not been applied when the first entry of a later term is applied never will be: then, and
-//! after a definite refusal, it is safe to send it again. A sent proposal whose fate is unknown is left alone.
+//! A proposal is answered when this member applies the log entry with its request id. A proposal sent in term T is
+//! appended in term T or never. So if it has not been applied when the first entry of a later term is applied, it never
+//! will be. A proposal may be resent only at that point, or after the leader has definitely not appended it. A sent
+//! proposal whose outcome is unknown is not resent.
 
-pub(in crate::node) mod errand;
-pub(in crate::node) mod stage;
+pub(in crate::node) mod internal;
+pub(in crate::node) mod send_state;
 
-use crate::node::conf_change::Hindrance;
-use crate::node::proposal::stage::Stage;
-use crate::state::{ApplyError, Response, Version};
+use crate::node::conf_change::ProposalRejection;
+use crate::node::proposal::send_state::ProposalSendState;
+use crate::state::{ApplyError, ApplyResponse, Version};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,14 +18,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// Request ids that no member and no restart repeats: each member counts from a random number of 64 bits, drawn at its
-/// start.
+/// Generates request ids that are unique across members and restarts. Each member counts up from a random 64-bit number
+/// chosen at startup.
 #[derive(Debug)]
-pub(in crate::node) struct RequestIds(AtomicU64);
+pub(in crate::node) struct RequestIdGenerator(AtomicU64);
 
-impl RequestIds {
-    pub(in crate::node) fn from(boot_nonce: u64) -> RequestIds {
-        RequestIds(AtomicU64::new(boot_nonce))
+impl RequestIdGenerator {
+    pub(in crate::node) fn from(boot_nonce: u64) -> RequestIdGenerator {
+        RequestIdGenerator(AtomicU64::new(boot_nonce))
     }
 
     pub(in crate::node) fn next(&self) -> u64 {
@@ -32,88 +33,92 @@ impl RequestIds {
     }
 }
 
-/// What became of a proposal.
+/// Log position and result of an applied proposal.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Outcome {
-    /// Where it stands in the log.
+pub struct ProposalOutcome {
+    /// Log index of the entry.
     pub index: u64,
     /// The entry's term.
     pub term: u64,
-    /// Key-value revision after it.
+    /// Revision of the key-value store after this log entry has been applied.
     pub revision: i64,
-    /// The answer.
-    pub result: Result<Response, ApplyError>,
+    /// Response of the state machine, or the error with which the state machine rejected the entry.
+    pub result: Result<ApplyResponse, ApplyError>,
 }
 
-/// What whoever proposed is told.
-pub(in crate::node) type Answer = Result<Outcome, Hindrance>;
+/// The reply that the caller of a proposal receives. It is the outcome of applying the proposal's log entry, or the
+/// reason why the proposal was not appended to the log.
+pub(in crate::node) type ProposalReply = Result<ProposalOutcome, ProposalRejection>;
 
-/// A proposal of a call, or of the member itself, as it arrives at the event loop.
+/// A proposal in the form in which it is submitted to the event loop. It comes either from a client's call or from the
+/// member itself.
 pub(in crate::node) struct Proposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
-    /// Whether raft must know what it asks for.
+    /// Whether the entry is a raft configuration change.
     pub(in crate::node) is_conf_change: bool,
-    /// The version that the cluster must have for it.
-    pub(in crate::node) needs: Version,
-    /// When the caller gives up.
+    /// Lowest cluster version at which this log entry may be appended to the log.
+    pub(in crate::node) required_version: Version,
+    /// Time at which the caller stops waiting.
     pub(in crate::node) deadline: Instant,
-    pub(in crate::node) stage: Arc<Stage>,
-    pub(in crate::node) answer: oneshot::Sender<Answer>,
+    pub(in crate::node) stage: Arc<ProposalSendState>,
+    pub(in crate::node) answer: oneshot::Sender<ProposalReply>,
 }
 
-/// A proposal on its way to the leader.
-pub(in crate::node) struct Outgoing {
+/// A proposal that is ready to be sent. A leader appends it to its own log, and a follower forwards it to the leader.
+pub(in crate::node) struct OutgoingProposal {
     pub(in crate::node) request_id: u64,
     pub(in crate::node) entry: Bytes,
     pub(in crate::node) is_conf_change: bool,
-    pub(in crate::node) needs: Version,
+    pub(in crate::node) required_version: Version,
     pub(in crate::node) deadline: Instant,
 }
 
-struct Waiting {
+struct UnansweredProposal {
     proposal: Proposal,
-    /// The term in which it was sent, while it may still be applied.
+    /// Term in which the proposal was sent to a leader. It is `None` if the proposal has not been sent yet. It is reset
+    /// to `None` once it is certain that the copy that was sent will never be applied.
     sent_in: Option<u64>,
 }
 
-/// Every proposal of this member that has not been answered.
+/// Tracks all proposals that this member has made and whose callers are still waiting for the outcome.
 #[derive(Default)]
-pub(in crate::node) struct Proposals {
-    waiting: BTreeMap<u64, Waiting>,
-    /// To be sent as soon as there is a leader.
+pub(in crate::node) struct ProposalTracker {
+    waiting: BTreeMap<u64, UnansweredProposal>,
+    /// Request ids of the proposals to send as soon as there is a leader.
     unsent: VecDeque<u64>,
-    /// To be sent again, but not at once: whoever refused would refuse again.
-    refused: Vec<u64>,
+    /// Request ids of the proposals that the leader dropped without appending them. They are resent later, because an
+    /// immediate retry would be dropped too.
+    dropped: Vec<u64>,
 }
 
-impl Proposals {
+impl ProposalTracker {
     pub(in crate::node) fn add(&mut self, proposal: Proposal) {
         self.unsent.push_back(proposal.request_id);
         self.waiting.insert(
             proposal.request_id,
-            Waiting {
+            UnansweredProposal {
                 proposal,
                 sent_in: None,
             },
         );
     }
 
-    /// Everything that is to be sent, which now counts as sent in `term`.
-    pub(in crate::node) fn send(&mut self, term: u64) -> Vec<Outgoing> {
+    /// Returns all unsent proposals and marks them as sent in `term`.
+    pub(in crate::node) fn send(&mut self, term: u64) -> Vec<OutgoingProposal> {
         let mut outgoing = Vec::with_capacity(self.unsent.len());
         for request_id in self.unsent.drain(..) {
             let Some(waiting) = self.waiting.get_mut(&request_id) else {
                 continue;
             };
-            if waiting.proposal.stage.send() {
+            if waiting.proposal.stage.try_mark_sent() {
                 waiting.sent_in = Some(term);
                 let proposal = &waiting.proposal;
-                outgoing.push(Outgoing {
+                outgoing.push(OutgoingProposal {
                     request_id,
                     entry: proposal.entry.clone(),
                     is_conf_change: proposal.is_conf_change,
-                    needs: proposal.needs,
+                    required_version: proposal.required_version,
                     deadline: proposal.deadline,
                 });
             } else {
@@ -123,64 +128,73 @@ impl Proposals {
         outgoing
     }
 
-    /// Takes note that what was sent in `term` was certainly not appended.
-    pub(in crate::node) fn refused(&mut self, request_id: u64, term: u64) {
-        // A refusal of an earlier term says nothing about what has been sent since.
+    /// Records that a proposal sent in `term` was definitely not appended, so that it can be retried.
+    pub(in crate::node) fn mark_dropped(&mut self, request_id: u64, term: u64) {
+        // A rejection from an earlier term does not apply to a copy that was sent later.
         if let Some(waiting) = self.waiting.get_mut(&request_id)
             && waiting.sent_in == Some(term)
         {
             waiting.sent_in = None;
-            waiting.proposal.stage.give_back();
-            self.refused.push(request_id);
+            waiting.proposal.stage.mark_retryable();
+            self.dropped.push(request_id);
         }
     }
 
-    /// Takes note that something speaks against what was sent, which was not appended: its caller decides what to do.
-    pub(in crate::node) fn hindered(&mut self, request_id: u64, hindrance: Hindrance) {
+    /// Fails a proposal that the leader has refused to append to the log. The proposal's caller receives `rejection` as
+    /// the reason, and the proposal is not retried.
+    pub(in crate::node) fn reject(&mut self, request_id: u64, rejection: ProposalRejection) {
         if let Some(waiting) = self.waiting.remove(&request_id) {
-            // A caller whose time is over has gone.
-            let _ = waiting.proposal.answer.send(Err(hindrance));
+            // The caller may have timed out.
+            let _ = waiting.proposal.answer.send(Err(rejection));
         }
     }
 
-    /// The reason for the refusals may be gone: a new leader, or some time.
-    pub(in crate::node) fn try_refused_again(&mut self) {
-        self.unsent.extend(self.refused.drain(..));
+    /// Queues proposals to be sent again after the leader has dropped them without appending them. Called on every tick
+    /// and when the leader changes. The leader also calls it after applying entries.
+    pub(in crate::node) fn retry_dropped(&mut self) {
+        self.unsent.extend(self.dropped.drain(..));
     }
 
-    /// The first entry of `term` is being applied: what was sent in an earlier term and has not been applied never will be.
+    /// Queues for resending all pending proposals that were sent in a term before `term`. Called when this member
+    /// applies the first log entry of `term`. From that moment on, a proposal that was sent in an earlier term can no
+    /// longer be applied, so resending it cannot apply it twice.
     pub(in crate::node) fn term_began(&mut self, term: u64) {
         for (request_id, waiting) in &mut self.waiting {
             if waiting.sent_in.is_some_and(|sent_in| sent_in < term) {
                 waiting.sent_in = None;
-                waiting.proposal.stage.give_back();
+                waiting.proposal.stage.mark_retryable();
                 self.unsent.push_back(*request_id);
             }
         }
     }
 
-    /// The state has jumped over entries that nobody looked at: what was sent by then may stand among them, or after them,
-    /// or nowhere. Whoever waits for it is told that nobody knows.
-    pub(in crate::node) fn overtaken(&mut self) {
+    /// Fails all proposals that have already been sent to a leader. Called after this member has installed a snapshot,
+    /// which makes the outcome of those proposals unknown. The log entry of such a proposal may be included in the
+    /// snapshot, may follow the snapshot, or may have been lost.
+    pub(in crate::node) fn fail_sent_after_snapshot(&mut self) {
         self.waiting.retain(|_, waiting| {
             if waiting.sent_in.is_some() {
-                waiting.proposal.stage.overtake();
+                waiting.proposal.stage.mark_outcome_unknown();
             }
             waiting.sent_in.is_none()
         });
     }
 
-    /// Whether this member proposed the entry of this request id, and has not seen it applied.
+    /// Returns whether this member has proposed the request with id `request_id` and has not applied that request yet.
     pub(in crate::node) fn is_waiting(&self, request_id: u64) -> bool {
         self.waiting.contains_key(&request_id)
     }
 
-    /// Who waits for the entry of this request id, which has been applied.
-    pub(in crate::node) fn applied(&mut self, request_id: u64) -> Option<oneshot::Sender<Answer>> {
+    /// Records that the proposal with id `request_id` has been applied, and stops tracking it. Returns the channel on
+    /// which its caller waits for the reply, or `None` if no caller on this member is waiting for that proposal.
+    pub(in crate::node) fn applied(
+        &mut self,
+        request_id: u64,
+    ) -> Option<oneshot::Sender<ProposalReply>> {
         Some(self.waiting.remove(&request_id)?.proposal.answer)
     }
 
-    /// Forgets callers that have given up.
+    /// Removes the proposals whose callers have stopped waiting.
     pub(in crate::node) fn prune(&mut self) {
         self.waiting
             .retain(|_, waiting| !waiting.proposal.answer.is_closed());
@@ -191,11 +205,11 @@ impl Proposals {
 mod tests {
     use super::*;
 
-    fn add(proposals: &mut Proposals, request_id: u64) -> oneshot::Receiver<Answer> {
+    fn add(proposals: &mut ProposalTracker, request_id: u64) -> oneshot::Receiver<ProposalReply> {
         let (answer, outcome) = oneshot::channel();
         proposals.add(Proposal {
             is_conf_change: false,
-            needs: Version::OLDEST,
+            required_version: Version::OLDEST,
             request_id,
             entry: Bytes::new(),
             deadline: Instant::now(),
@@ -205,7 +219,7 @@ mod tests {
         outcome
     }
 
-    fn sent(proposals: &mut Proposals, term: u64) -> Vec<u64> {
+    fn sent(proposals: &mut ProposalTracker, term: u64) -> Vec<u64> {
         proposals
             .send(term)
             .into_iter()
@@ -214,18 +228,18 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_is_sent_once_in_a_term() {
-        let mut proposals = Proposals::default();
+    fn proposal_is_sent_only_once_per_term() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
-        proposals.try_refused_again();
+        proposals.retry_dropped();
         proposals.term_began(2);
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);
     }
 
     #[test]
-    fn a_later_term_sends_it_again() {
-        let mut proposals = Proposals::default();
+    fn proposal_is_resent_in_a_later_term() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
         proposals.term_began(3);
@@ -233,49 +247,49 @@ mod tests {
     }
 
     #[test]
-    fn a_late_refusal_does_not_send_it_twice_in_the_later_term() {
-        let mut proposals = Proposals::default();
+    fn late_rejection_from_an_old_term_does_not_cause_another_resend() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
         proposals.term_began(3);
         assert_eq!(sent(&mut proposals, 3), [7]);
-        proposals.refused(7, 2);
-        proposals.try_refused_again();
+        proposals.mark_dropped(7, 2);
+        proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 3), [0_u64; 0]);
     }
 
     #[test]
-    fn a_refused_proposal_waits_until_it_may_be_tried_again() {
-        let mut proposals = Proposals::default();
+    fn proposal_dropped_by_the_leader_is_not_resent_until_the_next_retry() {
+        let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
-        proposals.refused(7, 2);
+        proposals.mark_dropped(7, 2);
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);
-        proposals.try_refused_again();
+        proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 2), [7]);
     }
 
     #[test]
-    fn a_snapshot_ends_the_wait_for_what_was_sent_and_leaves_what_was_not() {
-        let mut proposals = Proposals::default();
+    fn installing_a_snapshot_fails_only_proposals_that_were_already_sent() {
+        let mut proposals = ProposalTracker::default();
         let mut sent_before = add(&mut proposals, 7);
         let _refused = add(&mut proposals, 8);
         assert_eq!(sent(&mut proposals, 2), [7, 8]);
-        proposals.refused(8, 2);
+        proposals.mark_dropped(8, 2);
         let _waiting = add(&mut proposals, 9);
-        proposals.overtaken();
+        proposals.fail_sent_after_snapshot();
         assert_eq!(
             sent_before.try_recv(),
             Err(oneshot::error::TryRecvError::Closed)
         );
         proposals.term_began(3);
-        proposals.try_refused_again();
+        proposals.retry_dropped();
         assert_eq!(sent(&mut proposals, 3), [9, 8]);
     }
 
     #[test]
-    fn a_caller_that_is_gone_is_forgotten() {
-        let mut proposals = Proposals::default();
+    fn proposal_is_removed_once_its_caller_stops_waiting() {
+        let mut proposals = ProposalTracker::default();
         drop(add(&mut proposals, 7));
         proposals.prune();
         assert_eq!(sent(&mut proposals, 2), [0_u64; 0]);

@@ -1,200 +1,205 @@
-//! A snapshot on its way in. Its parts are staged in the store as they come, each once, in order and checked; raft hears
-//! of it only when all of it is there, so that from raft's word to the install nothing is missing any more.
+//! Receives a snapshot in parts. Each part is verified and written to a staging area in the store, exactly once and in
+//! order. Raft gets the snapshot message only after the last part, so the data is complete when raft requests the
+//! install.
 
 use crate::pb::gatehousepb as pb;
 use crate::platform::blocking;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_from_pb};
-use crate::storage::{Storage, StorageError, Tables};
+use crate::storage::{Storage, StorageError, TransactionTables};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType, SnapshotMetadata};
 use std::time::Duration;
 
-/// Ticks after which what has been staged is given up, if no part has come meanwhile and its sender does not lead.
+/// Number of ticks after which a partly received snapshot is discarded if no further part has arrived. A snapshot from
+/// the current leader is not discarded for this reason.
 const IDLE_TICKS_MAX: u32 = 100;
 
-/// What this member is when a part comes.
+/// State of the receiving member at the time a snapshot part arrives.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct Standing {
-    /// Raft's term.
+pub(in crate::node) struct SnapshotReceiverState {
+    /// Current raft term.
     pub(in crate::node) term: u64,
-    /// Last applied index.
+    /// Index of the last log entry that the receiving member has applied.
     pub(in crate::node) applied: u64,
-    /// Whether raft waits for the install of an earlier one.
+    /// Whether raft has already accepted an earlier snapshot and is waiting for this member to install it.
     pub(in crate::node) installing: bool,
-    /// The member's clock.
+    /// Current time on the member's monotonic clock.
     pub(in crate::node) now: Duration,
 }
 
-/// What comes of a part.
+/// Result of receiving one snapshot part.
 #[derive(Debug, PartialEq)]
-pub(in crate::node) struct Taken {
-    /// For the sender.
+pub(in crate::node) struct SnapshotPartResult {
+    /// The response to send back to the member that sent the snapshot part.
     pub(in crate::node) progress: pb::SnapshotProgress,
-    /// For raft: all is there.
+    /// The `MsgSnapshot` to pass to raft. It is set once all parts have been received and stored.
     pub(in crate::node) complete: Option<Message>,
 }
 
-impl Taken {
-    fn next(next: u64) -> Taken {
+impl SnapshotPartResult {
+    fn next(next: u64) -> SnapshotPartResult {
         let progress = pb::SnapshotProgress {
             next,
             ..pb::SnapshotProgress::default()
         };
-        Taken {
+        SnapshotPartResult {
             progress,
             complete: None,
         }
     }
 
-    fn not_needed() -> Taken {
+    fn not_needed() -> SnapshotPartResult {
         let progress = pb::SnapshotProgress {
             complete: true,
             ..pb::SnapshotProgress::default()
         };
-        Taken {
+        SnapshotPartResult {
             progress,
             complete: None,
         }
     }
 
-    fn refused() -> Taken {
+    fn refused() -> SnapshotPartResult {
         let progress = pb::SnapshotProgress {
             refused: true,
             ..pb::SnapshotProgress::default()
         };
-        Taken {
+        SnapshotPartResult {
             progress,
             complete: None,
         }
     }
 }
 
-struct Staged {
+struct IncomingSnapshot {
     sender: u64,
     id: u64,
-    /// What raft is to hear.
+    /// The `MsgSnapshot` to pass to raft once all parts have been received and stored.
     message: Message,
-    /// Number of the part that is wanted.
+    /// Number of the next expected part.
     next: u64,
-    /// Checksum of the parts so far.
+    /// Checksum of all snapshot parts that have been received so far.
     checksum: u64,
     idle_ticks: u32,
-    /// When it was announced.
+    /// Time at which the transfer of the snapshot began, on this member's monotonic clock.
     began: Duration,
 }
 
-/// The snapshot that is being staged, one at most.
-pub(in crate::node) struct Inbox {
+/// Receives snapshots, at most one at a time, and keeps their parts in the store's staging area until they are
+/// installed.
+pub(in crate::node) struct SnapshotInbox {
     member_id: u64,
-    staged: Option<Staged>,
+    staged: Option<IncomingSnapshot>,
 }
 
-impl Inbox {
-    /// Nothing is staged.
-    pub(in crate::node) fn new(member_id: u64) -> Inbox {
-        Inbox {
+impl SnapshotInbox {
+    /// Creates the inbox in which member `member_id` receives snapshots. It holds no snapshot at first.
+    pub(in crate::node) fn new(member_id: u64) -> SnapshotInbox {
+        SnapshotInbox {
             member_id,
             staged: None,
         }
     }
 
-    /// Takes a part.
+    /// Verifies one snapshot part and writes it to the store's staging area.
     ///
     /// # Errors
-    /// [`StorageError`] when this member's store fails; what is wrong with the part is part of the answer.
-    pub(in crate::node) fn take(
+    /// Returns a [`StorageError`] if this member's store fails. An invalid part is reported in the response instead.
+    pub(in crate::node) fn receive(
         &mut self,
         part: pb::SnapshotPart,
-        standing: Standing,
+        receiver: SnapshotReceiverState,
         storage: &Storage,
-    ) -> Result<Taken, StorageError> {
-        if standing.installing {
-            return Ok(Taken::refused());
+    ) -> Result<SnapshotPartResult, StorageError> {
+        if receiver.installing {
+            return Ok(SnapshotPartResult::refused());
         }
         if part.number == 0 {
-            return self.announced(&part, standing, storage);
+            return self.receive_announcement(&part, receiver, storage);
         }
         let staged = self.staged.as_mut();
         let Some(staged) = staged.filter(|staged| {
             (staged.sender, staged.id) == (part.sender, part.snapshot_id)
-                && staged.message.term >= standing.term
+                && staged.message.term >= receiver.term
         }) else {
-            return Ok(Taken::refused());
+            return Ok(SnapshotPartResult::refused());
         };
         staged.idle_ticks = 0;
         if part.number != staged.next {
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
         let (last, sum) = (part.last, part.checksum);
         let Some(rows) = rows_from_pb(part.rows) else {
-            return Ok(Taken::refused());
+            return Ok(SnapshotPartResult::refused());
         };
         if checksum(staged.checksum, &rows) != sum {
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
         match change(storage, |tables| tables.stage(&rows)) {
             Ok(()) => {}
-            // The sender's fault, not that of this store.
+            // The sender sent an invalid row; this store is intact.
             Err(refused @ StorageError::NotARow) => {
-                tracing::warn!(reason = %refused, "a snapshot is refused");
+                tracing::warn!(reason = %refused, "rejected an invalid snapshot");
                 self.discard(storage)?;
-                return Ok(Taken::refused());
+                return Ok(SnapshotPartResult::refused());
             }
             Err(failure) => return Err(failure),
         }
         staged.next += 1;
         staged.checksum = sum;
         if !last {
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
-        Ok(Taken {
+        Ok(SnapshotPartResult {
             complete: Some(staged.message.clone()),
-            ..Taken::not_needed()
+            ..SnapshotPartResult::not_needed()
         })
     }
 
-    fn announced(
+    fn receive_announcement(
         &mut self,
         part: &pb::SnapshotPart,
-        standing: Standing,
+        receiver: SnapshotReceiverState,
         storage: &Storage,
-    ) -> Result<Taken, StorageError> {
-        let Some(message) = self.message(part) else {
-            return Ok(Taken::refused());
+    ) -> Result<SnapshotPartResult, StorageError> {
+        let Some(message) = self.decode_message(part) else {
+            return Ok(SnapshotPartResult::refused());
         };
         let index = message.get_snapshot().get_metadata().index;
-        if message.term < standing.term {
-            return Ok(Taken::refused());
+        if message.term < receiver.term {
+            return Ok(SnapshotPartResult::refused());
         }
-        if index <= standing.applied {
-            return Ok(Taken::not_needed());
+        if index <= receiver.applied {
+            return Ok(SnapshotPartResult::not_needed());
         }
-        let same =
-            |staged: &&mut Staged| (staged.sender, staged.id) == (part.sender, part.snapshot_id);
+        let same = |staged: &&mut IncomingSnapshot| {
+            (staged.sender, staged.id) == (part.sender, part.snapshot_id)
+        };
         if let Some(staged) = self.staged.as_mut().filter(same) {
             staged.message = message;
             staged.idle_ticks = 0;
-            return Ok(Taken::next(staged.next));
+            return Ok(SnapshotPartResult::next(staged.next));
         }
         change(storage, |tables| tables.begin_staging())?;
-        self.staged = Some(Staged {
+        self.staged = Some(IncomingSnapshot {
             sender: part.sender,
             id: part.snapshot_id,
             message,
             next: 1,
             checksum: CHECKSUM_START,
             idle_ticks: 0,
-            began: standing.now,
+            began: receiver.now,
         });
-        Ok(Taken::next(1))
+        Ok(SnapshotPartResult::next(1))
     }
 
-    /// Raft's message, if it makes sense.
-    fn message(&self, part: &pb::SnapshotPart) -> Option<Message> {
+    /// Decodes and validates the raft `MsgSnapshot` that `part` carries. `part` must be part 0, the first message of a
+    /// snapshot transfer.
+    fn decode_message(&self, part: &pb::SnapshotPart) -> Option<Message> {
         let message = Message::parse_from_carllerche_bytes(&part.message).ok()?;
         let snapshot = message.get_snapshot();
         let members = snapshot.get_metadata().get_conf_state();
-        let is_sound = message.get_msg_type() == MessageType::MsgSnapshot
+        let is_valid = message.get_msg_type() == MessageType::MsgSnapshot
             && message.to == self.member_id
             && message.from == part.sender
             && message.from != self.member_id
@@ -202,30 +207,31 @@ impl Inbox {
             && snapshot.get_metadata().term <= message.term
             && (members.voters.contains(&self.member_id)
                 || members.learners.contains(&self.member_id));
-        is_sound.then_some(message)
+        is_valid.then_some(message)
     }
 
-    /// Whether what raft wants to be installed is what has been staged, all of it.
+    /// Whether the snapshot in the staging area is the one that `snapshot` describes.
     pub(in crate::node) fn holds(&self, snapshot: &SnapshotMetadata) -> bool {
         self.staged
             .as_ref()
             .is_some_and(|staged| staged.message.get_snapshot().get_metadata() == snapshot)
     }
 
-    /// When what is being staged was announced.
+    /// Returns the time at which the transfer of the incoming snapshot began, or `None` if there is no such snapshot.
     pub(in crate::node) fn began(&self) -> Option<Duration> {
         self.staged.as_ref().map(|staged| staged.began)
     }
 
-    /// What was staged has been installed: the store holds nothing of it any more.
+    /// Forgets the received snapshot, because it is now being installed. This function does not touch the store. The
+    /// installation itself removes the snapshot's parts from the store's staging area.
     pub(in crate::node) fn installed(&mut self) {
         self.staged = None;
     }
 
-    /// Gives up what has been staged.
+    /// Discards the partly or fully received snapshot, if there is one.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn discard(&mut self, storage: &Storage) -> Result<(), StorageError> {
         match self.staged.take() {
             Some(_) => change(storage, |tables| tables.clear_staging()),
@@ -233,8 +239,10 @@ impl Inbox {
         }
     }
 
-    /// Keeps the snapshot from `leader`, however long its next part takes: a leader goes on until this member has caught up.
-    pub(in crate::node) fn keep_from(&mut self, leader: u64) {
+    /// Resets the idle timer of the incoming snapshot if that snapshot comes from `leader`, the current leader. This
+    /// keeps the snapshot from being discarded as idle. Keeping it is worthwhile, because a leader continues to send
+    /// until this member has caught up, however slow the transfer is.
+    pub(in crate::node) fn keep_if_sent_by(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged
             .as_mut()
@@ -244,13 +252,14 @@ impl Inbox {
         }
     }
 
-    /// A tick: gives up what nobody continues, or nobody needs.
+    /// Adds one tick to the time for which the incoming snapshot has been idle. Discards that snapshot if it has been
+    /// idle for too long, or if this member has already applied the log up to the snapshot's index.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the staging area cannot be cleared.
     pub(in crate::node) fn tick(
         &mut self,
-        standing: Standing,
+        receiver: SnapshotReceiverState,
         storage: &Storage,
     ) -> Result<(), StorageError> {
         let Some(staged) = &mut self.staged else {
@@ -258,8 +267,8 @@ impl Inbox {
         };
         staged.idle_ticks += 1;
         let index = staged.message.get_snapshot().get_metadata().index;
-        let is_idle = staged.idle_ticks > IDLE_TICKS_MAX || index <= standing.applied;
-        if is_idle && !standing.installing {
+        let is_idle = staged.idle_ticks > IDLE_TICKS_MAX || index <= receiver.applied;
+        if is_idle && !receiver.installing {
             self.discard(storage)?;
         }
         Ok(())
@@ -268,7 +277,7 @@ impl Inbox {
 
 fn change(
     storage: &Storage,
-    change: impl FnOnce(&mut Tables<'_>) -> Result<(), StorageError>,
+    change: impl FnOnce(&mut TransactionTables<'_>) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
-    blocking(|| storage.change(change))
+    blocking(|| storage.write_deferred(change))
 }

@@ -1,49 +1,57 @@
-//! Snapshots that this member, as leader, offers to members which need what its log has lost. An offer is held for a
-//! while after a broken transfer, so that the next one goes on where that ended; and as long as it is held, the log keeps
-//! what comes after it, or its receiver would need another one at once.
+//! Snapshots that the leader keeps for sending to followers that need truncated log entries. Such a snapshot is called
+//! an offer.
+//!
+//! An offer is kept for a while after a failed transfer, so that the next transfer can resume. While an offer is kept,
+//! the log retains the entries after it; otherwise the receiver would immediately need another snapshot.
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::part::{CHECKSUM_START, checksum, rows_to_pb};
-use crate::storage::{Place, Snapshot, Storage, StorageError};
+use crate::storage::{SnapshotCursor, Storage, StorageError, StoreSnapshot};
 use raft::eraftpb;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Election timeouts that an offer is held while nothing is sent of it. It pins whatever the store has replaced since.
-const IDLE_ELECTIONS_MAX: u32 = 10;
+/// Time for which the leader keeps a snapshot that is not being sent, measured in election timeouts. The time is
+/// limited because a snapshot uses disk space: while it exists, the store cannot free any data that was overwritten
+/// after the snapshot was taken.
+const IDLE_ELECTION_TIMEOUTS_MAX: u32 = 10;
 
-/// One snapshot, and what is known of its parts.
-pub(in crate::node) struct Offer {
-    /// No two offers of this member have the same, in whatever life.
+/// A snapshot that the leader holds in order to send it to followers. The snapshot is sent in parts. This type also
+/// remembers the position in the store at which each part starts, for the parts that have been read so far.
+pub(in crate::node) struct SnapshotOffer {
+    /// Id of the snapshot. No other snapshot taken by this member has the same id, not even after a restart.
     pub(in crate::node) id: u64,
-    snapshot: Snapshot,
+    snapshot: StoreSnapshot,
     part_bytes: usize,
-    /// Where each part begins that has been reached so far, with the checksum of what stands before it.
-    parts: Mutex<Vec<(Place, u64)>>,
+    /// One element for each snapshot part whose start is known so far. An element holds the position in the store at
+    /// which the part starts, and the checksum of all parts before that part.
+    parts: Mutex<Vec<(SnapshotCursor, u64)>>,
 }
 
-impl Offer {
-    fn new(id: u64, snapshot: Snapshot, part_bytes: usize) -> Offer {
-        Offer {
+impl SnapshotOffer {
+    fn new(id: u64, snapshot: StoreSnapshot, part_bytes: usize) -> SnapshotOffer {
+        SnapshotOffer {
             id,
             snapshot,
             part_bytes,
-            parts: Mutex::new(vec![(Place::START, CHECKSUM_START)]),
+            parts: Mutex::new(vec![(SnapshotCursor::START, CHECKSUM_START)]),
         }
     }
 
-    /// The state's applied index.
+    /// Returns the index of the last log entry that the snapshot includes.
     pub(in crate::node) fn index(&self) -> u64 {
         self.snapshot.index
     }
 
-    /// Whether `member` belonged to the cluster: one that came later could not use it.
-    fn knows(&self, member: u64) -> bool {
+    /// Returns whether `member` is part of the membership configuration stored in the snapshot. A member that joined
+    /// the cluster after the snapshot was taken cannot use the snapshot.
+    fn includes_member(&self, member: u64) -> bool {
         let members = &self.snapshot.conf_state;
         members.voters.contains(&member) || members.learners.contains(&member)
     }
 
-    /// What raft knows of it.
+    /// Returns the `Snapshot` value that stands for this snapshot inside raft. That value holds the real metadata, but
+    /// its `data` field holds only the id of this snapshot.
     fn announcement(&self) -> eraftpb::Snapshot {
         let mut announcement = eraftpb::Snapshot::default();
         let metadata = announcement.mut_metadata();
@@ -54,10 +62,14 @@ impl Offer {
         announcement
     }
 
-    /// Part `number`, from 1, without what says whose it is. `None` for one that no receiver can want yet.
+    /// Reads the part of the snapshot with the given `number`. Parts are numbered from 1. The fields for the sender and
+    /// for the cluster id are left unset in the returned part.
+    ///
+    /// Returns `None` if part `number - 1` has not been read yet, because the start of this part is then unknown. Also
+    /// returns `None` if `number` is beyond the last part.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if the store cannot be read.
     pub(in crate::node) fn part(
         &self,
         number: u64,
@@ -65,13 +77,13 @@ impl Offer {
         let at = number
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
-        let Some((at, (place, before))) =
+        let Some((at, (position, previous_checksum))) =
             at.and_then(|at| Some((at, self.parts().get(at)?.clone())))
         else {
             return Ok(None);
         };
-        let (rows, next) = self.snapshot.rows(&place, self.part_bytes)?;
-        let checksum = checksum(before, &rows);
+        let (rows, next) = self.snapshot.rows(&position, self.part_bytes)?;
+        let checksum = checksum(previous_checksum, &rows);
         let last = next.is_none();
         if let Some(next) = next {
             let mut parts = self.parts();
@@ -89,40 +101,45 @@ impl Offer {
         }))
     }
 
-    fn parts(&self) -> std::sync::MutexGuard<'_, Vec<(Place, u64)>> {
-        // Every change is one push.
+    fn parts(&self) -> std::sync::MutexGuard<'_, Vec<(SnapshotCursor, u64)>> {
+        // Poisoning is ignored: every update is a single push.
         self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-struct Held {
-    offer: Arc<Offer>,
-    /// Whether a transfer is under way.
+struct SnapshotOfferedToFollower {
+    offer: Arc<SnapshotOffer>,
+    /// Whether the snapshot is currently being sent to the follower.
     sending: bool,
     idle_ticks: u32,
 }
 
-/// The offers that are held, by receiver. Two receivers may share one.
-pub(in crate::node) struct Offers {
+/// The snapshots that the leader currently holds in order to send them to followers. Each such snapshot is called an
+/// offer. The offers are indexed by the id of the receiving member, and several members may share the same snapshot.
+pub(in crate::node) struct SnapshotOffers {
     next_id: u64,
     part_bytes: usize,
-    held: BTreeMap<u64, Held>,
+    held: BTreeMap<u64, SnapshotOfferedToFollower>,
 }
 
-impl Offers {
-    /// None so far. `boot_nonce` is a random number, drawn at each start.
-    pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> Offers {
-        Offers {
+impl SnapshotOffers {
+    /// Creates an empty collection of snapshots for followers. `boot_nonce` becomes the id of the first snapshot. It
+    /// must be a random number that is different each time the member starts, so that snapshot ids do not repeat after
+    /// a restart.
+    pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> SnapshotOffers {
+        SnapshotOffers {
             next_id: boot_nonce,
             part_bytes,
             held: BTreeMap::new(),
         }
     }
 
-    /// What raft tells `to` of the snapshot that it gets: one that is held already, if the log goes on behind it.
+    /// Chooses the snapshot that raft should send to member `to`, and returns only its metadata, without the data. A
+    /// snapshot that the leader already holds is reused if the log still contains all entries after that snapshot.
+    /// Otherwise a new snapshot is taken.
     ///
     /// # Errors
-    /// [`StorageError`].
+    /// Returns a [`StorageError`] if a new snapshot cannot be taken.
     pub(in crate::node) fn announce(
         &mut self,
         to: u64,
@@ -131,16 +148,18 @@ impl Offers {
     ) -> Result<eraftpb::Snapshot, StorageError> {
         let own = self.held.get(&to).into_iter();
         let mut held = own.chain(self.held.values()).map(|held| &held.offer);
-        let offer = match held.find(|offer| offer.index() + 1 >= first_index && offer.knows(to)) {
+        let offer = match held
+            .find(|offer| offer.index() + 1 >= first_index && offer.includes_member(to))
+        {
             Some(offer) => Arc::clone(offer),
             None => {
                 let id = self.next_id;
                 self.next_id = id.wrapping_add(1);
-                Arc::new(Offer::new(id, storage.snapshot()?, self.part_bytes))
+                Arc::new(SnapshotOffer::new(id, storage.snapshot()?, self.part_bytes))
             }
         };
         let announcement = offer.announcement();
-        let held = Held {
+        let held = SnapshotOfferedToFollower {
             offer,
             sending: false,
             idle_ticks: 0,
@@ -149,14 +168,16 @@ impl Offers {
         Ok(announcement)
     }
 
-    /// The offer that has been announced to `to`, which is sent from now on.
-    pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<Offer>> {
+    /// Returns the snapshot that an earlier call of `announce` chose for member `to`, and records that the transfer of
+    /// this snapshot has started.
+    pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<SnapshotOffer>> {
         let held = self.held.get_mut(&to)?;
         held.sending = true;
         Some(Arc::clone(&held.offer))
     }
 
-    /// A transfer of snapshot `id` to `to` has ended. Gives the index of the snapshot if the receiver has all of it now.
+    /// Records that the transfer of snapshot `id` to member `to` has ended. If the transfer was `complete`, returns the
+    /// log index of the snapshot. Otherwise returns `None`.
     pub(in crate::node) fn ended(&mut self, to: u64, id: u64, complete: bool) -> Option<u64> {
         let held = self.held.get_mut(&to).filter(|held| held.offer.id == id)?;
         held.sending = false;
@@ -168,23 +189,25 @@ impl Offers {
         Some(index)
     }
 
-    /// The lowest index behind which the log must stay whole.
+    /// Returns the log index of the oldest snapshot that the leader holds for a follower, or `None` if it holds no
+    /// snapshot. The log must keep all entries after the returned index.
     pub(in crate::node) fn lowest_index(&self) -> Option<u64> {
         self.held.values().map(|held| held.offer.index()).min()
     }
 
-    /// A tick: lets go of what nobody has come back for.
+    /// Adds one tick to the idle time of each snapshot that is not currently being sent. Drops the snapshots that have
+    /// been idle for too long.
     pub(in crate::node) fn tick(&mut self, election_ticks: u32) {
         self.held.retain(|_, held| {
             held.idle_ticks += 1;
             if held.sending {
                 held.idle_ticks = 0;
             }
-            held.idle_ticks < election_ticks.saturating_mul(IDLE_ELECTIONS_MAX)
+            held.idle_ticks < election_ticks.saturating_mul(IDLE_ELECTION_TIMEOUTS_MAX)
         });
     }
 
-    /// This member leads no more.
+    /// Drops all snapshots kept for followers. Called when this member loses leadership.
     pub(in crate::node) fn withdraw(&mut self) {
         self.held.clear();
     }

@@ -1,42 +1,43 @@
-//! A new member's store, made from a backup. Every member of the new cluster is made from the same one.
+//! Creates a new member's store from a backup. All members of the new cluster must be restored from the same backup.
 
 use crate::config::Member;
 use crate::node::failure::MemberError;
-use crate::node::opening::{first_members, open_as};
+use crate::node::open_store::{initial_members, open_as};
 use crate::platform::{Disk, blocking};
 use crate::state::Version;
 use crate::storage::BackupFile;
 use std::io::{Read, Seek};
 
-/// The member that is made.
+/// Identity and initial cluster of a member that is restored from a backup.
 #[derive(Clone, Debug)]
-pub struct NewMember {
-    /// Id of its cluster.
+pub struct RestoredMemberConfig {
+    /// Id of the new cluster.
     pub cluster_id: u64,
-    /// Its own.
+    /// Id of the restored member.
     pub member_id: u64,
-    /// All members that the cluster begins with.
+    /// All initial members of the new cluster.
     pub members: Vec<Member>,
-    /// Whether they speak TLS with each other.
+    /// Whether peer connections use TLS.
     pub secured: bool,
 }
 
-/// Puts `backup` on a blank `disk`. If it fails, nobody may start with the disk.
+/// Restores `backup` onto `disk`, which must be empty. If the restore fails, the disk must not be used to start a
+/// member.
 ///
 /// # Errors
-/// [`MemberError::Restore`] names what is wrong with the backup; others are the disk's.
+/// Returns [`MemberError::Restore`] if the backup is invalid. Other errors come from the disk.
 pub async fn restore(
-    new: &NewMember,
+    new: &RestoredMemberConfig,
     disk: &Disk,
     backup: BackupFile<impl Read + Seek + Send>,
 ) -> Result<(), MemberError> {
-    let members = first_members(&new.members, new.secured);
+    let members = initial_members(&new.members, new.secured);
     let ids = (new.cluster_id, new.member_id);
     let opened = open_as(ids, (&members, Version::OLDEST), true, disk).await;
     let (storage, loaded, _) = opened?;
     assert!(
         loaded.created,
-        "whoever restores makes sure that nothing is lost"
+        "the caller must ensure that the disk is empty before a restore"
     );
     blocking(|| storage.restore(backup, &members))?;
     disk.barrier().await.map_err(MemberError::Disk)

@@ -1,53 +1,56 @@
-//! Hands a snapshot to one member, part by part, in a task of its own, so that the event loop goes on meanwhile. The
-//! receiver says with every answer what it wants next. Whatever goes wrong ends the transfer; raft asks for another.
+//! Sends a snapshot to one member, part by part, in a separate task so that the event loop is not blocked. Each
+//! response names the next part that the receiver wants. Any failure ends the transfer, and raft then requests a new
+//! one.
 
 use crate::metrics::PeerMetrics;
-use crate::node::snapshot::offers::Offer;
+use crate::node::snapshot::offers::SnapshotOffer;
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, blocking};
 use crate::storage::StorageError;
-use crate::window::{self, Window};
+use crate::window::{self, DelayWindow};
 use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
 
-/// How often in a row a receiver may want something else than what comes after what it got.
-const REPEATS_MAX: u32 = 8;
+/// Maximum number of times in a row that the receiver of a snapshot may request a part other than the next one, for
+/// example the same part again. If the receiver does so more often, the transfer fails.
+const OUT_OF_ORDER_REQUESTS_MAX: u32 = 8;
 
-/// Why a transfer ended before its end.
+/// Failure of a snapshot transfer.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::node) enum TransferError {
+pub(in crate::node) enum SnapshotTransferError {
     #[error("{}", .0.message())]
     Call(#[from] tonic::Status),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the receiver refused it")]
+    #[error("the receiver rejected the snapshot")]
     Refused,
-    #[error("the receiver wants part {0}, which does not exist")]
+    #[error("the receiver requested snapshot part {0}, which does not exist")]
     NoSuchPart(u64),
-    #[error("the receiver wants the same parts again and again")]
+    #[error("the receiver keeps requesting the same snapshot parts")]
     NoProgress,
 }
 
-/// One transfer.
-pub(in crate::node) struct Transfer {
+/// One transfer of a snapshot to a peer.
+pub(in crate::node) struct SnapshotTransfer {
     pub(in crate::node) cluster_id: u64,
     pub(in crate::node) member_id: u64,
     pub(in crate::node) channel: Channel,
-    /// Raft's MsgSnapshot, encoded.
+    /// Raft's `MsgSnapshot`, encoded.
     pub(in crate::node) message: Bytes,
-    pub(in crate::node) offer: Arc<Offer>,
-    /// The receiver's.
+    pub(in crate::node) offer: Arc<SnapshotOffer>,
+    /// Metrics of the receiving peer.
     pub(in crate::node) metrics: Arc<PeerMetrics>,
 }
 
-impl Transfer {
-    /// Hands everything over; the receiver then has all of it, or needs it no more.
+impl SnapshotTransfer {
+    /// Sends parts until the receiver has the whole snapshot or no longer needs it.
     ///
     /// # Errors
-    /// [`TransferError`].
-    pub(in crate::node) async fn run(self) -> Result<(), TransferError> {
+    /// Returns a [`SnapshotTransferError`] if an RPC or a read fails, or if the receiver rejects the snapshot or makes no
+    /// progress.
+    pub(in crate::node) async fn run(self) -> Result<(), SnapshotTransferError> {
         let mut number = 0;
         let mut repeats = 0;
         loop {
@@ -57,20 +60,20 @@ impl Transfer {
                 return Ok(());
             }
             if progress.refused {
-                return Err(TransferError::Refused);
+                return Err(SnapshotTransferError::Refused);
             }
-            // After the announcement any part may be next; then each follows the one before.
+            // After the announcement the receiver may resume at any part. From then on the parts are sequential.
             let expected = number == 0 || progress.next == number + 1;
             repeats = if expected { 0 } else { repeats + 1 };
-            if repeats > REPEATS_MAX {
-                return Err(TransferError::NoProgress);
+            if repeats > OUT_OF_ORDER_REQUESTS_MAX {
+                return Err(SnapshotTransferError::NoProgress);
             }
             number = progress.next;
-            window::pass(Window::SnapshotPartToNext, self.member_id).await;
+            window::pass(DelayWindow::SnapshotPartToNext, self.member_id).await;
         }
     }
 
-    fn part(&self, number: u64) -> Result<pb::SnapshotPart, TransferError> {
+    fn part(&self, number: u64) -> Result<pb::SnapshotPart, SnapshotTransferError> {
         let part = if number == 0 {
             pb::SnapshotPart {
                 snapshot_id: self.offer.id,
@@ -79,7 +82,7 @@ impl Transfer {
             }
         } else {
             let part = blocking(|| self.offer.part(number))?;
-            part.ok_or(TransferError::NoSuchPart(number))?
+            part.ok_or(SnapshotTransferError::NoSuchPart(number))?
         };
         Ok(pb::SnapshotPart {
             cluster_id: self.cluster_id,
@@ -88,9 +91,12 @@ impl Transfer {
         })
     }
 
-    async fn call(&self, part: pb::SnapshotPart) -> Result<pb::SnapshotProgress, TransferError> {
+    async fn call(
+        &self,
+        part: pb::SnapshotPart,
+    ) -> Result<pb::SnapshotProgress, SnapshotTransferError> {
         let bytes = part.encoded_len() as u64;
-        // A part has no deadline: the connection fails if nothing moves on it.
+        // A part has no deadline, because the connection itself fails if no data moves.
         let mut client = PeerClient::new(self.channel.clone());
         let progress = client.snapshot(part).await?.into_inner();
         self.metrics.sent.add(bytes);

@@ -1,9 +1,14 @@
-//! A simulated cluster, its faults, and a witness that compares what the members apply.
+//! Test harness: a simulated cluster with fault injection, and an observer that checks that all members apply the same
+//! entries.
 
-use crate::config::{Age, COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL};
-use crate::node::{Compaction, Member, MemberError, Node, NodeError, Outcome, View};
-use crate::observer::{Observed, Observer};
-use crate::platform::{Clock, Disk, ServeOptions, SimDisk, Watched, bind, serve, watched};
+use crate::config::{
+    COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL, VersionConfig,
+};
+use crate::node::{
+    AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, ReadView, RunningMember,
+};
+use crate::observer::{ObservedEvent, Observer};
+use crate::platform::{Clock, Disk, ServeOptions, SimDisk, WatchedValue, bind, serve, watched};
 use crate::state::{Caller, Command, Op, Put, Range, RawRange, Version};
 use bytes::Bytes;
 use madsim::net::NetSim;
@@ -15,15 +20,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Few, so that members that were away for a moment get snapshots.
+/// Number of applied entries after which a test member truncates its log. The number is so low that a member needs a
+/// snapshot after even a short absence.
 pub(super) const SNAPSHOT_COUNT: u64 = 40;
 pub(super) const ELECTION: Duration = Duration::from_secs(1);
 
-/// How long a healthy or healed cluster may take for anything.
-pub(super) const PATIENCE: Duration = Duration::from_secs(15);
+/// Maximum time that a healthy or healed cluster may take for any operation.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Runs `story` in a simulation whose network loses this share of all packets.
-pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, story: F) -> T
+/// Runs `test` in a simulation whose network drops the fraction `loss` of all packets.
+pub(super) fn simulate<T, F, Fut>(seed: u64, loss: f64, test: F) -> T
 where
     T: Send + 'static,
     F: FnOnce() -> Fut + Send + 'static,
@@ -32,64 +38,69 @@ where
     let mut config = madsim::Config::default();
     config.net.packet_loss_rate = loss;
     config.net.send_latency = Duration::from_millis(1)..Duration::from_millis(10);
-    crate::platform::simulate(seed, config, None, story)
+    crate::platform::simulate(seed, config, None, test)
 }
 
-/// What all members have applied, compared as it happens.
+/// An observer that receives the events of all members of a test cluster. It asserts that all members have the same
+/// state at each log index, and that each request is applied only once.
 #[derive(Default)]
-pub(super) struct Witness(Mutex<Seen>);
+pub(super) struct MemberConsistencyObserver(Mutex<AppliedEntryHistory>);
 
 #[derive(Default)]
-struct Seen {
+struct AppliedEntryHistory {
     digests: BTreeMap<u64, u64>,
     indexes: BTreeMap<u64, u64>,
     installed: u64,
     may_differ: bool,
 }
 
-impl Witness {
-    /// How many snapshots have been installed.
+impl MemberConsistencyObserver {
+    /// Returns the number of raft snapshots that the members have installed so far.
     pub(super) fn installed(&self) -> u64 {
         self.0.lock().unwrap().installed
     }
 
-    /// From now on members may differ: the story makes them.
+    /// Disables the assertion that all members have the same state digest, for tests that corrupt a member on purpose.
     pub(super) fn let_members_differ(&self) {
         self.0.lock().unwrap().may_differ = true;
     }
 
-    /// At which index the entry of this request was applied.
+    /// Returns the log index at which the request was applied.
     pub(super) fn applied_at(&self, request_id: u64) -> Option<u64> {
         self.0.lock().unwrap().indexes.get(&request_id).copied()
     }
 }
 
-impl Observer for Witness {
-    fn observe(&self, event: Observed<'_>) {
-        if let Observed::Compared { index, equal } = event {
-            assert!(equal, "what is derived at index {index} is stale");
+impl Observer for MemberConsistencyObserver {
+    fn observe(&self, event: ObservedEvent<'_>) {
+        if let ObservedEvent::Compared { index, equal } = event {
+            assert!(equal, "derived state at index {index} is stale");
         }
-        if let Observed::Installed { meta } = event {
-            let mut seen = self.0.lock().unwrap();
-            seen.installed += 1;
+        if let ObservedEvent::Installed { meta } = event {
+            let mut history = self.0.lock().unwrap();
+            history.installed += 1;
             let index = meta.applied_index;
-            let digest = seen.digests.get(&index);
-            assert_eq!(digest, Some(&meta.digest), "the snapshot of index {index}");
+            let digest = history.digests.get(&index);
+            assert_eq!(
+                digest,
+                Some(&meta.digest),
+                "digest of the snapshot at index {index}"
+            );
         }
-        if let Observed::Applied {
+        if let ObservedEvent::Applied {
             command,
             applied,
             meta,
             ..
         } = event
         {
-            let mut seen = self.0.lock().unwrap();
+            let mut history = self.0.lock().unwrap();
             let index = applied.index;
-            let digest = *seen.digests.entry(index).or_insert(meta.digest);
-            let agree = digest == meta.digest || seen.may_differ;
+            let digest = *history.digests.entry(index).or_insert(meta.digest);
+            let agree = digest == meta.digest || history.may_differ;
             assert!(agree, "members disagree about entry {index}");
             if let Some(command) = command {
-                let at = *seen.indexes.entry(command.request_id).or_insert(index);
+                let at = *history.indexes.entry(command.request_id).or_insert(index);
                 assert_eq!(
                     at, index,
                     "request {} was applied twice",
@@ -100,26 +111,28 @@ impl Observer for Witness {
     }
 }
 
-/// One life of a member, as far as the story can see it.
+/// State of one run of a test member: the handles to the running member, and the error with which it stopped, if any.
+/// All fields are reset when the member crashes.
 #[derive(Default)]
-pub(super) struct Life {
+pub(super) struct TestMemberRunState {
     pub(super) node: Option<Node>,
-    pub(super) compaction: Option<Compaction>,
-    /// Whether clients would be served.
-    pub(super) sound: Option<Watched<bool>>,
+    pub(super) compaction: Option<AutoCompactor>,
+    /// Whether the member has passed the corruption check that runs at startup. A real server starts to serve clients
+    /// only after that check.
+    pub(super) verified: Option<WatchedValue<bool>>,
     pub(super) failure: Option<MemberError>,
 }
 
 pub(super) struct TestMember {
     pub(super) disk: SimDisk,
     pub(super) machine: NodeHandle,
-    life: Arc<Mutex<Life>>,
-    age: Arc<Mutex<Age>>,
+    run_state: Arc<Mutex<TestMemberRunState>>,
+    version_config: Arc<Mutex<VersionConfig>>,
 }
 
-pub(super) struct Cluster {
+pub(super) struct NodeTestCluster {
     pub(super) members: Vec<TestMember>,
-    pub(super) witness: Arc<Witness>,
+    pub(super) observer: Arc<MemberConsistencyObserver>,
 }
 
 pub(super) fn config(id: u64, size: u64) -> Config {
@@ -135,61 +148,71 @@ pub(super) fn config(id: u64, size: u64) -> Config {
         election: ELECTION,
         snapshot_count: SNAPSHOT_COUNT,
         snapshot_part_bytes: 256,
-        ..Config::of_test(id, members.collect())
+        ..Config::for_test(id, members.collect())
     }
 }
 
-impl Cluster {
-    pub(super) fn start(size: u64, seed: u64) -> Cluster {
-        Cluster::start_with(size, seed, TOKEN_TTL, SNAPSHOT_COUNT)
+impl NodeTestCluster {
+    pub(super) fn start(size: u64, seed: u64) -> NodeTestCluster {
+        NodeTestCluster::start_with(size, seed, TOKEN_TTL, SNAPSHOT_COUNT)
     }
 
-    /// Members whose tokens live for `token_ttl`, and which truncate their logs after `snapshot_count` entries.
+    /// Starts a cluster in which auth tokens have the lifetime `token_ttl`, and in which each member truncates its log
+    /// after `snapshot_count` entries.
     pub(super) fn start_with(
         size: u64,
         seed: u64,
         token_ttl: Duration,
         snapshot_count: u64,
-    ) -> Cluster {
-        Cluster::start_as(size, seed, |config| Config {
+    ) -> NodeTestCluster {
+        NodeTestCluster::start_with_config(size, seed, |config| Config {
             token_ttl,
             snapshot_count,
             ..config
         })
     }
 
-    /// Members that run as `how` makes of how they run otherwise.
-    pub(super) fn start_as(size: u64, seed: u64, how: impl Fn(Config) -> Config) -> Cluster {
-        let witness = Arc::new(Witness::default());
-        let members = (1..=size).map(|id| boot(id, how(config(id, size)), seed, &witness));
-        Cluster {
+    /// Starts a cluster, passing each member's default configuration through `configure`.
+    pub(super) fn start_with_config(
+        size: u64,
+        seed: u64,
+        configure: impl Fn(Config) -> Config,
+    ) -> NodeTestCluster {
+        let observer = Arc::new(MemberConsistencyObserver::default());
+        let members = (1..=size).map(|id| boot(id, configure(config(id, size)), seed, &observer));
+        NodeTestCluster {
             members: members.collect(),
-            witness,
+            observer,
         }
     }
 
-    /// Members that stand for `version`, in a cluster that may get others.
-    pub(super) fn start_at(version: Version, size: u64, seed: u64) -> Cluster {
-        let cluster = Cluster::start(size, seed);
-        cluster.ids().for_each(|id| cluster.install(id, version));
+    /// Starts a cluster in which every member advertises `version` as its Gatehouse version. The members are configured
+    /// to allow peers that run a different version.
+    pub(super) fn start_at_version(version: Version, size: u64, seed: u64) -> NodeTestCluster {
+        let cluster = NodeTestCluster::start(size, seed);
+        cluster
+            .ids()
+            .for_each(|id| cluster.set_version(id, version));
         cluster
     }
 
-    /// From the next boot on member `id` stands for `version`.
-    pub(super) fn install(&self, id: u64, version: Version) {
-        *self.member(id).age.lock().unwrap() = Age {
+    /// Makes member `id` report `version` as its Gatehouse version, starting with its next restart.
+    pub(super) fn set_version(&self, id: u64, version: Version) {
+        *self.member(id).version_config.lock().unwrap() = VersionConfig {
             version,
             beside_others: true,
         };
     }
 
-    /// Has member `id`, which is up, compact as it would if it were told to keep so much.
-    pub(super) fn compact(&self, id: u64, retention: Retention) {
-        let compaction = self.member(id).life.lock().unwrap().compaction.clone();
+    /// Starts automatic compaction with `retention` on the running member `id`.
+    pub(super) fn start_auto_compaction(&self, id: u64, retention: Retention) {
+        let compaction = self.member(id).run_state.lock().unwrap().compaction.clone();
         tokio::spawn(compaction.unwrap().run(retention));
     }
 
-    /// Boots one member more, which has been added under the next number, and finds out by itself who it is.
+    /// Starts a new member that joins the running cluster. The new member gets the next unused member id, which is
+    /// returned. The caller must already have added a member with that id to the cluster. At startup, the new member
+    /// fetches the cluster id and its own id from its peers.
     pub(super) fn join(&mut self, seed: u64) -> u64 {
         let id = self.members.len() as u64 + 1;
         let config = Config {
@@ -198,7 +221,7 @@ impl Cluster {
             member_id: 0,
             ..config(id, id)
         };
-        self.members.push(boot(id, config, seed, &self.witness));
+        self.members.push(boot(id, config, seed, &self.observer));
         id
     }
 
@@ -210,36 +233,36 @@ impl Cluster {
         1..=self.members.len() as u64
     }
 
-    /// The member's handle, of its present life.
+    /// Waits until member `id` is running and returns its handle.
     pub(super) async fn node(&self, id: u64) -> Node {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             assert!(
-                Instant::now() < patience,
+                Instant::now() < deadline,
                 "member {id} is down: {:?}",
                 self.failure(id)
             );
-            if let Some(node) = self.member(id).life.lock().unwrap().node.clone() {
+            if let Some(node) = self.member(id).run_state.lock().unwrap().node.clone() {
                 return node;
             }
             sleep(Duration::from_millis(1)).await;
         }
     }
 
-    /// Waits until the member, in its present life, would serve clients.
-    pub(super) async fn serves(&self, id: u64) {
+    /// Waits until member `id` has reached the point at which a real server would start to serve clients.
+    pub(super) async fn wait_until_serving(&self, id: u64) {
         self.node(id).await;
-        let sound = self.member(id).life.lock().unwrap().sound.clone();
-        let sound = sound.unwrap();
-        let sound = sound.wait_for(|sound| *sound);
-        let sound = tokio::time::timeout(PATIENCE, sound).await;
-        assert!(sound.unwrap().is_some(), "{:?}", self.failure(id));
+        let verified = self.member(id).run_state.lock().unwrap().verified.clone();
+        let verified = verified.unwrap();
+        let verified = verified.wait_for(|verified| *verified);
+        let verified = tokio::time::timeout(TIMEOUT, verified).await;
+        assert!(verified.unwrap().is_some(), "{:?}", self.failure(id));
     }
 
-    /// Why the member stopped, if it did.
+    /// Returns the error with which member `id` stopped, if any.
     pub(super) fn failure(&self, id: u64) -> Option<String> {
         self.member(id)
-            .life
+            .run_state
             .lock()
             .unwrap()
             .failure
@@ -247,21 +270,21 @@ impl Cluster {
             .map(ToString::to_string)
     }
 
-    /// The member that leads, once every member among `of` agrees on it.
-    pub(super) async fn leader_among(&self, of: &[u64]) -> u64 {
-        let patience = Instant::now() + PATIENCE;
+    /// Waits until all members in `ids` agree on a leader among them, and returns its id.
+    pub(super) async fn leader_among(&self, ids: &[u64]) -> u64 {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let mut leaders = Vec::new();
-            for id in of {
+            for id in ids {
                 leaders.push(self.node(*id).await.status().leader);
             }
             if leaders[0] != 0
-                && of.contains(&leaders[0])
+                && ids.contains(&leaders[0])
                 && leaders.iter().all(|l| *l == leaders[0])
             {
                 return leaders[0];
             }
-            assert!(Instant::now() < patience, "no leader among {of:?}");
+            assert!(Instant::now() < deadline, "no leader among {ids:?}");
             sleep(Duration::from_millis(20)).await;
         }
     }
@@ -270,11 +293,11 @@ impl Cluster {
         self.leader_among(&self.ids().collect::<Vec<_>>()).await
     }
 
-    /// Power cut: loses what the disk may lose.
+    /// Cuts the power of member `id`. The member may lose the writes that it has not synced yet.
     pub(super) fn crash(&self, id: u64) {
         let member = self.member(id);
         member.disk.crash();
-        *member.life.lock().unwrap() = Life::default();
+        *member.run_state.lock().unwrap() = TestMemberRunState::default();
         Handle::current().kill(member.machine.id());
     }
 
@@ -282,7 +305,7 @@ impl Cluster {
         Handle::current().restart(self.member(id).machine.id());
     }
 
-    pub(super) fn cut_off(&self, id: u64) {
+    pub(super) fn isolate(&self, id: u64) {
         NetSim::current().clog_node(self.member(id).machine.id());
     }
 
@@ -290,8 +313,8 @@ impl Cluster {
         NetSim::current().unclog_node(self.member(id).machine.id());
     }
 
-    /// Lets nothing reach a member any more; what it sends arrives.
-    pub(super) fn deafen(&self, id: u64) {
+    /// Blocks all traffic to member `id`. Its outgoing traffic still arrives.
+    pub(super) fn block_incoming(&self, id: u64) {
         for other in self.ids().filter(|other| *other != id) {
             NetSim::current().clog_link(
                 self.member(other).machine.id(),
@@ -300,7 +323,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn hear(&self, id: u64) {
+    pub(super) fn unblock_incoming(&self, id: u64) {
         for other in self.ids().filter(|other| *other != id) {
             NetSim::current().unclog_link(
                 self.member(other).machine.id(),
@@ -317,9 +340,9 @@ impl Cluster {
         Handle::current().resume(self.member(id).machine.id());
     }
 
-    /// Waits until every member has applied what any has, and their states are the same.
+    /// Waits until all members have applied their whole logs and have equal states. Returns their common applied index.
     pub(super) async fn converge(&self) -> u64 {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let mut metas = Vec::new();
             let mut caught_up = true;
@@ -332,7 +355,7 @@ impl Cluster {
                 return metas[0].applied_index;
             }
             assert!(
-                Instant::now() < patience,
+                Instant::now() < deadline,
                 "the members do not converge: {metas:?}"
             );
             sleep(Duration::from_millis(20)).await;
@@ -340,20 +363,26 @@ impl Cluster {
     }
 }
 
-fn boot(id: u64, config: Config, seed: u64, witness: &Arc<Witness>) -> TestMember {
+fn boot(
+    id: u64,
+    config: Config,
+    seed: u64,
+    observer: &Arc<MemberConsistencyObserver>,
+) -> TestMember {
     let disk = SimDisk::new(seed * 100 + id);
-    let life = Arc::new(Mutex::new(Life::default()));
-    let age = Arc::new(Mutex::new(Age::default()));
+    let run_state = Arc::new(Mutex::new(TestMemberRunState::default()));
+    let version_config = Arc::new(Mutex::new(VersionConfig::default()));
     let machine = {
-        let (disk, life, witness) = (disk.clone(), Arc::clone(&life), Arc::clone(witness));
-        let age = Arc::clone(&age);
+        let (disk, run_state, observer) =
+            (disk.clone(), Arc::clone(&run_state), Arc::clone(observer));
+        let version_config = Arc::clone(&version_config);
         let init = move || {
-            live(
-                Arc::clone(&age),
+            run_member(
+                Arc::clone(&version_config),
                 config.clone(),
                 disk.clone(),
-                Arc::clone(&life),
-                Arc::clone(&witness),
+                Arc::clone(&run_state),
+                Arc::clone(&observer),
             )
         };
         Handle::current()
@@ -366,29 +395,29 @@ fn boot(id: u64, config: Config, seed: u64, witness: &Arc<Witness>) -> TestMembe
     TestMember {
         disk,
         machine,
-        life,
-        age,
+        run_state,
+        version_config,
     }
 }
 
-async fn live(
-    age: Arc<Mutex<Age>>,
+async fn run_member(
+    version_config: Arc<Mutex<VersionConfig>>,
     config: Config,
     disk: SimDisk,
-    life: Arc<Mutex<Life>>,
-    witness: Arc<Witness>,
+    run_state: Arc<Mutex<TestMemberRunState>>,
+    observer: Arc<MemberConsistencyObserver>,
 ) {
     let listener = bind(config.listen_peer[0]).await.unwrap();
     let (_stop, stopped) = watch::channel(false);
     let disk = Disk::simulated(disk);
     let comparisons = config.comparisons;
-    let how = (*age.lock().unwrap(), false);
-    let failure = match Member::start_as(
-        how,
+    let start_options = (*version_config.lock().unwrap(), false);
+    let failure = match RunningMember::start_as(
+        start_options,
         config,
         disk,
         Clock::system(),
-        witness,
+        observer,
         None,
         stopped.clone(),
     )
@@ -401,19 +430,19 @@ async fn live(
                 ..ServeOptions::default()
             };
             tokio::spawn(serve(listener, router, options, stopped));
-            let (sound, known_sound) = watched(!comparisons.at_start);
+            let (verified, verified_receiver) = watched(!comparisons.at_start);
             if comparisons != COMPARISONS {
-                tokio::spawn(member.comparison.run(sound));
+                tokio::spawn(member.comparison.run(verified));
             }
-            life.lock().unwrap().sound = Some(known_sound);
-            life.lock().unwrap().compaction = Some(member.compaction);
-            life.lock().unwrap().node = Some(member.node);
+            run_state.lock().unwrap().verified = Some(verified_receiver);
+            run_state.lock().unwrap().compaction = Some(member.compaction);
+            run_state.lock().unwrap().node = Some(member.node);
             member.task.await.unwrap().err()
         }
         Err(failure) => Some(failure),
     };
-    life.lock().unwrap().failure = failure;
-    // The machine stays up without its member until the story restarts it.
+    run_state.lock().unwrap().failure = failure;
+    // Keep the machine running without its member until the test restarts it.
     std::future::pending::<()>().await;
 }
 
@@ -429,7 +458,11 @@ pub(super) fn put(node: &Node, key: &str, value: &str) -> Command {
     }
 }
 
-pub(super) async fn write(node: &Node, key: &str, value: &str) -> Result<Outcome, NodeError> {
+pub(super) async fn write(
+    node: &Node,
+    key: &str,
+    value: &str,
+) -> Result<ProposalOutcome, NodeError> {
     node.propose(
         put(node, key, value),
         Instant::now() + Duration::from_secs(7),
@@ -437,13 +470,13 @@ pub(super) async fn write(node: &Node, key: &str, value: &str) -> Result<Outcome
     .await
 }
 
-/// The value of `key` in the node's present view.
+/// Returns the value of `key` in the node's latest applied state, without a ReadIndex request.
 pub(super) fn read(node: &Node, key: &str) -> Option<Bytes> {
     read_in(&node.view(), key)
 }
 
-/// The value of `key` in a view.
-pub(super) fn read_in(view: &View, key: &str) -> Option<Bytes> {
+/// Returns the value of `key` in the state snapshot `view`.
+pub(super) fn read_in(view: &ReadView, key: &str) -> Option<Bytes> {
     let range = Range {
         range: RawRange {
             key: Bytes::copy_from_slice(key.as_bytes()),

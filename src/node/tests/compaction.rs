@@ -1,22 +1,22 @@
-//! A store whose past is forgotten in time does not grow with every write.
+//! Tests that automatic compaction keeps the store's size bounded under continuous writes.
 
-use super::cluster::{Cluster, put, simulate};
+use super::cluster::{NodeTestCluster, put, simulate};
 use crate::config::{Config, Retention, SNAPSHOT_COUNT};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Writes `writes` values of `bytes` each second for an hour of virtual time, and gives the size of the store after ten minutes and
-/// at the end.
-fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
+/// Runs an hour of load in virtual time. In each second, `writes` values are written, each with a size of `bytes`
+/// bytes. Returns the size of the store in bytes at two points: after ten minutes, and at the end of the hour.
+fn store_sizes_under_load(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
-        let cluster = Cluster::start_as(1, 150, |config| Config {
+        let cluster = NodeTestCluster::start_with_config(1, 150, |config| Config {
             snapshot_count: SNAPSHOT_COUNT,
             ..config
         });
         let node = cluster.node(1).await;
-        cluster.compact(1, retention);
+        cluster.start_auto_compaction(1, retention);
         let begun = Instant::now();
         let mut after_ten = 0;
         for second in 0..3600 {
@@ -40,15 +40,18 @@ fn sizes(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
 }
 
 #[test]
-fn a_store_that_is_written_to_for_an_hour_stays_as_large_as_it_was_after_ten_minutes() {
+fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
     for (writes, bytes) in [(1, 1000), (10, 200)] {
-        let (after_ten, at_end) = sizes(Retention::Time(5 * MINUTE), writes, bytes);
+        let (after_ten, at_end) =
+            store_sizes_under_load(Retention::Time(5 * MINUTE), writes, bytes);
         eprintln!(
             "{writes} × {bytes}: {after_ten} bytes after ten minutes, {at_end} after an hour"
         );
         assert!(2 * at_end <= 3 * after_ten, "{writes} × {bytes}");
-        let (after_ten, at_end) = sizes(Retention::Everything, writes, bytes);
-        eprintln!("and where everything is kept {after_ten} and {at_end}");
+        let (after_ten, at_end) = store_sizes_under_load(Retention::Everything, writes, bytes);
+        eprintln!(
+            "without compaction: {after_ten} bytes after ten minutes, {at_end} after an hour"
+        );
         assert!(2 * at_end > 3 * after_ten, "{writes} × {bytes}");
     }
 }

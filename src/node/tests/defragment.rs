@@ -1,14 +1,14 @@
-//! The store built anew while the member runs, and while its power is cut.
+//! Tests of defragmentation on a running member and under power cuts.
 
-use super::cluster::{Cluster, read, read_in, simulate, write};
+use super::cluster::{NodeTestCluster, read, read_in, simulate, write};
 use crate::config::Config;
 use crate::node::Node;
 use crate::state::{Caller, Command, Op};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Longer than all others together.
-const LONG: usize = 200_000;
+/// Size of a value that is larger than all other test data together, in bytes.
+const LARGE_VALUE_BYTES: usize = 200_000;
 
 async fn compact(node: &Node) {
     let revision = node.view().state.meta().kv_revision;
@@ -22,10 +22,12 @@ async fn compact(node: &Node) {
     outcome.result.unwrap();
 }
 
-/// Leaves room in the store, and a few keys.
+/// Writes large values and then compacts them away. Afterwards the store holds only a few keys and has much free space.
 async fn fill(node: &Node) {
     for round in 0..5 {
-        write(node, "long", &"x".repeat(LONG)).await.unwrap();
+        write(node, "long", &"x".repeat(LARGE_VALUE_BYTES))
+            .await
+            .unwrap();
         write(node, &format!("k{round}"), "1").await.unwrap();
     }
     write(node, "long", "short").await.unwrap();
@@ -33,17 +35,17 @@ async fn fill(node: &Node) {
 }
 
 #[test]
-fn the_store_shrinks_and_everybody_goes_on() {
+fn defragmentation_shrinks_the_store_without_affecting_data_or_running_reads() {
     simulate(320, 0.0, || async {
-        // The log lets go of the long values soon.
-        let cluster = Cluster::start_as(3, 320, |config| Config {
+        // A low threshold truncates the large values from the log early.
+        let cluster = NodeTestCluster::start_with_config(3, 320, |config| Config {
             snapshot_count: 4,
             ..config
         });
         let leader = cluster.leader().await;
         let node = cluster.node(leader).await;
         fill(&node).await;
-        // Whoever reads from the old file still finds everything there.
+        // A view from before the defragmentation can still read from the old file.
         let held = node.view();
         let before = node.status().db_size;
         node.defragment().await.unwrap();
@@ -68,9 +70,9 @@ fn the_store_shrinks_and_everybody_goes_on() {
 }
 
 #[test]
-fn a_power_cut_in_the_middle_loses_nothing() {
+fn power_cut_during_defragmentation_loses_no_data() {
     simulate(321, 0.0, || async {
-        let cluster = Cluster::start(1, 321);
+        let cluster = NodeTestCluster::start(1, 321);
         fill(&cluster.node(1).await).await;
         let (mut cut, mut operations) = (0, 0);
         loop {
@@ -98,9 +100,13 @@ fn a_power_cut_in_the_middle_loses_nothing() {
                 break;
             }
             cut += 1;
-            // Every step of the beginning, and ever fewer of the many like each other that follow.
+            // Cut the power at every early disk operation, and at a thinning sample of the many similar ones that
+            // follow.
             operations += 1 + operations / 20;
         }
-        assert!(cut > 20, "only {cut} cuts fell into it");
+        assert!(
+            cut > 20,
+            "only {cut} power cuts interrupted a defragmentation"
+        );
     });
 }

@@ -1,23 +1,26 @@
-//! Tokens in a cluster: who uses one keeps it, and who does not loses it in time, whoever leads.
+//! Tests of token expiry in a cluster: a used token stays valid and an idle one expires in time, also across leader
+//! changes.
 
-use super::cluster::{Cluster, SNAPSHOT_COUNT, simulate};
-use crate::node::{Node, Outcome};
+use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, simulate};
+use crate::node::{Node, ProposalOutcome};
 use crate::state::{
-    Authenticate, Caller, Command, Identity, Op, PasswordHash, ROOT, Response, TokenKey, TokenKind,
-    TokenLimits, UserAdd,
+    ApplyResponse, Authenticate, Caller, CallerIdentity, Command, Op, PasswordHash, ROOT, TokenKey,
+    TokenKind, TokenLimits, UserAdd,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// From tick to log to every member, once for the use and once for the expiry.
-const ON_ITS_WAY: Duration = Duration::from_millis(400);
+/// Extra time that the tests allow before a token must have expired. A log entry that is proposed on a tick takes a
+/// while until every member has applied it. This value covers that delay twice: once for the entry that refreshes the
+/// token, and once for the entry that expires it.
+const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
-/// Proposes as the cluster itself, which may do everything.
-async fn propose(node: &Node, op: Op) -> Outcome {
+/// Proposes `op` on behalf of the server itself (`Caller::INTERNAL`), which has every permission.
+async fn propose(node: &Node, op: Op) -> ProposalOutcome {
     let caller = Caller {
-        identity: Identity::Internal,
+        identity: CallerIdentity::Internal,
         auth_revision: 0,
     };
     let command = Command {
@@ -29,8 +32,8 @@ async fn propose(node: &Node, op: Op) -> Outcome {
     node.propose(command, deadline).await.unwrap()
 }
 
-/// Switches auth on, with `root` as the only user.
-async fn guard(node: &Node) {
+/// Enables auth, with `root` as the only user.
+async fn enable_auth(node: &Node) {
     let root = UserAdd {
         name: ROOT.into(),
         password: PasswordHash("hash".into()),
@@ -54,31 +57,36 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
         limits: TokenLimits::default(),
     };
     match propose(node, Op::Authenticate(login)).await.result {
-        Ok(Response::Authenticated(key)) => key,
+        Ok(ApplyResponse::Authenticated(key)) => key,
         other => panic!("{other:?}"),
     }
 }
 
-/// A token that is used on the living members in turn, every four fifths of a lifetime.
-struct Used<'a> {
-    cluster: &'a Cluster,
+/// An auth token that the test keeps alive by using it regularly. The time between two uses is 80 % of the token's TTL.
+/// The uses go to the running members in turn.
+struct RegularlyUsedToken<'a> {
+    cluster: &'a NodeTestCluster,
     key: TokenKey,
     members: Vec<u64>,
     next: Instant,
 }
 
-impl Used<'_> {
-    /// Uses the token until another one is gone on member `at`; gives that moment. Both are looked at all the time.
-    async fn until_gone(&mut self, other: &TokenKey, at: u64) -> Instant {
+impl RegularlyUsedToken<'_> {
+    /// Keeps using this token until a second token, `other`, has expired on the member with id `at`. Returns the time
+    /// at which `other` expired. Asserts throughout that this token stays valid.
+    async fn use_until_other_expires(&mut self, other: &TokenKey, at: u64) -> Instant {
         let start = Instant::now();
         loop {
             let node = self.cluster.node(at).await;
             let view = node.view();
-            assert!(view.state.token(&self.key).is_some(), "a used token died");
+            assert!(
+                view.state.token(&self.key).is_some(),
+                "a token expired although it was in use"
+            );
             if view.state.token(other).is_none() {
                 return Instant::now();
             }
-            assert!(start.elapsed() < 10 * TTL, "an idle token lives for ever");
+            assert!(start.elapsed() < 10 * TTL, "an idle token did not expire");
             if Instant::now() >= self.next {
                 self.members.rotate_left(1);
                 self.cluster
@@ -95,18 +103,18 @@ impl Used<'_> {
 #[track_caller]
 fn assert_in_time(idle: Duration) {
     assert!(idle >= TTL, "after {idle:?}");
-    assert!(idle <= TTL * 5 / 4 + ON_ITS_WAY, "after {idle:?}");
+    assert!(idle <= TTL * 5 / 4 + PROPAGATION_DELAY, "after {idle:?}");
 }
 
 #[test]
-fn an_idle_token_dies_in_time_and_a_used_one_lives_also_under_the_next_leader() {
+fn only_idle_tokens_expire_before_and_after_a_leader_change() {
     for seed in 0..5 {
         simulate(seed, 0.0, move || async move {
-            let cluster = Cluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
+            let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
             let old = cluster.leader().await;
             let node = cluster.node(old).await;
-            guard(&node).await;
-            let mut used = Used {
+            enable_auth(&node).await;
+            let mut used = RegularlyUsedToken {
                 cluster: &cluster,
                 key: login(&node, 1).await,
                 members: cluster.ids().collect(),
@@ -114,37 +122,37 @@ fn an_idle_token_dies_in_time_and_a_used_one_lives_also_under_the_next_leader() 
             };
             let idle = login(&node, 2).await;
             let start = Instant::now();
-            let gone = used.until_gone(&idle, old).await;
-            assert_in_time(gone - start);
+            let expired_at = used.use_until_other_expires(&idle, old).await;
+            assert_in_time(expired_at - start);
 
-            let heir = login(&node, 3).await;
+            let idle_at_failover = login(&node, 3).await;
             sleep(TTL / 2).await;
             cluster.crash(old);
             let others: Vec<u64> = cluster.ids().filter(|id| *id != old).collect();
             let new = cluster.leader_among(&others).await;
             let elected = Instant::now();
             used.members = others;
-            let gone = used.until_gone(&heir, new).await;
-            assert_in_time(gone - elected);
+            let expired_at = used.use_until_other_expires(&idle_at_failover, new).await;
+            assert_in_time(expired_at - elected);
 
-            // What the old leader stored says nothing else.
+            // After its restart, the old leader agrees on both tokens.
             cluster.restart(old);
             cluster.converge().await;
             let view = cluster.node(old).await.view();
             assert!(view.state.token(&used.key).is_some());
-            assert!(view.state.token(&heir).is_none());
+            assert!(view.state.token(&idle_at_failover).is_none());
         });
     }
 }
 
 #[test]
-fn a_use_at_a_member_that_was_cut_off_is_reported_once_it_is_back() {
+fn token_used_on_isolated_member_is_refreshed_after_partition_heals() {
     for seed in 0..3 {
         simulate(seed, 0.0, move || async move {
-            let cluster = Cluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
+            let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);
             let leader = cluster.leader().await;
             let node = cluster.node(leader).await;
-            guard(&node).await;
+            enable_auth(&node).await;
             let key = login(&node, 1).await;
             let lagging = cluster.ids().find(|id| *id != leader).unwrap();
             cluster
@@ -154,12 +162,12 @@ fn a_use_at_a_member_that_was_cut_off_is_reported_once_it_is_back() {
                 .await
                 .unwrap();
             sleep(TTL / 2).await;
-            cluster.cut_off(lagging);
+            cluster.isolate(lagging);
             cluster.node(lagging).await.token_used(key);
             sleep(TTL / 4).await;
             cluster.heal(lagging);
             sleep(TTL * 3 / 4).await;
-            // Idle for one and a half, were it not for that use.
+            // Without that use, the token would have been idle for one and a half lifetimes.
             let token = node.view().state.token(&key).cloned();
             assert!(token.is_some_and(|token| token.refresh_count > 0));
         });

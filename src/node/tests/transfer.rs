@@ -1,13 +1,13 @@
-//! A snapshot from one store to another, part by part, without a network: what is lost, repeated, broken or from somebody
-//! else.
+//! Tests of snapshot transfer between two stores, without a network. They cover parts that are lost, repeated,
+//! corrupted or from another snapshot.
 
-use crate::node::snapshot::inbox::{Inbox, Standing, Taken};
-use crate::node::snapshot::offers::{Offer, Offers};
+use crate::node::snapshot::inbox::{SnapshotInbox, SnapshotPartResult, SnapshotReceiverState};
+use crate::node::snapshot::offers::{SnapshotOffer, SnapshotOffers};
 use crate::pb::gatehousepb as pb;
 use crate::state::{
-    Caller, Command, Image, MemberRecord, Op, PasswordHash, Put, State, UserAdd, Version, v2,
+    Caller, Command, MemberRecord, Op, PasswordHash, Put, State, StateImage, UserAdd, Version, v2,
 };
-use crate::storage::{Durability, Identity, Loaded, Storage};
+use crate::storage::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage};
 use bytes::Bytes;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
@@ -19,8 +19,8 @@ const SENDER: u64 = 1;
 const RECEIVER: u64 = 2;
 const KEYS: u64 = 60;
 
-fn open(member_id: u64) -> (Storage, Loaded) {
-    let identity = Identity {
+fn open(member_id: u64) -> (Storage, LoadedStore) {
+    let identity = ExpectedStoreIdentity {
         version: Version::OLDEST,
         cluster_id: 1,
         member_id,
@@ -28,7 +28,7 @@ fn open(member_id: u64) -> (Storage, Loaded) {
             (SENDER, MemberRecord::UNKNOWN),
             (RECEIVER, MemberRecord::UNKNOWN),
         ],
-        may_begin: true,
+        may_create: true,
         new_store_id: member_id,
     };
     Storage::open(
@@ -41,8 +41,9 @@ fn open(member_id: u64) -> (Storage, Loaded) {
     .unwrap()
 }
 
-/// A store that has applied something of every kind.
-fn full() -> Storage {
+/// Returns the store from which the tests send a snapshot. It contains users, a role, one key of etcd's v2 API and
+/// several ordinary keys.
+fn populated_store() -> Storage {
     let (storage, loaded) = open(SENDER);
     let mut state = State::restore(loaded.image);
     let put = |number: u64| {
@@ -64,7 +65,7 @@ fn full() -> Storage {
     let path = v2::Path::new("/a/b").unwrap();
     ops.push(Op::V2(Box::new(v2::Command {
         caller: v2::Caller::Guest,
-        op: v2::Op::Write(v2::KeyWrite::new(v2::Method::Put, path)),
+        op: v2::Op::Write(v2::KeyWrite::new(v2::V2WriteMethod::Put, path)),
     })));
     ops.extend((0..KEYS).map(put));
     for (index, op) in (1..).zip(ops) {
@@ -76,15 +77,22 @@ fn full() -> Storage {
         let values = storage.reader().unwrap();
         let applied = state.apply(index, 3, Some(command), &values).unwrap();
         assert!(applied.result.is_ok(), "{:?}", applied.result);
-        storage.wrote(&applied.writes);
+        storage.buffer_writes(&applied.writes);
         let hard_state = HardState::default();
-        storage.applied(Some(state.meta()), &hard_state).unwrap();
+        storage
+            .buffer_applied_state(Some(state.meta()), &hard_state)
+            .unwrap();
     }
     storage
 }
 
-/// What the sender announces, and the offer behind it.
-fn announce(offers: &mut Offers, storage: &Storage, term: u64) -> (pb::SnapshotPart, Arc<Offer>) {
+/// Prepares a snapshot transfer on the sending side. Returns part 0, which is the message that opens the transfer, and
+/// the snapshot that will be sent.
+fn announce(
+    offers: &mut SnapshotOffers,
+    storage: &Storage,
+    term: u64,
+) -> (pb::SnapshotPart, Arc<SnapshotOffer>) {
     let mut message = Message {
         from: SENDER,
         to: RECEIVER,
@@ -103,66 +111,67 @@ fn announce(offers: &mut Offers, storage: &Storage, term: u64) -> (pb::SnapshotP
     (part, offer)
 }
 
-fn part(offer: &Offer, number: u64) -> pb::SnapshotPart {
+fn part(offer: &SnapshotOffer, number: u64) -> pb::SnapshotPart {
     pb::SnapshotPart {
         sender: SENDER,
         ..offer.part(number).unwrap().unwrap()
     }
 }
 
-const STANDING: Standing = Standing {
+const RECEIVER_STATE: SnapshotReceiverState = SnapshotReceiverState {
     term: 5,
     applied: 0,
     installing: false,
     now: Duration::ZERO,
 };
 
-fn wanted(taken: &Taken) -> u64 {
+fn requested_part(result: &SnapshotPartResult) -> u64 {
     assert!(
-        !taken.progress.refused && !taken.progress.complete,
-        "{taken:?}"
+        !result.progress.refused && !result.progress.complete,
+        "{result:?}"
     );
-    taken.progress.next
+    result.progress.next
 }
 
-struct Pair {
+struct SnapshotTransferFixture {
     from: Storage,
     to: Storage,
-    offers: Offers,
-    inbox: Inbox,
+    offers: SnapshotOffers,
+    inbox: SnapshotInbox,
 }
 
-impl Pair {
-    fn new() -> Pair {
-        Pair {
-            from: full(),
+impl SnapshotTransferFixture {
+    fn new() -> SnapshotTransferFixture {
+        SnapshotTransferFixture {
+            from: populated_store(),
             to: open(RECEIVER).0,
-            offers: Offers::new(70, 300),
-            inbox: Inbox::new(RECEIVER),
+            offers: SnapshotOffers::new(70, 300),
+            inbox: SnapshotInbox::new(RECEIVER),
         }
     }
 
-    fn take(&mut self, part: pb::SnapshotPart) -> Taken {
-        self.inbox.take(part, STANDING, &self.to).unwrap()
+    fn receive(&mut self, part: pb::SnapshotPart) -> SnapshotPartResult {
+        self.inbox.receive(part, RECEIVER_STATE, &self.to).unwrap()
     }
 
-    /// Hands over everything from `number` on; gives what raft is to hear, and how many parts it took.
-    fn finish(&mut self, offer: &Offer, mut number: u64) -> (Message, u64) {
+    /// Sends all snapshot parts from part `number` on. Returns the resulting `MsgSnapshot` for raft and the number of
+    /// the last part.
+    fn finish(&mut self, offer: &SnapshotOffer, mut number: u64) -> (Message, u64) {
         loop {
-            let taken = self.take(part(offer, number));
-            if let Some(message) = taken.complete {
-                assert!(taken.progress.complete);
+            let result = self.receive(part(offer, number));
+            if let Some(message) = result.complete {
+                assert!(result.progress.complete);
                 return (message, number);
             }
-            assert_eq!(wanted(&taken), number + 1);
+            assert_eq!(requested_part(&result), number + 1);
             number += 1;
         }
     }
 
-    fn install(&mut self, message: &Message) -> Image {
+    fn install(&mut self, message: &Message) -> StateImage {
         let metadata = message.get_snapshot().get_metadata();
         assert!(self.inbox.holds(metadata));
-        let transaction = self.to.begin(Durability::Synced).unwrap();
+        let transaction = self.to.begin(CommitDurability::Synced).unwrap();
         let image = transaction.tables().install(metadata).unwrap();
         transaction.commit().unwrap();
         image
@@ -170,10 +179,10 @@ impl Pair {
 }
 
 #[test]
-fn what_arrives_is_what_was_sent() {
-    let mut pair = Pair::new();
-    // What the receiver had must go, its log included.
-    let transaction = pair.to.begin(Durability::Synced).unwrap();
+fn installed_snapshot_equals_the_senders_state() {
+    let mut pair = SnapshotTransferFixture::new();
+    // The install must remove the receiver's existing data, including its log.
+    let transaction = pair.to.begin(CommitDurability::Synced).unwrap();
     let mut tables = transaction.tables();
     let entry = Entry {
         index: 1,
@@ -185,11 +194,18 @@ fn what_arrives_is_what_was_sent() {
     drop(tables);
     transaction.commit().unwrap();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    assert_eq!(wanted(&pair.take(announcement)), 1);
+    assert_eq!(requested_part(&pair.receive(announcement)), 1);
     let before = pair.to.image().unwrap();
     let (message, parts) = pair.finish(&offer, 1);
-    assert!(parts > 10, "{parts} parts make no series");
-    assert_eq!(pair.to.image().unwrap(), before, "staged is not installed");
+    assert!(
+        parts > 10,
+        "only {parts} parts; the test needs more than 10"
+    );
+    assert_eq!(
+        pair.to.image().unwrap(),
+        before,
+        "staging must not change the state"
+    );
     let image = pair.install(&message);
     assert_eq!(image, pair.from.image().unwrap());
     assert_eq!(image, pair.to.image().unwrap());
@@ -197,47 +213,47 @@ fn what_arrives_is_what_was_sent() {
 }
 
 #[test]
-fn what_is_written_meanwhile_does_not_show() {
-    let mut pair = Pair::new();
+fn snapshot_excludes_writes_made_while_it_is_being_sent() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    let then = pair.from.image().unwrap();
-    let transaction = pair.from.begin(Durability::Synced).unwrap();
-    let later = crate::state::Meta {
+    pair.receive(announcement);
+    let at_announcement = pair.from.image().unwrap();
+    let transaction = pair.from.begin(CommitDurability::Synced).unwrap();
+    let later = crate::state::StateMeta {
         applied_index: 1_000,
-        ..then.meta
+        ..at_announcement.meta
     };
     transaction.tables().put_state(&later).unwrap();
     transaction.commit().unwrap();
     let (message, _) = pair.finish(&offer, 1);
-    assert_eq!(pair.install(&message), then);
+    assert_eq!(pair.install(&message), at_announcement);
 }
 
 #[test]
-fn a_lost_answer_and_a_repeated_part_change_nothing() {
-    let mut pair = Pair::new();
+fn repeated_snapshot_parts_are_ignored() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
+    pair.receive(announcement);
     for number in [1, 1, 2, 1, 2] {
-        pair.take(part(&offer, number));
+        pair.receive(part(&offer, number));
     }
     let (message, _) = pair.finish(&offer, 3);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
 }
 
 #[test]
-fn a_broken_transfer_goes_on_where_it_was() {
-    let mut pair = Pair::new();
+fn interrupted_snapshot_transfer_resumes_at_the_next_part() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
+    pair.receive(announcement);
     for number in 1..=4 {
-        pair.take(part(&offer, number));
+        pair.receive(part(&offer, number));
     }
     assert_eq!(pair.offers.ended(RECEIVER, offer.id, false), None);
-    // The same member leads in a later term by now.
+    // The same member is now the leader of a later term.
     let (announcement, again) = announce(&mut pair.offers, &pair.from, 6);
     assert_eq!(again.id, offer.id);
-    assert_eq!(wanted(&pair.take(announcement)), 5);
+    assert_eq!(requested_part(&pair.receive(announcement)), 5);
     let (message, _) = pair.finish(&again, 5);
     assert_eq!(message.term, 6);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
@@ -246,43 +262,46 @@ fn a_broken_transfer_goes_on_where_it_was() {
 }
 
 #[test]
-fn another_snapshot_begins_anew() {
-    let mut pair = Pair::new();
+fn receiver_starts_over_when_a_different_snapshot_arrives() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    pair.take(part(&offer, 1));
-    let mut others = Offers::new(90, 300);
+    pair.receive(announcement);
+    pair.receive(part(&offer, 1));
+    let mut others = SnapshotOffers::new(90, 300);
     let (announcement, other) = announce(&mut others, &pair.from, 5);
-    assert_eq!(wanted(&pair.take(announcement)), 1);
-    assert!(pair.take(part(&offer, 2)).progress.refused);
+    assert_eq!(requested_part(&pair.receive(announcement)), 1);
+    assert!(pair.receive(part(&offer, 2)).progress.refused);
     let (message, _) = pair.finish(&other, 1);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
 }
 
 #[test]
-fn a_part_that_was_changed_on_the_way_is_asked_for_again() {
-    let mut pair = Pair::new();
+fn corrupted_snapshot_part_is_requested_again() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    pair.take(part(&offer, 1));
-    let sound = part(&offer, 2);
-    let mut changed = sound.clone();
+    pair.receive(announcement);
+    pair.receive(part(&offer, 1));
+    let intact = part(&offer, 2);
+    let mut changed = intact.clone();
     changed.rows[0].value = Bytes::from_static(b"other");
-    let mut missing = sound.clone();
+    let mut missing = intact.clone();
     missing.rows.remove(0);
     for broken in [changed, missing] {
-        assert_eq!(wanted(&pair.take(broken)), 2);
+        assert_eq!(requested_part(&pair.receive(broken)), 2);
     }
     let (message, _) = pair.finish(&offer, 2);
     assert_eq!(pair.install(&message), pair.from.image().unwrap());
 }
 
 #[test]
-fn what_is_no_part_is_refused() {
-    let mut pair = Pair::new();
+fn receiver_rejects_snapshot_parts_that_are_invalid_outdated_or_unexpected() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    assert!(pair.take(part(&offer, 1)).progress.refused, "not announced");
-    let rubbish = pb::SnapshotPart {
+    assert!(
+        pair.receive(part(&offer, 1)).progress.refused,
+        "not announced"
+    );
+    let malformed = pb::SnapshotPart {
         message: Bytes::from_static(&[0xff; 9]),
         ..announcement.clone()
     };
@@ -291,20 +310,20 @@ fn what_is_no_part_is_refused() {
         ..announcement.clone()
     };
     let (old, _) = announce(&mut pair.offers, &pair.from, 4);
-    for refused in [rubbish, foreign, old] {
-        assert!(pair.take(refused).progress.refused);
+    for refused in [malformed, foreign, old] {
+        assert!(pair.receive(refused).progress.refused);
     }
-    let up_to_date = Standing {
+    let up_to_date = SnapshotReceiverState {
         applied: 1_000,
-        ..STANDING
+        ..RECEIVER_STATE
     };
-    let busy = Standing {
+    let busy = SnapshotReceiverState {
         installing: true,
-        ..STANDING
+        ..RECEIVER_STATE
     };
-    let take = |inbox: &mut Inbox, standing| {
+    let take = |inbox: &mut SnapshotInbox, receiver_state| {
         inbox
-            .take(announcement.clone(), standing, &pair.to)
+            .receive(announcement.clone(), receiver_state, &pair.to)
             .unwrap()
             .progress
     };
@@ -313,36 +332,39 @@ fn what_is_no_part_is_refused() {
 }
 
 #[test]
-fn a_key_of_no_table_is_refused_and_nothing_of_it_stays() {
-    let mut pair = Pair::new();
+fn snapshot_with_an_invalid_row_is_rejected_and_discarded() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement.clone());
-    let rows = vec![crate::storage::part::Row {
-        table: crate::storage::part::RowTable::Kv,
+    pair.receive(announcement.clone());
+    let rows = vec![crate::storage::part::EncodedSnapshotRow {
+        table: crate::storage::part::SnapshotRowTable::Kv,
         key: Bytes::from_static(b"short"),
         value: Bytes::new(),
     }];
-    let strange = pb::SnapshotPart {
+    let invalid = pb::SnapshotPart {
         checksum: crate::storage::part::checksum(0, &rows),
         rows: crate::storage::part::rows_to_pb(rows),
         ..part(&offer, 1)
     };
-    assert!(pair.take(strange).progress.refused);
-    assert_eq!(wanted(&pair.take(announcement)), 1);
+    assert!(pair.receive(invalid).progress.refused);
+    assert_eq!(requested_part(&pair.receive(announcement)), 1);
 }
 
 #[test]
-fn what_nobody_continues_is_given_up_on_both_sides() {
-    let mut pair = Pair::new();
+fn idle_snapshot_transfer_is_dropped_by_sender_and_receiver() {
+    let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
-    pair.take(announcement);
-    pair.take(part(&offer, 1));
+    pair.receive(announcement);
+    pair.receive(part(&offer, 1));
     for _ in 0..150 {
         pair.offers.tick(10);
-        pair.inbox.tick(STANDING, &pair.to).unwrap();
+        pair.inbox.tick(RECEIVER_STATE, &pair.to).unwrap();
     }
-    assert!(pair.offers.lowest_index().is_some(), "it is being sent");
-    assert!(pair.take(part(&offer, 2)).progress.refused);
+    assert!(
+        pair.offers.lowest_index().is_some(),
+        "an offer is kept while it is being sent"
+    );
+    assert!(pair.receive(part(&offer, 2)).progress.refused);
     pair.offers.ended(RECEIVER, offer.id, false);
     for _ in 0..150 {
         pair.offers.tick(10);

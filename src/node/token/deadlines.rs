@@ -1,86 +1,103 @@
-//! When tokens that nobody uses are due to expire, as the leader sees it. Time is an argument: the leader's own monotonic
-//! clock.
+//! Decides on the leader when idle tokens expire. The caller passes in the time of the leader's monotonic clock.
 //!
-//! A token is due one lifetime and a quarter after this leader applied its last report of use, or its login; a leader
-//! that begins gives every token the full time again. No deadline is kept for a single token: the state holds tokens in
-//! the order of their last entries, entries are applied in that order, and so a few remembered moments ("at this time I
-//! had applied up to here") say which tokens are due.
+//! A token expires 1.25 lifetimes (TTLs) after this leader applied its login or its last refresh. A new leader gives
+//! every token the full time again.
+//!
+//! No per-token deadline is stored. The state orders tokens by the log index of their login or last refresh, and
+//! entries are applied in index order. A few samples of (time, applied index) are therefore enough to identify the
+//! expired tokens.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Moments remembered in one lifetime. A token may live that much longer: a lifetime by this number.
-const MOMENTS_PER_LIFETIME: u32 = 256;
+/// Number of times per token lifetime that the leader records its applied index together with the current time. The
+/// leader decides from these samples which tokens have expired. A token can therefore expire late by up to one sampling
+/// interval, which is the lifetime divided by this number.
+const SAMPLES_PER_LIFETIME: u32 = 256;
 
-/// What a leader remembers of when it applied what.
+/// Determines on the leader which auth tokens have expired. The leader regularly records its applied index together
+/// with the current time. From these samples it can tell how long ago the login or last refresh of a token was applied.
 #[derive(Debug)]
-pub(in crate::node) struct Deadlines {
-    /// How long a token lives after its last entry.
-    life: Duration,
-    /// Shortest time between moments.
+pub(in crate::node) struct TokenDeadlines {
+    /// Time after which an unused token expires. It is measured from the moment when the leader applied the log entry
+    /// of the token's login or last refresh.
+    expiry_delay: Duration,
+    /// Minimum time between two samples of the applied index.
     spacing: Duration,
-    /// A leader that has not looked for this long stood still, and has not read what others sent to it meanwhile.
-    still: Duration,
-    /// The term in which this member leads, if it does.
-    leads: Option<u64>,
-    /// At this time, everything up to this index had been applied. Both grow.
-    moments: VecDeque<(Duration, u64)>,
-    /// Tokens whose last entry stands here or before are due; 0 for none.
-    due: u64,
-    looked: Duration,
+    /// Longest gap between two calls of `poll` that counts as normal. After a longer gap, the leader assumes that its
+    /// process was paused. Token refreshes that arrived during the pause may not have been processed yet, so that call
+    /// of `poll` expires no tokens.
+    pause_threshold: Duration,
+    /// Term in which this member is the leader; `None` if it is not.
+    leader_term: Option<u64>,
+    /// Samples of this member's applied index, as (time, applied index) pairs. Both the times and the indices increase
+    /// from front to back.
+    samples: VecDeque<(Duration, u64)>,
+    /// Log index that separates expired tokens from valid ones. A token has expired if the log entry of its login, or
+    /// of its last refresh, is at or before this index. The value is 0 if no token has expired.
+    expired_up_to_index: u64,
+    last_poll: Duration,
 }
 
-impl Deadlines {
-    /// Deadlines of tokens that live for `lifetime`, at a member that does not lead.
-    pub(in crate::node) fn new(lifetime: Duration) -> Deadlines {
-        Deadlines {
-            life: lifetime + lifetime / 4,
-            spacing: lifetime / MOMENTS_PER_LIFETIME,
-            still: lifetime / 4,
-            leads: None,
-            moments: VecDeque::new(),
-            due: 0,
-            looked: Duration::ZERO,
+impl TokenDeadlines {
+    /// Creates the expiry tracker for auth tokens that have the given `lifetime`. The tracker starts with the
+    /// assumption that this member is not the leader.
+    pub(in crate::node) fn new(lifetime: Duration) -> TokenDeadlines {
+        TokenDeadlines {
+            expiry_delay: lifetime + lifetime / 4,
+            spacing: lifetime / SAMPLES_PER_LIFETIME,
+            pause_threshold: lifetime / 4,
+            leader_term: None,
+            samples: VecDeque::new(),
+            expired_up_to_index: 0,
+            last_poll: Duration::ZERO,
         }
     }
 
-    /// Takes note of the term in which this member leads, if it does; true if that is news. Every token then gets its full
-    /// time.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) -> bool {
-        let changed = self.leads != term;
+    /// Records the term in which this member is the leader. `None` means that it is not the leader. Returns true if
+    /// `term` differs from the value recorded before. In that case, every token gets its full lifetime again.
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) -> bool {
+        let changed = self.leader_term != term;
         if changed {
-            self.leads = term;
-            self.moments.clear();
-            self.due = 0;
+            self.leader_term = term;
+            self.samples.clear();
+            self.expired_up_to_index = 0;
         }
         changed
     }
 
-    /// Takes note that everything up to `index` has been applied by now.
+    /// Records that all entries up to `index` have been applied by time `now`.
     pub(in crate::node) fn applied(&mut self, now: Duration, index: u64) {
-        let known = self.moments.back().map_or(self.due, |(_, known)| *known);
-        if self.leads.is_none() || index <= known {
+        let known = self
+            .samples
+            .back()
+            .map_or(self.expired_up_to_index, |(_, known)| *known);
+        if self.leader_term.is_none() || index <= known {
             return;
         }
-        // The last moment moves until it is far enough from the one before.
-        let before_last = self.moments.iter().nth_back(1);
+        // Replace the last sample until it is far enough from the one before it.
+        let before_last = self.samples.iter().nth_back(1);
         if before_last.is_some_and(|(when, _)| *when + self.spacing > now) {
-            self.moments.pop_back();
+            self.samples.pop_back();
         }
-        self.moments.push_back((now, index));
+        self.samples.push_back((now, index));
     }
 
-    /// Up to which log index tokens are due, if this member leads and any can be.
-    pub(in crate::node) fn look(&mut self, now: Duration) -> Option<u64> {
-        while let Some((when, index)) = self.moments.front().copied()
-            && when + self.life <= now
+    /// Returns a log index that separates expired tokens from valid ones. A token has expired if the log entry of its
+    /// login, or of its last refresh, is at or before the returned index.
+    ///
+    /// Returns `None` in three cases: no token has expired, this member is not the leader, or the member's process has
+    /// just resumed after being paused.
+    pub(in crate::node) fn poll(&mut self, now: Duration) -> Option<u64> {
+        while let Some((when, index)) = self.samples.front().copied()
+            && when + self.expiry_delay <= now
         {
-            self.moments.pop_front();
-            self.due = index;
+            self.samples.pop_front();
+            self.expired_up_to_index = index;
         }
-        let stood_still = self.looked + self.still < now;
-        self.looked = now;
-        (self.due > 0 && !stood_still).then_some(self.due)
+        let was_paused = self.last_poll + self.pause_threshold < now;
+        self.last_poll = now;
+        (self.expired_up_to_index > 0 && !was_paused).then_some(self.expired_up_to_index)
     }
 }
 
@@ -88,91 +105,96 @@ impl Deadlines {
 mod tests {
     use super::*;
 
-    /// 1¼ of it is 10 s.
+    /// Token lifetime in these tests. An idle token expires after 1.25 lifetimes, so 8 s was chosen to give an expiry
+    /// after exactly 10 s.
     const LIFETIME: Duration = Duration::from_secs(8);
 
-    /// Looks every 100 ms up to a time, in milliseconds; gives what is due then.
-    fn look(deadlines: &mut Deadlines, until_ms: u64) -> Option<u64> {
-        let start = u64::try_from(deadlines.looked.as_millis()).unwrap();
+    /// Calls `poll` at steps of 100 ms until the time reaches `until_ms` milliseconds. Returns the result of the last
+    /// call.
+    fn poll_until(deadlines: &mut TokenDeadlines, until_ms: u64) -> Option<u64> {
+        let start = u64::try_from(deadlines.last_poll.as_millis()).unwrap();
         let mut due = None;
         for ms in (start..until_ms).step_by(100).chain([until_ms]) {
-            due = deadlines.look(Duration::from_millis(ms));
+            due = deadlines.poll(Duration::from_millis(ms));
         }
         due
     }
 
-    fn applied(deadlines: &mut Deadlines, ms: u64, index: u64) {
+    fn applied(deadlines: &mut TokenDeadlines, ms: u64, index: u64) {
         deadlines.applied(Duration::from_millis(ms), index);
     }
 
     #[test]
-    fn what_was_applied_a_lifetime_and_a_quarter_ago_is_due() {
-        let mut deadlines = Deadlines::new(LIFETIME);
-        assert!(deadlines.lead(Some(2)));
+    fn unused_token_expires_after_125_percent_of_its_lifetime() {
+        let mut deadlines = TokenDeadlines::new(LIFETIME);
+        assert!(deadlines.set_leader_term(Some(2)));
         applied(&mut deadlines, 1_000, 7);
         applied(&mut deadlines, 1_500, 9);
         applied(&mut deadlines, 1_700, 9);
-        assert_eq!(look(&mut deadlines, 10_999), None);
-        assert_eq!(look(&mut deadlines, 11_000), Some(7));
-        assert_eq!(look(&mut deadlines, 11_499), Some(7));
-        assert_eq!(look(&mut deadlines, 11_500), Some(9));
-        assert_eq!(look(&mut deadlines, 99_000), Some(9));
+        assert_eq!(poll_until(&mut deadlines, 10_999), None);
+        assert_eq!(poll_until(&mut deadlines, 11_000), Some(7));
+        assert_eq!(poll_until(&mut deadlines, 11_499), Some(7));
+        assert_eq!(poll_until(&mut deadlines, 11_500), Some(9));
+        assert_eq!(poll_until(&mut deadlines, 99_000), Some(9));
     }
 
     #[test]
-    fn a_new_leader_gives_the_full_time_again() {
-        let mut deadlines = Deadlines::new(LIFETIME);
-        deadlines.lead(Some(2));
+    fn new_leader_gives_tokens_their_full_lifetime_again() {
+        let mut deadlines = TokenDeadlines::new(LIFETIME);
+        deadlines.set_leader_term(Some(2));
         applied(&mut deadlines, 0, 7);
-        assert_eq!(look(&mut deadlines, 10_000), Some(7));
-        assert!(!deadlines.lead(Some(2)), "the same term is no news");
-        assert_eq!(look(&mut deadlines, 10_100), Some(7));
-        assert!(deadlines.lead(Some(4)));
+        assert_eq!(poll_until(&mut deadlines, 10_000), Some(7));
+        assert!(
+            !deadlines.set_leader_term(Some(2)),
+            "the same term is not a change"
+        );
+        assert_eq!(poll_until(&mut deadlines, 10_100), Some(7));
+        assert!(deadlines.set_leader_term(Some(4)));
         applied(&mut deadlines, 10_200, 7);
-        assert_eq!(look(&mut deadlines, 20_100), None);
-        assert_eq!(look(&mut deadlines, 20_200), Some(7));
+        assert_eq!(poll_until(&mut deadlines, 20_100), None);
+        assert_eq!(poll_until(&mut deadlines, 20_200), Some(7));
     }
 
     #[test]
-    fn whoever_does_not_lead_finds_nothing_due() {
-        let mut deadlines = Deadlines::new(LIFETIME);
+    fn follower_expires_no_tokens() {
+        let mut deadlines = TokenDeadlines::new(LIFETIME);
         applied(&mut deadlines, 0, 7);
-        assert_eq!(look(&mut deadlines, 60_000), None);
-        deadlines.lead(Some(2));
+        assert_eq!(poll_until(&mut deadlines, 60_000), None);
+        deadlines.set_leader_term(Some(2));
         applied(&mut deadlines, 60_000, 7);
-        deadlines.lead(None);
-        assert_eq!(look(&mut deadlines, 90_000), None);
+        deadlines.set_leader_term(None);
+        assert_eq!(poll_until(&mut deadlines, 90_000), None);
     }
 
     #[test]
-    fn a_leader_that_stood_still_reads_its_letters_first() {
-        let mut deadlines = Deadlines::new(LIFETIME);
-        deadlines.lead(Some(2));
+    fn leader_expires_no_tokens_immediately_after_its_process_was_paused() {
+        let mut deadlines = TokenDeadlines::new(LIFETIME);
+        deadlines.set_leader_term(Some(2));
         applied(&mut deadlines, 0, 7);
-        assert_eq!(look(&mut deadlines, 9_000), None);
-        assert_eq!(deadlines.look(Duration::from_millis(12_000)), None);
-        assert_eq!(deadlines.look(Duration::from_millis(12_100)), Some(7));
+        assert_eq!(poll_until(&mut deadlines, 9_000), None);
+        assert_eq!(deadlines.poll(Duration::from_millis(12_000)), None);
+        assert_eq!(deadlines.poll(Duration::from_millis(12_100)), Some(7));
     }
 
     #[test]
-    fn moments_are_few_and_never_make_a_token_due_early() {
-        let mut deadlines = Deadlines::new(LIFETIME);
-        deadlines.lead(Some(2));
-        // An entry in every millisecond, whose index is the time.
+    fn token_expiry_uses_bounded_memory_and_never_happens_too_early() {
+        let mut deadlines = TokenDeadlines::new(LIFETIME);
+        deadlines.set_leader_term(Some(2));
+        // Apply one entry per millisecond, with the time as its index.
         for ms in 1..=30_000 {
             applied(&mut deadlines, ms, ms);
-            let Some(due) = deadlines.look(Duration::from_millis(ms)) else {
+            let Some(due) = deadlines.poll(Duration::from_millis(ms)) else {
                 assert!(ms < 10_000 + 2);
                 continue;
             };
             let exact = ms - 10_000;
-            // 8 s by 256 is 31 ms, and the last moment may have moved once that far.
+            // 8 s / 256 is 31 ms, and the last sample may have moved by that much.
             assert!((exact.saturating_sub(32)..=exact).contains(&due), "{due}");
         }
         assert!(
-            deadlines.moments.len() <= 330,
+            deadlines.samples.len() <= 330,
             "{}",
-            deadlines.moments.len()
+            deadlines.samples.len()
         );
     }
 }

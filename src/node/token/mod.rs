@@ -1,91 +1,105 @@
-//! Keeps simple tokens alive while they are used and ends them when they are not: at every tick it may give the event
-//! loop proposals of the cluster's own. Every member reports the uses that it saw; only the leader proposes that tokens
-//! expire. What happens to a token is decided when the entry is applied.
+//! Refreshes simple tokens that are in use and expires idle ones, through internal proposals made on ticks. Every
+//! member proposes a refresh for the tokens that its clients have used, but only the leader proposes expiry. Whether a
+//! token really expires is decided when the expiry entry is applied.
 
 mod deadlines;
-mod login_queue;
+mod planted_login_queue;
 mod reports;
 pub(in crate::node) mod uses;
 
 use crate::config::Config;
-use crate::node::proposal::errand::{Errand, Errands, Fate};
-use crate::node::proposal::{Proposal, RequestIds};
-use crate::node::token::deadlines::Deadlines;
-use crate::node::token::login_queue::LoginQueue;
-use crate::node::token::reports::Reports;
-use crate::node::token::uses::TokenUses;
-use crate::node::watch::Happened;
+use crate::node::proposal::internal::{
+    InternalProposalHandle, InternalProposalStatus, InternalProposer,
+};
+use crate::node::proposal::{Proposal, RequestIdGenerator};
+use crate::node::token::deadlines::TokenDeadlines;
+use crate::node::token::planted_login_queue::PlantedBugLoginQueue;
+use crate::node::token::reports::TokenUseReporter;
+use crate::node::token::uses::RecentlyUsedTokens;
+use crate::node::watch::AppliedEntryEffects;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
-use crate::state::{Op, State, Write};
+use crate::state::{Op, State, StoreWrite};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Tokens in one proposal to expire; more wait for the next tick.
+/// Maximum number of auth tokens that one proposal expires. If more tokens have expired, they wait for the next tick.
 const TOKENS_PER_EXPIRY_MAX: usize = 1024;
 
-pub(in crate::node) struct TokenKeeper {
+/// Manages the lifetime of simple auth tokens. On every member, it proposes log entries that extend the lifetime of the
+/// tokens that clients have used on that member. On the leader, it also proposes log entries that expire idle tokens.
+pub(in crate::node) struct TokenLifetimeManager {
     clock: Clock,
-    uses: Arc<TokenUses>,
-    errands: Errands,
-    reports: Reports,
-    deadlines: Deadlines,
-    report: Option<Errand>,
-    expiry: Option<Errand>,
-    /// For a planted bug.
-    logins: LoginQueue,
+    uses: Arc<RecentlyUsedTokens>,
+    proposer: InternalProposer,
+    reports: TokenUseReporter,
+    deadlines: TokenDeadlines,
+    report: Option<InternalProposalHandle>,
+    expiry: Option<InternalProposalHandle>,
+    /// Queue of the logins that this member has applied. It is used only when the simulator switches on the planted bug
+    /// `TokenKeeperLockCycle`.
+    planted_login_queue: PlantedBugLoginQueue,
 }
 
-impl TokenKeeper {
+impl TokenLifetimeManager {
     pub(in crate::node) fn new(
         config: &Config,
         clock: Clock,
-        uses: &Arc<TokenUses>,
-        request_ids: &Arc<RequestIds>,
-    ) -> TokenKeeper {
-        TokenKeeper {
+        uses: &Arc<RecentlyUsedTokens>,
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> TokenLifetimeManager {
+        TokenLifetimeManager {
             clock,
             uses: Arc::clone(uses),
-            errands: Errands::new(config, request_ids),
-            reports: Reports::new(config.token_ttl),
-            deadlines: Deadlines::new(config.token_ttl),
+            proposer: InternalProposer::new(config, request_ids),
+            reports: TokenUseReporter::new(config.token_ttl),
+            deadlines: TokenDeadlines::new(config.token_ttl),
             report: None,
             expiry: None,
-            logins: LoginQueue::new(),
+            planted_login_queue: PlantedBugLoginQueue::new(),
         }
     }
 
-    /// Takes note of the term in which this member leads, if it does. What an earlier leadership found due is not sent
-    /// any more.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
-        if self.deadlines.lead(term) {
+    /// Records the term in which this member is the leader. `None` means that it is not the leader. If the value
+    /// changes, a token expiry proposal that was made in the earlier term and has not been sent yet is cancelled.
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
+        if self.deadlines.set_leader_term(term) {
             self.expiry = None;
         }
     }
 
-    /// Takes note that `state` is what has been applied by now.
+    /// Records the applied index of `state` together with the current time. The leader uses these (time, index) samples
+    /// to determine when tokens expire.
     pub(in crate::node) fn applied(&mut self, state: &State) {
         let index = state.meta().applied_index;
         self.deadlines.applied(self.clock.mono(), index);
     }
 
-    /// For a planted bug: hands the logins among what has been applied to the next tick, and waits for room, which nobody but
-    /// that tick makes.
-    pub(in crate::node) async fn hand_over(&self, happened: &[Happened]) {
+    /// Implements a planted bug (a known bug that the simulator can switch on). Adds the logins that were just applied
+    /// to a bounded queue, and waits while that queue is full. Only a tick empties the queue, but ticks run in the same
+    /// event loop as this function. A full queue therefore deadlocks the event loop.
+    pub(in crate::node) async fn planted_wait_for_login_queue(
+        &self,
+        effects: &[AppliedEntryEffects],
+    ) {
         if planted(Bug::TokenKeeperLockCycle) {
-            let writes = happened.iter().flat_map(|happened| &happened.writes);
-            let is_login = |write: &&Write| matches!(write, Write::Token(_, Some(token)) if token.refresh_count == 0);
-            self.logins.put(writes.filter(is_login).count()).await;
+            let writes = effects.iter().flat_map(|effects| &effects.writes);
+            let is_login = |write: &&StoreWrite| matches!(write, StoreWrite::Token(_, Some(token)) if token.refresh_count == 0);
+            self.planted_login_queue
+                .put(writes.filter(is_login).count())
+                .await;
         }
     }
 
-    /// What is to be proposed now. Reports come first, so that a use outruns the expiry that it speaks against.
+    /// Returns the proposals that are due now: at most one that refreshes recently used tokens, and at most one that
+    /// expires idle tokens. The refresh proposal comes first, so that a token that was just used is refreshed before
+    /// the expiry proposal is applied.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,
     ) -> impl Iterator<Item = Proposal> + use<> {
         let now = self.clock.mono();
-        self.logins.empty();
+        self.planted_login_queue.drain();
         self.applied(state);
         let report = self.report(now, state);
         report.into_iter().chain(self.expire(now, state))
@@ -93,22 +107,26 @@ impl TokenKeeper {
 
     fn report(&mut self, now: Duration, state: &State) -> Option<Proposal> {
         self.reports.used(now, self.uses.take());
-        match self.report.as_mut().map(Errand::fate) {
+        match self.report.as_mut().map(InternalProposalHandle::status) {
             None => {}
-            Some(Fate::Applied) => self.reports.arrived(),
-            Some(Fate::Unknown) if !self.reports.is_overdue(now) => return None,
-            Some(Fate::Unknown | Fate::Lost) => self.reports.lost(),
+            Some(InternalProposalStatus::Applied) => self.reports.mark_applied(),
+            Some(InternalProposalStatus::Pending) if !self.reports.is_overdue(now) => return None,
+            Some(InternalProposalStatus::Pending | InternalProposalStatus::Lost) => {
+                self.reports.mark_lost()
+            }
         }
         self.report = None;
         let tokens = self.reports.next(now, |key| state.token(key).is_some())?;
-        let (errand, proposal) = self.errands.begin(Op::TokenRefresh(tokens));
-        self.report = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::TokenRefresh(tokens));
+        self.report = Some(pending);
         Some(proposal)
     }
 
     fn expire(&mut self, now: Duration, state: &State) -> Option<Proposal> {
-        let due = self.deadlines.look(now);
-        if let Some(Fate::Unknown) = self.expiry.as_mut().map(Errand::fate) {
+        let due = self.deadlines.poll(now);
+        if let Some(InternalProposalStatus::Pending) =
+            self.expiry.as_mut().map(InternalProposalHandle::status)
+        {
             return None;
         }
         self.expiry = None;
@@ -117,8 +135,8 @@ impl TokenKeeper {
         if due.is_empty() || planted(Bug::TokenLifetimeB) {
             return None;
         }
-        let (errand, proposal) = self.errands.begin(Op::TokenExpire(due));
-        self.expiry = Some(errand);
+        let (pending, proposal) = self.proposer.begin(Op::TokenExpire(due));
+        self.expiry = Some(pending);
         Some(proposal)
     }
 }

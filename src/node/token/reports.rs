@@ -1,61 +1,69 @@
-//! Which uses of tokens this member reports through the log, and when again. Time is an argument: the member's own
-//! monotonic clock.
+//! Decides when this member reports the use of a token. A report is a log entry that refreshes the tokens it lists. The
+//! caller passes in the time of the member's monotonic clock.
 //!
-//! A token is reported at most once in a quarter of a lifetime. A use in the quarter after a report needs none of its
-//! own: the leader lets a token live for one lifetime and a quarter from the report on. A report whose fate stays unknown
-//! is made again: twice is as good as once.
+//! A token is reported at most once per quarter of its lifetime. Further uses within that quarter need no report,
+//! because the leader keeps a token for 1.25 lifetimes after a report. A report with an unknown outcome is repeated,
+//! which is harmless.
 
 use crate::state::TokenKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Tokens in one report: 48 kB, and ten thousand tokens a second at one report in a tick of 100 ms.
+/// Maximum number of auth tokens that one log entry refreshes. Such an entry is called a report. A report with this
+/// many tokens has a size of 48 kB. A member proposes at most one report per tick of 100 ms, so it can refresh ten
+/// thousand tokens per second.
 const TOKENS_PER_REPORT_MAX: usize = 1024;
 
-/// Uses that were seen and uses that were reported.
+/// Decides when this member reports that an auth token has been used. A report is a log entry that extends the lifetime
+/// of the tokens it lists. This type tracks which used tokens have already been reported, and which have not.
 #[derive(Debug)]
-pub(in crate::node) struct Reports {
-    /// How long a report covers further uses.
-    quiet: Duration,
-    /// How long a report may be on its way before it is made again.
-    patience: Duration,
-    /// Used, to be reported.
+pub(in crate::node) struct TokenUseReporter {
+    /// Minimum time between two refreshes of the same token. If the token is used again within this time after a
+    /// refresh, no new refresh is proposed.
+    refresh_interval: Duration,
+    /// Time after which a token refresh proposal that has not been applied is repeated.
+    retry_timeout: Duration,
+    /// Tokens that clients have used, but for which this member has not yet proposed a log entry that extends their
+    /// lifetime.
     unreported: BTreeSet<TokenKey>,
-    /// When each token was last reported, if its quiet time is not over.
+    /// For each token, the time at which this member last proposed to refresh it. A token is removed from this map once
+    /// `refresh_interval` has passed since that time.
     reported: BTreeMap<TokenKey, Duration>,
-    /// The same in the order of time, with entries that no longer count.
+    /// The entries of `reported` as (time, token) pairs, ordered from oldest to newest. The queue may also contain
+    /// outdated pairs that no longer match an entry of `reported`.
     order: VecDeque<(Duration, TokenKey)>,
-    on_its_way: Option<Report>,
+    in_flight: Option<InFlightTokenRefresh>,
 }
 
 #[derive(Debug)]
-struct Report {
+struct InFlightTokenRefresh {
     sent: Duration,
     tokens: Vec<TokenKey>,
 }
 
-impl Reports {
-    /// Reports for tokens that live for `lifetime`.
-    pub(in crate::node) fn new(lifetime: Duration) -> Reports {
-        Reports {
-            quiet: lifetime / 4,
-            // A client that uses its token once in a lifetime has a quarter left when its use was lost on the way.
-            patience: lifetime / 8,
+impl TokenUseReporter {
+    /// Creates a reporter for auth tokens that expire after being unused for `lifetime`.
+    pub(in crate::node) fn new(lifetime: Duration) -> TokenUseReporter {
+        TokenUseReporter {
+            refresh_interval: lifetime / 4,
+            // A client that uses its token once per lifetime leaves only a quarter of a lifetime to repeat a lost
+            // report.
+            retry_timeout: lifetime / 8,
             unreported: BTreeSet::new(),
             reported: BTreeMap::new(),
             order: VecDeque::new(),
-            on_its_way: None,
+            in_flight: None,
         }
     }
 
-    /// These tokens have been used, by now.
+    /// Records uses of `tokens` at time `now`.
     pub(in crate::node) fn used(
         &mut self,
         now: Duration,
         tokens: impl IntoIterator<Item = TokenKey>,
     ) {
         while let Some((at, key)) = self.order.front().copied()
-            && at + self.quiet <= now
+            && at + self.refresh_interval <= now
         {
             self.order.pop_front();
             if self.reported.get(&key) == Some(&at) {
@@ -67,20 +75,21 @@ impl Reports {
         self.unreported.extend(uncovered);
     }
 
-    /// What to report now: nothing while an earlier report is on its way. Tokens that are gone are left out.
+    /// Returns the recently used tokens that the next log entry should refresh. Tokens for which `exists` returns false
+    /// are left out. Returns `None` if no token needs a refresh, or if the previous refresh proposal is still pending.
     pub(in crate::node) fn next(
         &mut self,
         now: Duration,
-        lives: impl Fn(&TokenKey) -> bool,
+        exists: impl Fn(&TokenKey) -> bool,
     ) -> Option<Vec<TokenKey>> {
-        if self.on_its_way.is_some() {
+        if self.in_flight.is_some() {
             return None;
         }
         let mut tokens = Vec::new();
         while tokens.len() < TOKENS_PER_REPORT_MAX
             && let Some(key) = self.unreported.pop_first()
         {
-            if lives(&key) {
+            if exists(&key) {
                 tokens.push(key);
             }
         }
@@ -91,27 +100,28 @@ impl Reports {
             self.reported.insert(*key, now);
             self.order.push_back((now, *key));
         }
-        self.on_its_way = Some(Report {
+        self.in_flight = Some(InFlightTokenRefresh {
             sent: now,
             tokens: tokens.clone(),
         });
         Some(tokens)
     }
 
-    /// Whether the report has been on its way for so long that it counts as lost.
+    /// Returns whether the pending token refresh proposal has waited so long that it should be treated as lost.
     pub(in crate::node) fn is_overdue(&self, now: Duration) -> bool {
-        let report = self.on_its_way.as_ref();
-        report.is_some_and(|report| report.sent + self.patience <= now)
+        let report = self.in_flight.as_ref();
+        report.is_some_and(|report| report.sent + self.retry_timeout <= now)
     }
 
-    /// The report stands in the log.
-    pub(in crate::node) fn arrived(&mut self) {
-        self.on_its_way = None;
+    /// Records that the pending token refresh proposal has been applied.
+    pub(in crate::node) fn mark_applied(&mut self) {
+        self.in_flight = None;
     }
 
-    /// Nobody knows what became of the report: what it covered is to be reported again.
-    pub(in crate::node) fn lost(&mut self) {
-        for key in self.on_its_way.take().into_iter().flat_map(|r| r.tokens) {
+    /// Records that the outcome of the pending token refresh proposal is unknown. The tokens that it listed will be
+    /// included in the next refresh proposal.
+    pub(in crate::node) fn mark_lost(&mut self) {
+        for key in self.in_flight.take().into_iter().flat_map(|r| r.tokens) {
             self.reported.remove(&key);
             self.unreported.insert(key);
         }
@@ -131,84 +141,85 @@ mod tests {
         }
     }
 
-    /// Indices of the tokens that are reported at a time, in milliseconds.
-    fn next(reports: &mut Reports, ms: u64) -> Vec<u64> {
+    /// Returns the tokens that are due for a refresh at the time `ms`, which is given in milliseconds. Each token is
+    /// represented by the log index of its login.
+    fn next(reports: &mut TokenUseReporter, ms: u64) -> Vec<u64> {
         let tokens = reports.next(Duration::from_millis(ms), |_| true);
         let tokens = tokens.into_iter().flatten();
         tokens.map(|key| key.index).collect()
     }
 
-    fn used(reports: &mut Reports, ms: u64, indices: &[u64]) {
+    fn used(reports: &mut TokenUseReporter, ms: u64, indices: &[u64]) {
         let tokens = indices.iter().map(|index| key(*index));
         reports.used(Duration::from_millis(ms), tokens);
     }
 
     #[test]
-    fn a_token_is_reported_once_in_a_quarter_lifetime() {
-        let mut reports = Reports::new(LIFETIME);
+    fn token_is_refreshed_at_most_four_times_per_lifetime() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[2, 1]);
         assert_eq!(next(&mut reports, 0), [1, 2]);
-        reports.arrived();
+        reports.mark_applied();
         used(&mut reports, 1_999, &[1, 3]);
         assert_eq!(next(&mut reports, 1_999), [3]);
-        reports.arrived();
+        reports.mark_applied();
         used(&mut reports, 2_000, &[1, 3]);
         assert_eq!(next(&mut reports, 2_000), [1]);
-        reports.arrived();
+        reports.mark_applied();
         used(&mut reports, 3_999, &[1, 2, 3]);
         assert_eq!(next(&mut reports, 3_999), [2, 3]);
     }
 
     #[test]
-    fn uses_wait_while_a_report_is_on_its_way() {
-        let mut reports = Reports::new(LIFETIME);
+    fn token_refresh_is_not_proposed_while_an_earlier_one_is_pending() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
         used(&mut reports, 100, &[2]);
         assert_eq!(next(&mut reports, 100), [0_u64; 0]);
-        reports.arrived();
+        reports.mark_applied();
         assert_eq!(next(&mut reports, 200), [2]);
     }
 
     #[test]
-    fn a_report_that_is_lost_is_made_again_with_what_came_meanwhile() {
-        let mut reports = Reports::new(LIFETIME);
+    fn tokens_from_a_lost_refresh_proposal_are_included_in_the_next_one() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
         used(&mut reports, 500, &[1, 2]);
         assert!(!reports.is_overdue(Duration::from_millis(999)));
         assert!(reports.is_overdue(Duration::from_millis(1_000)));
-        reports.lost();
+        reports.mark_lost();
         assert_eq!(next(&mut reports, 1_000), [1, 2]);
-        reports.arrived();
-        // The quiet time of the first report, which is over, is not that of the second.
+        reports.mark_applied();
+        // The first report no longer covers this use, but the second one does.
         used(&mut reports, 2_500, &[1]);
         assert_eq!(next(&mut reports, 2_500), [0_u64; 0]);
     }
 
     #[test]
-    fn a_report_has_a_limit_and_leaves_out_what_is_gone() {
-        let mut reports = Reports::new(LIFETIME);
+    fn token_refresh_proposal_is_limited_in_size_and_omits_deleted_tokens() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         let many: Vec<u64> = (0..=1024).collect();
         used(&mut reports, 0, &many);
         assert_eq!(next(&mut reports, 0).len(), TOKENS_PER_REPORT_MAX);
-        reports.arrived();
+        reports.mark_applied();
         assert!(reports.next(Duration::ZERO, |_| false).is_none());
         assert_eq!(
             next(&mut reports, 0),
             [0_u64; 0],
-            "what is gone is forgotten"
+            "a deleted token is not reported later"
         );
     }
 
     #[test]
-    fn nothing_is_remembered_beyond_the_quiet_time() {
-        let mut reports = Reports::new(LIFETIME);
+    fn token_refresh_time_is_forgotten_after_a_quarter_of_the_lifetime() {
+        let mut reports = TokenUseReporter::new(LIFETIME);
         for round in 0..10 {
             let ms = round * 2_000;
             used(&mut reports, ms, &[round, 100]);
             assert_eq!(next(&mut reports, ms), [round, 100]);
-            reports.arrived();
+            reports.mark_applied();
         }
         assert_eq!((reports.reported.len(), reports.order.len()), (2, 2));
     }

@@ -1,52 +1,60 @@
-//! What members say of their versions when they connect: in gRPC's metadata, which builds that know nothing of it pass over.
+//! Version exchange between connecting members. Versions travel in gRPC metadata, which older builds ignore.
 
-use super::is_earlier_build;
+use super::emulates_earlier_build;
 use crate::state::Version;
 use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// The version of whoever sends the message.
-const OWN: &str = "gatehouse-version";
+/// gRPC metadata key whose value is the Gatehouse version of the sending member.
+const MEMBER_VERSION_KEY: &str = "gatehouse-version";
 
-/// The version of the cluster, where it is too high for the other one.
-const CLUSTERS: &str = "gatehouse-cluster-version";
+/// gRPC metadata key whose value is the cluster version. A member adds this key to the error with which it rejects a
+/// peer whose version is too old.
+const CLUSTER_VERSION_KEY: &str = "gatehouse-cluster-version";
 
-/// Says that a member of this version speaks.
-pub(in crate::node) fn introduce(version: Version, metadata: &mut MetadataMap) {
-    if !is_earlier_build(version) {
-        put(OWN, version, metadata);
+/// Adds `version`, the Gatehouse version of this member, to the `metadata` of an outgoing gRPC message.
+pub(in crate::node) fn attach_version(version: Version, metadata: &mut MetadataMap) {
+    if !emulates_earlier_build(version) {
+        put(MEMBER_VERSION_KEY, version, metadata);
     }
 }
 
-/// The version of whoever sent this; the oldest if it says none.
+/// Returns the Gatehouse version that a peer has sent in the gRPC `metadata`. If the metadata contains no version,
+/// returns the oldest known version.
 pub(in crate::node) fn version_of(metadata: &MetadataMap) -> Version {
-    get(OWN, metadata).unwrap_or(Version::OLDEST)
+    get(MEMBER_VERSION_KEY, metadata).unwrap_or(Version::OLDEST)
 }
 
-/// Lets in only whoever understands what the log may hold.
+/// Checks that the version of a peer, `other`, is not older than the cluster version, `cluster`.
 ///
 /// # Errors
-/// What an older member is told.
+/// If the peer is older, returns the gRPC status to send to that peer. The message of the status names both versions,
+/// and its metadata carries the cluster version.
 pub(in crate::node) fn admit(other: Version, cluster: Version) -> Result<(), Status> {
     if other >= cluster {
         return Ok(());
     }
-    let mut refusal = Status::failed_precondition(format!(
-        "the member has version {other}, and the cluster has version {cluster}: install that one, or a later one"
+    let mut status = Status::failed_precondition(format!(
+        "the member has version {other}, and the cluster has version {cluster}: upgrade the member to the \
+         cluster's version or a later one"
     ));
-    put(CLUSTERS, cluster, refusal.metadata_mut());
-    Err(refusal)
+    put(CLUSTER_VERSION_KEY, cluster, status.metadata_mut());
+    Err(status)
 }
 
-/// The cluster's version, if `refusal` says that it is too high for a member of version `own`.
-pub(in crate::node) fn too_high(own: Version, refusal: &Status) -> Option<Version> {
-    let cluster = get(CLUSTERS, refusal.metadata())?;
-    (!is_earlier_build(own)).then_some(cluster)
+/// Checks whether `status` is the error with which a peer rejects this member because this member's version, `own`, is
+/// too old. If so, returns the cluster version that the error carries. Returns `None` for any other error.
+pub(in crate::node) fn cluster_version_in_error(own: Version, status: &Status) -> Option<Version> {
+    let cluster = get(CLUSTER_VERSION_KEY, status.metadata())?;
+    (!emulates_earlier_build(own)).then_some(cluster)
 }
 
 fn put(name: &'static str, version: Version, metadata: &mut MetadataMap) {
     let value = MetadataValue::try_from(version.to_string());
-    metadata.insert(name, value.expect("digits and dots"));
+    metadata.insert(
+        name,
+        value.expect("a version consists of digits and dots, which are valid in metadata"),
+    );
 }
 
 fn get(name: &str, metadata: &MetadataMap) -> Option<Version> {
@@ -58,25 +66,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_member_is_told_both_versions() {
+    fn error_for_outdated_member_names_its_version_and_the_cluster_version() {
         let (old, new) = (Version::OLDEST, Version::CURRENT);
         assert!(admit(new, new).is_ok() && admit(new, old).is_ok());
-        let refusal = admit(old, new).unwrap_err();
+        let status = admit(old, new).unwrap_err();
         for version in [old, new] {
-            assert!(
-                refusal.message().contains(&version.to_string()),
-                "{refusal}"
-            );
+            assert!(status.message().contains(&version.to_string()), "{status}");
         }
-        assert_eq!(too_high(new, &refusal), Some(new));
-        assert_eq!(too_high(new, &Status::failed_precondition("x")), None);
+        assert_eq!(cluster_version_in_error(new, &status), Some(new));
+        assert_eq!(
+            cluster_version_in_error(new, &Status::failed_precondition("x")),
+            None
+        );
     }
 
     #[test]
-    fn whoever_says_no_version_has_the_oldest() {
+    fn missing_version_metadata_means_oldest_version() {
         let mut metadata = MetadataMap::new();
         assert_eq!(version_of(&metadata), Version::OLDEST);
-        introduce(Version::CURRENT, &mut metadata);
+        attach_version(Version::CURRENT, &mut metadata);
         assert_eq!(version_of(&metadata), Version::CURRENT);
     }
 }

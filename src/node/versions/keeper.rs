@@ -1,61 +1,69 @@
-//! Raises the cluster's version, at whoever leads, as soon as every member understands a higher one.
+//! Raises the cluster version, on the leader, as soon as every member supports a higher one.
 
 use crate::config::Config;
-use crate::node::proposal::errand::{Errand, Errands, Fate};
-use crate::node::proposal::{Proposal, RequestIds};
+use crate::node::proposal::internal::{
+    InternalProposalHandle, InternalProposalStatus, InternalProposer,
+};
+use crate::node::proposal::{Proposal, RequestIdGenerator};
 use crate::state::{Op, State, Version};
 use std::sync::Arc;
 
-/// Watches over the cluster's version.
-pub(in crate::node) struct VersionKeeper {
-    /// This member's.
+/// Proposes a higher cluster version once all members support it.
+pub(in crate::node) struct ClusterVersionUpgrader {
+    /// This member's version.
     own: Version,
-    errands: Errands,
-    leads: Option<u64>,
-    raising: Option<Errand>,
+    proposer: InternalProposer,
+    leader_term: Option<u64>,
+    raising: Option<InternalProposalHandle>,
 }
 
-impl VersionKeeper {
+impl ClusterVersionUpgrader {
     pub(in crate::node) fn new(
         own: Version,
         config: &Config,
-        request_ids: &Arc<RequestIds>,
-    ) -> VersionKeeper {
-        VersionKeeper {
+        request_ids: &Arc<RequestIdGenerator>,
+    ) -> ClusterVersionUpgrader {
+        ClusterVersionUpgrader {
             own,
-            errands: Errands::new(config, request_ids),
-            leads: None,
+            proposer: InternalProposer::new(config, request_ids),
+            leader_term: None,
             raising: None,
         }
     }
 
-    /// This member leads in `term`, or does not lead.
-    pub(in crate::node) fn lead(&mut self, term: Option<u64>) {
-        if term != self.leads {
-            self.leads = term;
+    /// Records the term in which this member is the leader, or `None` if it is not.
+    pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
+        if term != self.leader_term {
+            self.leader_term = term;
             self.raising = None;
         }
     }
 
-    /// What is to be proposed now. `others` is the lowest version of the other members, once all have said theirs.
+    /// Returns a proposal to raise the cluster version. There is such a proposal only if this member is the leader and
+    /// all members support a version above the current cluster version.
+    ///
+    /// The callback `others` returns the lowest version among the other members. It returns `None` if one of those
+    /// members has not reported its version.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,
         others: impl FnOnce() -> Option<Version>,
     ) -> Option<Proposal> {
-        if self.leads.is_none() || state.version() >= self.own {
+        if self.leader_term.is_none() || state.version() >= self.own {
             return None;
         }
         let lowest = others()?.min(self.own);
         if lowest <= state.version() {
             return None;
         }
-        if let Some(Fate::Unknown) = self.raising.as_mut().map(Errand::fate) {
+        if let Some(InternalProposalStatus::Pending) =
+            self.raising.as_mut().map(InternalProposalHandle::status)
+        {
             return None;
         }
-        tracing::info!(from = %state.version(), to = %lowest, "every member understands a higher version");
-        let (errand, proposal) = self.errands.begin(Op::ClusterVersion(lowest));
-        self.raising = Some(errand);
+        tracing::info!(from = %state.version(), to = %lowest, "raising the cluster version: all members support a higher one");
+        let (pending, proposal) = self.proposer.begin(Op::ClusterVersion(lowest));
+        self.raising = Some(pending);
         Some(proposal)
     }
 }

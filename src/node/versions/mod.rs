@@ -1,58 +1,73 @@
-//! Members of different age in one cluster. Each says its version wherever it connects ([`handshake`]), whoever leads puts the lowest
-//! of all into the log ([`keeper`]), and what needs a higher one waits for that. Members that are older than the cluster are refused.
+//! Support for members with different versions in one cluster. Each member sends its version when it connects
+//! ([`handshake`]), and the leader writes the lowest one to the log as the cluster version ([`keeper`]). A log entry
+//! that needs a higher version cannot be appended until the cluster version has risen. Members older than the cluster
+//! version are rejected.
 
-mod alike;
+mod changed_semantics;
 pub(in crate::node) mod handshake;
 pub(in crate::node) mod keeper;
 
 use crate::planted::{Bug, planted};
 use crate::state::{Command, State, Version};
-use crate::wire::entry::{self, EntryError};
-use crate::wire::since;
+use crate::wire::entry::{self, EntryDecodeError};
+use crate::wire::entry_version;
 use bytes::Bytes;
 
-/// The version that a cluster must have before `entry`, which says `command`, may enter its log.
-pub(in crate::node) fn needed(state: &State, command: &Command, entry: &Bytes) -> Version {
+/// Returns the lowest cluster version at which `command` may be appended to the log. `entry` is the encoded form of
+/// `command`.
+pub(in crate::node) fn required_cluster_version(
+    state: &State,
+    command: &Command,
+    entry: &Bytes,
+) -> Version {
     if state.version() >= Version::CURRENT {
-        // It never falls, and whoever leads may not have heard of it yet.
+        // No check is needed, because the cluster version never decreases. A check could even fail on a leader that has
+        // not applied the new version yet.
         return Version::OLDEST;
     }
-    match alike::is_decided_alike(state, &command.caller, &command.op) {
-        true => since::needed(entry),
+    match changed_semantics::applies_identically(state, &command.caller, &command.op) {
+        true => entry_version::required_version(entry),
         false => Version::V0_2,
     }
 }
 
-/// The same for an entry of the cluster's own, which all members decide alike.
-pub(in crate::node) fn needed_by_own(state: &State, entry: &Bytes) -> Version {
+/// Returns the lowest cluster version at which `entry` may be appended to the log, for an entry that the member
+/// proposes without a client request. The result depends only on which versions can decode the entry. No further check
+/// is needed, because every version that can decode such an entry also applies it in the same way.
+pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,
-        false => since::needed(entry),
+        false => entry_version::required_version(entry),
     }
 }
 
-/// Whether something that needs this version must not enter the log of a cluster in `state`.
-pub(in crate::node) fn is_early(needed: Version, state: &State) -> bool {
+/// Returns whether a log entry must be rejected because the cluster version is too low for it. `needed` is the lowest
+/// cluster version that the entry requires, and `state` holds the current cluster version.
+pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bool {
     needed > state.version() && !planted(Bug::NewerEntryTooEarly)
 }
 
-/// Whether a member of this version is one of an earlier build, which simulations have: it says nothing of versions, and understands
-/// no more than that build did. A newer one that merely stands for an old version understands everything.
-fn is_earlier_build(version: Version) -> bool {
+/// Returns whether a member with this `version` emulates an early release of the server. This happens only in
+/// simulations. Such a member does not send its version to its peers, and it can decode only the log entries that the
+/// early release could decode.
+///
+/// Outside simulations, a member can decode all entries, even if it advertises an old version.
+fn emulates_earlier_build(version: Version) -> bool {
     cfg!(simulated) && version == Version::OLDEST
 }
 
-/// Lets a simulated member of an earlier build read no more than that build did.
+/// Checks that a member with the given `version` can decode `command`. The check can fail only in simulations, where a
+/// member may emulate an early release of the server.
 ///
 /// # Errors
-/// What it said of a newer entry.
+/// Returns the same error that the emulated release returned for a log entry that it did not know.
 pub(in crate::node) fn check_readable(
     version: Version,
     command: &Command,
-) -> Result<(), EntryError> {
-    let is_newer = || since::needed(&entry::encode(command)) > version;
-    if is_earlier_build(version) && is_newer() {
-        return Err(EntryError::unknown());
+) -> Result<(), EntryDecodeError> {
+    let is_newer = || entry_version::required_version(&entry::encode(command)) > version;
+    if emulates_earlier_build(version) && is_newer() {
+        return Err(EntryDecodeError::unknown());
     }
     Ok(())
 }

@@ -1,227 +1,239 @@
-//! Open watches, and what each has not been told yet. The event loop announces what entries did, in their order, right
-//! before the view with it is published; streams fetch it at their own pace. Nobody waits for a slow one: what is too much
-//! to be kept for it, it reads from the store again.
+//! Open watches and their undelivered events. The event loop queues the key changes of each applied log entry, in
+//! order. Right afterwards it publishes the read view (the state snapshot that serves reads) that contains those
+//! changes. Watch streams fetch the changes at their own pace. A slow watch never blocks the event loop: if its queue
+//! overflows, it reads the missed changes from the store.
 //!
-//! Each auth change re-checks every watch where it stands among the changes of keys, so that nothing that came later is
-//! delivered to somebody who may not see it any more.
+//! After each auth change, the permission of every watch is checked again, before any later key change is queued. No
+//! later event therefore reaches a caller who has lost the permission.
 
 mod queue;
 
-pub use queue::News;
+pub use queue::WatchUpdate;
 
-use super::View;
+use super::ReadView;
 use crate::planted::{Bug, planted};
-use crate::platform::Setter;
-use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, Write};
+use crate::platform::WatchedValueSetter;
+use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, StoreWrite};
 use bytes::Bytes;
-use queue::Queue;
+use queue::WatchQueue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// What one entry did that a watcher may have to know.
-pub(super) struct Happened {
-    /// What it wrote.
-    pub(super) writes: Vec<Write>,
-    /// The state after it, if it changed something about auth.
+/// Effects of one applied log entry that are relevant to watches.
+pub(super) struct AppliedEntryEffects {
+    /// The writes that applying the log entry produced.
+    pub(super) writes: Vec<StoreWrite>,
+    /// The member's state after this log entry was applied. It is set only if the entry changed the auth state.
     pub(super) auth: Option<State>,
 }
 
-/// How many watches there are, and what they have not been told.
-pub(crate) struct Census {
+/// Counts of open watches and undelivered events, for metrics.
+pub(crate) struct WatchStats {
     pub(crate) streams: usize,
     pub(crate) watches: usize,
-    /// Those that read the store, since too much has happened to be kept for them.
+    /// Number of watches that have fallen behind and are therefore reading their events from the store.
     pub(crate) slow: usize,
-    /// Changes that are kept for watches.
+    /// Number of changes queued for all watches.
     pub(crate) pending: usize,
 }
 
-/// Every open watch of a member.
-pub struct Watches {
-    /// Whether auth changes end watches (`--watch-auth`).
-    rechecks: bool,
-    open: Mutex<Open>,
+/// All open watches of a member.
+pub struct OpenWatches {
+    /// Whether a watch is cancelled when an auth change takes away its caller's permission to read the watched keys
+    /// (`--watch-auth`).
+    cancels_on_permission_loss: bool,
+    registry: Mutex<WatchRegistry>,
 }
 
-struct Open {
-    /// Everything up to here has been announced.
-    view: Arc<View>,
-    /// Numbers of streams and watches, none used twice.
-    next: u64,
-    watches: BTreeMap<u64, Watch>,
-    /// Watches of a single key, by key.
-    of_key: BTreeMap<Bytes, BTreeSet<u64>>,
-    /// Watches of a range.
-    of_range: BTreeSet<u64>,
-    streams: BTreeMap<u64, Stream>,
+struct WatchRegistry {
+    /// The newest read view, which is an immutable snapshot of the member's state and data. All key changes that the
+    /// read view includes have already been queued for the watches.
+    view: Arc<ReadView>,
+    /// The id that the next watch stream or watch will get. Ids are never reused.
+    next_id: u64,
+    watches: BTreeMap<u64, RegisteredWatch>,
+    /// Ids of single-key watches, by key.
+    by_key: BTreeMap<Bytes, BTreeSet<u64>>,
+    /// Ids of the watches that cover a range of keys rather than a single key.
+    range_watches: BTreeSet<u64>,
+    streams: BTreeMap<u64, RegisteredWatchStream>,
 }
 
-struct Watch {
+struct RegisteredWatch {
     stream: u64,
     caller: Caller,
     range: RawRange,
-    queue: Queue,
+    queue: WatchQueue,
 }
 
-struct Stream {
-    signals: Arc<Signals>,
-    /// Its open watches.
+struct RegisteredWatchStream {
+    signals: Arc<WatchStreamSignals>,
+    /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
-    /// Those that have news.
-    news: BTreeSet<u64>,
-    /// Wakes at each auth change, too.
-    hears_of_auth: bool,
+    /// Ids of those watches of this stream that have an update which the stream has not fetched yet.
+    ready: BTreeSet<u64>,
+    /// Whether the task that serves this watch stream is woken after every change to the auth state, even if none of
+    /// the stream's watches has an update.
+    wakes_on_auth_change: bool,
 }
 
-/// Signals to the task that serves a stream.
+/// The notification and the flag through which the event loop signals the task that serves one watch stream.
 #[derive(Default)]
-struct Signals {
+struct WatchStreamSignals {
     wake: Notify,
-    /// See [`WatchStream::has_missed_auth_changes`].
+    /// Whether this member has installed a snapshot that contains auth changes which the member never applied one by
+    /// one. See [`WatchStream::has_missed_auth_changes`].
     missed_auth_changes: AtomicBool,
 }
 
-impl Watches {
-    pub(super) fn new(view: Arc<View>, rechecks: bool) -> Watches {
-        Watches {
-            rechecks,
-            open: Mutex::new(Open {
+impl OpenWatches {
+    pub(super) fn new(view: Arc<ReadView>, rechecks: bool) -> OpenWatches {
+        OpenWatches {
+            cancels_on_permission_loss: rechecks,
+            registry: Mutex::new(WatchRegistry {
                 view,
-                next: 1,
+                next_id: 1,
                 watches: BTreeMap::new(),
-                of_key: BTreeMap::new(),
-                of_range: BTreeSet::new(),
+                by_key: BTreeMap::new(),
+                range_watches: BTreeSet::new(),
                 streams: BTreeMap::new(),
             }),
         }
     }
 
-    /// Tells watches what entries did, up to `view`, and publishes that for readers under the same lock, so that neither is ever
-    /// behind what a client has seen of the other. `installed`: the state has jumped to that of a snapshot first.
-    pub(super) fn announce(
+    /// Queues the key changes of newly applied log entries for the watches. Also publishes `view`, an immutable
+    /// snapshot of the new state, from which reads are then served.
+    ///
+    /// Both steps happen under one lock. A client therefore never sees a change in a read before the change is
+    /// available to its watches, or the other way round.
+    ///
+    /// `installed` is true if a raft snapshot replaced the state before these entries were applied.
+    pub(super) fn queue_changes_and_publish(
         &self,
-        happened: Vec<Happened>,
+        effects: Vec<AppliedEntryEffects>,
         installed: bool,
-        view: Arc<View>,
-        published: &Setter<Arc<View>>,
+        view: Arc<ReadView>,
+        published: &WatchedValueSetter<Arc<ReadView>>,
     ) {
-        let mut open = self.open();
+        let mut registry = self.lock();
         if installed {
-            open.jump(&view.state, self.rechecks);
+            registry.skip_to_snapshot(&view.state, self.cancels_on_permission_loss);
         }
-        for Happened { writes, auth } in happened {
+        for AppliedEntryEffects { writes, auth } in effects {
             for write in writes {
-                if let Write::Kv(at, record) = write {
-                    open.changed(at, &record);
+                if let StoreWrite::Kv(at, record) = write {
+                    registry.changed(at, &record);
                     if planted(Bug::WatchEventDuplicated) && at.sub == 1 {
-                        open.changed(at, &record);
+                        registry.changed(at, &record);
                     }
                 }
             }
             if let Some(state) = auth {
-                open.tell_of_auth();
-                if self.rechecks {
+                registry.notify_auth_change();
+                if self.cancels_on_permission_loss {
                     let revision = state.meta().kv_revision;
-                    open.recheck(&state, revision);
+                    registry.cancel_unauthorised_watches(&state, revision);
                 }
             }
         }
-        let before = std::mem::replace(&mut open.view, Arc::clone(&view));
+        let before = std::mem::replace(&mut registry.view, Arc::clone(&view));
         published.set(view);
-        drop(open);
-        // Outside of the lock: the last to hold a view frees what it kept.
+        drop(registry);
+        // Drop the old view outside the lock, because the last holder of a view frees its data.
         drop(before);
     }
 
-    /// A stream without watches, closed when it is dropped.
+    /// Creates a watch stream without watches. Dropping the stream closes all its watches.
     pub fn stream(self: &Arc<Self>) -> WatchStream {
-        let signals = Arc::<Signals>::default();
-        let mut open = self.open();
-        let number = open.number();
-        let stream = Stream {
+        let signals = Arc::<WatchStreamSignals>::default();
+        let mut registry = self.lock();
+        let number = registry.allocate_id();
+        let stream = RegisteredWatchStream {
             signals: Arc::clone(&signals),
             watches: BTreeSet::new(),
-            news: BTreeSet::new(),
-            hears_of_auth: false,
+            ready: BTreeSet::new(),
+            wakes_on_auth_change: false,
         };
-        open.streams.insert(number, stream);
-        drop(open);
+        registry.streams.insert(number, stream);
+        drop(registry);
         WatchStream {
             watches: Arc::clone(self),
-            number,
+            id: number,
             signals,
         }
     }
 
-    /// Counts what there is now.
-    pub(crate) fn census(&self) -> Census {
-        let open = self.open();
-        let queues = || open.watches.values().map(|watch| &watch.queue);
-        Census {
-            streams: open.streams.len(),
-            watches: open.watches.len(),
+    /// Returns the current counts of streams, watches and queued changes.
+    pub(crate) fn stats(&self) -> WatchStats {
+        let registry = self.lock();
+        let queues = || registry.watches.values().map(|watch| &watch.queue);
+        WatchStats {
+            streams: registry.streams.len(),
+            watches: registry.watches.len(),
             slow: queues().filter(|queue| queue.is_behind()).count(),
-            pending: queues().map(Queue::len).sum(),
+            pending: queues().map(WatchQueue::len).sum(),
         }
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
-        // Nothing in there panics half-way but a lack of memory.
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, WatchRegistry> {
+        // Poisoning is ignored: only an allocation failure can panic in the middle of an update.
+        self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Open {
-    fn number(&mut self) -> u64 {
-        let number = self.next;
-        self.next += 1;
+impl WatchRegistry {
+    fn allocate_id(&mut self) -> u64 {
+        let number = self.next_id;
+        self.next_id += 1;
         number
     }
 
     fn changed(&mut self, at: KvRevision, record: &KvRecord) {
-        let single = self.of_key.get(&record.key).into_iter().flatten();
+        let single = self.by_key.get(&record.key).into_iter().flatten();
         let watches = &self.watches;
         let in_range = |number: &&u64| watches[*number].range.contains(&record.key);
-        let ranges = self.of_range.iter().filter(in_range);
+        let ranges = self.range_watches.iter().filter(in_range);
         let numbers: Vec<u64> = single.chain(ranges).copied().collect();
         for number in numbers {
             if let Some(watch) = self.watches.get_mut(&number)
                 && watch.queue.push(at, record)
             {
-                tell(&mut self.streams, watch.stream, number);
+                mark_ready(&mut self.streams, watch.stream, number);
             }
         }
     }
 
-    /// Ends the watches whose callers may not have them in `state`; they get nothing that came after `revision`.
-    fn recheck(&mut self, state: &State, revision: i64) {
+    /// Cancels each watch whose caller does not have permission to read the watched keys according to `state`. A
+    /// cancelled watch receives no events after `revision`.
+    fn cancel_unauthorised_watches(&mut self, state: &State, revision: i64) {
         if planted(Bug::WatchSurvivesRevocation) {
             return;
         }
         for (number, watch) in &mut self.watches {
             if let Err(reason) = state.permit_open_watch(&watch.caller, &watch.range)
-                && watch.queue.end(revision, reason)
+                && watch.queue.cancel(revision, reason)
             {
-                tell(&mut self.streams, watch.stream, *number);
+                mark_ready(&mut self.streams, watch.stream, *number);
             }
         }
     }
 
-    fn tell_of_auth(&self) {
+    fn notify_auth_change(&self) {
         let streams = self.streams.values();
-        for stream in streams.filter(|stream| stream.hears_of_auth) {
+        for stream in streams.filter(|stream| stream.wakes_on_auth_change) {
             stream.signals.wake.notify_one();
         }
     }
 
-    /// Nobody has seen what lies between the last view and the snapshot's state: watches read it from the store.
-    fn jump(&mut self, state: &State, rechecks: bool) {
+    /// Makes all watches read their missed changes from the store. Called after a raft snapshot has been installed. The
+    /// snapshot skips over a range of revisions, so the key changes in that range were never queued for the watches.
+    fn skip_to_snapshot(&mut self, state: &State, rechecks: bool) {
         let seen = self.view.state.meta().kv_revision;
-        self.tell_of_auth();
+        self.notify_auth_change();
         if rechecks {
-            self.recheck(state, seen);
+            self.cancel_unauthorised_watches(state, seen);
         }
         let hides_auth_changes = rechecks
             && state.auth_revision() != self.view.state.auth_revision()
@@ -237,7 +249,7 @@ impl Open {
                     .store(true, Ordering::Release);
             }
             watch.queue.fall_behind(seen + 1);
-            tell(&mut self.streams, watch.stream, *number);
+            mark_ready(&mut self.streams, watch.stream, *number);
         }
     }
 
@@ -245,143 +257,156 @@ impl Open {
         let Some(watch) = self.watches.remove(&number) else {
             return;
         };
-        self.of_range.remove(&number);
-        if let Some(others) = self.of_key.get_mut(&watch.range.key) {
+        self.range_watches.remove(&number);
+        if let Some(others) = self.by_key.get_mut(&watch.range.key) {
             others.remove(&number);
             if others.is_empty() {
-                self.of_key.remove(&watch.range.key);
+                self.by_key.remove(&watch.range.key);
             }
         }
         if let Some(stream) = self.streams.get_mut(&watch.stream) {
             stream.watches.remove(&number);
-            stream.news.remove(&number);
+            stream.ready.remove(&number);
         }
     }
 }
 
-fn tell(streams: &mut BTreeMap<u64, Stream>, stream: u64, watch: u64) {
+fn mark_ready(streams: &mut BTreeMap<u64, RegisteredWatchStream>, stream: u64, watch: u64) {
     if let Some(stream) = streams.get_mut(&stream) {
-        stream.news.insert(watch);
+        stream.ready.insert(watch);
         stream.signals.wake.notify_one();
     }
 }
 
-/// The watches of one client's stream.
+/// The watches of one client stream.
 pub struct WatchStream {
-    watches: Arc<Watches>,
-    number: u64,
-    signals: Arc<Signals>,
+    watches: Arc<OpenWatches>,
+    id: u64,
+    signals: Arc<WatchStreamSignals>,
 }
 
 impl WatchStream {
-    /// Opens a watch from `start` on (0: what comes next), decided on everything that has been announced. Gives the view
-    /// of that moment, and the watch's number or the decision's refusal.
+    /// Opens a watch that starts at revision `start`. If `start` is 0, the watch starts with the next change.
+    ///
+    /// The permission of `caller` is checked against the newest read view, which is an immutable snapshot of the
+    /// member's state. Returns a pair. The first element is that read view. The second is the id of the new watch, or
+    /// the error if permission was denied.
     pub fn open(
         &self,
         caller: Caller,
         range: RawRange,
         start: i64,
-    ) -> (Arc<View>, Result<u64, ApplyError>) {
-        let mut open = self.watches.open();
-        let view = Arc::clone(&open.view);
-        if let Err(refusal) = view.state.permit_watch(&caller, &range) {
-            return (view, Err(refusal));
+    ) -> (Arc<ReadView>, Result<u64, ApplyError>) {
+        let mut registry = self.watches.lock();
+        let view = Arc::clone(&registry.view);
+        if let Err(error) = view.state.permit_watch(&caller, &range) {
+            return (view, Err(error));
         }
         let revision = view.state.meta().kv_revision;
-        let number = open.number();
-        let mut queue = Queue::default();
-        queue.not_before(start);
+        let number = registry.allocate_id();
+        let mut queue = WatchQueue::default();
+        queue.set_start_revision(start);
         if start > 0 && start <= revision {
             queue.fall_behind(start);
-            tell(&mut open.streams, self.number, number);
+            mark_ready(&mut registry.streams, self.id, number);
         }
         if range.is_single() {
             let key = range.key.clone();
-            open.of_key.entry(key).or_default().insert(number);
+            registry.by_key.entry(key).or_default().insert(number);
         } else {
-            open.of_range.insert(number);
+            registry.range_watches.insert(number);
         }
-        let watch = Watch {
-            stream: self.number,
+        let watch = RegisteredWatch {
+            stream: self.id,
             caller,
             range,
             queue,
         };
-        open.watches.insert(number, watch);
-        if let Some(stream) = open.streams.get_mut(&self.number) {
+        registry.watches.insert(number, watch);
+        if let Some(stream) = registry.streams.get_mut(&self.id) {
             stream.watches.insert(number);
         }
         (view, Ok(number))
     }
 
-    /// From here on [`WatchStream::wait`] also ends when something about auth has changed.
+    /// Subscribes this stream to auth changes. From now on, [`WatchStream::wait`] also returns after every change to
+    /// the auth state.
     pub fn hear_of_auth(&self) {
-        if let Some(stream) = self.watches.open().streams.get_mut(&self.number) {
-            stream.hears_of_auth = true;
+        if let Some(stream) = self.watches.lock().streams.get_mut(&self.id) {
+            stream.wakes_on_auth_change = true;
         }
     }
 
-    /// Whether the member has skipped auth changes by installing a snapshot. A watch may have lost its permission and got it back
-    /// meanwhile, so none may deliver anything more. Must be asked after events have been fetched, and before they are sent.
+    /// Returns whether this member has installed a snapshot that contains auth changes which the member never applied
+    /// one by one. Within those changes, the caller of a watch may have lost its permission and then regained it. If
+    /// the result is true, no watch of this stream may deliver further events.
+    ///
+    /// Call this after fetching events and before sending them to the client.
     pub(crate) fn has_missed_auth_changes(&self) -> bool {
         self.signals.missed_auth_changes.load(Ordering::Acquire)
     }
 
-    /// Ends a watch; the number may be unknown.
+    /// Closes a watch. An unknown id is ignored.
     pub fn close(&self, watch: u64) {
-        self.watches.open().close(watch);
+        self.watches.lock().close(watch);
     }
 
-    /// Waits until there may be news.
+    /// Waits until a watch of this stream may have an update.
     pub async fn wait(&self) {
         self.signals.wake.notified().await;
     }
 
-    /// What one of the watches has not been told yet.
-    pub fn news(&self) -> Option<(u64, News)> {
-        let mut open = self.watches.open();
-        let stream = open.streams.get_mut(&self.number)?;
-        let number = stream.news.pop_first()?;
-        let view = Arc::clone(&open.view);
-        let watch = open.watches.get_mut(&number)?;
+    /// Takes the pending update of one of the stream's watches, and returns it with the watch's id. Returns `None` if
+    /// no watch has an update.
+    pub fn news(&self) -> Option<(u64, WatchUpdate)> {
+        let mut registry = self.watches.lock();
+        let stream = registry.streams.get_mut(&self.id)?;
+        let number = stream.ready.pop_first()?;
+        let view = Arc::clone(&registry.view);
+        let watch = registry.watches.get_mut(&number)?;
         Some((number, watch.queue.take(view)))
     }
 
-    /// The watch has been told everything before `revision` from the store, and now gets what comes next.
+    /// Switches a lagging watch back to receiving queued events. Call this after the watch has read all changes before
+    /// `revision` from the store.
     ///
     /// # Errors
-    /// There is more to read already: in this view.
-    pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<View>> {
-        let mut open = self.watches.open();
-        let view = Arc::clone(&open.view);
+    /// Fails if the store has reached `revision` in the meantime, which means that the watch is still behind. The error
+    /// value is the newest read view (an immutable snapshot of the member's data). The watch must continue to read its
+    /// missed changes from that read view.
+    pub fn caught_up(&self, watch: u64, revision: i64) -> Result<(), Arc<ReadView>> {
+        let mut registry = self.watches.lock();
+        let view = Arc::clone(&registry.view);
         if view.state.meta().kv_revision >= revision {
             return Err(view);
         }
-        if let Some(watch) = open.watches.get_mut(&watch) {
-            watch.queue.go_on();
+        if let Some(watch) = registry.watches.get_mut(&watch) {
+            watch.queue.resume();
         }
         Ok(())
     }
 
-    /// The revision up to which everything has been announced, if these watches have been told all of it.
+    /// Returns the revision to send in a progress notification. Returns `None` if any watch of this stream has an
+    /// update that the stream has not fetched yet.
     pub fn progress(&self) -> Option<i64> {
-        let open = self.watches.open();
-        let has_news = !open.streams.get(&self.number)?.news.is_empty();
-        (!has_news).then(|| open.view.state.meta().kv_revision)
+        let registry = self.watches.lock();
+        let has_updates = !registry.streams.get(&self.id)?.ready.is_empty();
+        (!has_updates).then(|| registry.view.state.meta().kv_revision)
     }
 
-    /// The newest view of which everything has been announced.
-    pub fn view(&self) -> Arc<View> {
-        Arc::clone(&self.watches.open().view)
+    /// Returns the newest read view, which is an immutable snapshot of the member's state and data. All key changes
+    /// that the read view includes have already been queued for the watches.
+    pub fn view(&self) -> Arc<ReadView> {
+        Arc::clone(&self.watches.lock().view)
     }
 }
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        let mut open = self.watches.open();
-        let stream = open.streams.remove(&self.number);
+        let mut registry = self.watches.lock();
+        let stream = registry.streams.remove(&self.id);
         for number in stream.into_iter().flat_map(|stream| stream.watches) {
-            open.close(number);
+            registry.close(number);
         }
     }
 }

@@ -1,50 +1,64 @@
-//! What one watch has not been told yet: some changes, then perhaps a point from which on it has to read the store.
+//! The undelivered events of one watch. They are queued in memory up to a limit. Beyond that limit, the queue only
+//! records the revision from which the watch must read the missed changes from the store.
 
-use crate::node::View;
+use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, KvRecord, KvRevision};
 use std::sync::Arc;
 
-/// Changes kept for a watch that does not fetch them. Simulated runs write little, and must reach the limit too.
+/// Maximum number of key changes that are queued for one watch. In simulations the limit is small, because a simulation
+/// makes few writes and should still reach the limit.
 const CHANGES_MAX: usize = if cfg!(simulated) { 4 } else { 1024 };
 
-/// Their keys and values, bytes.
+/// Maximum total size of the keys and values queued for one watch, in bytes.
 const BYTES_MAX: usize = 1 << 20;
 
-/// What a watch is told.
-pub struct News {
-    /// Changes in their order.
+/// Pending update of one watch: its queued changes, and whether it has fallen behind or been cancelled.
+pub struct WatchUpdate {
+    /// Queued changes, in revision order.
     pub changes: Vec<(KvRevision, KvRecord)>,
-    /// From this revision on the store has to be read, until [`super::WatchStream::caught_up`].
+    /// Revision of the first change that the watch has missed because it fell behind, or `None` if the watch has not
+    /// fallen behind. The watch must read the changes from this revision on from the store. No further changes are
+    /// queued for the watch until [`super::WatchStream::caught_up`] is called.
     pub behind: Option<i64>,
-    /// Nothing after this revision may be delivered, and why.
+    /// Set if the watch has been cancelled. The pair holds the last revision that may still be delivered to the client,
+    /// and the reason for the cancellation.
     pub ended: Option<(i64, ApplyError)>,
-    /// The newest view of which everything has been announced.
-    pub view: Arc<View>,
+    /// The newest read view (an immutable snapshot of the member's state and data) at the time of this update. All key
+    /// changes that the read view includes have already been queued for the watches.
+    pub view: Arc<ReadView>,
 }
 
 #[derive(Default)]
-pub(super) struct Queue {
+pub(super) struct WatchQueue {
     changes: Vec<(KvRevision, KvRecord)>,
     bytes: usize,
-    /// Changes before this revision are not wanted.
+    /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
-    /// From this revision on, the store has to be read.
+    /// Revision of the first change that the watch has missed because it fell behind. The watch must read the changes
+    /// from this revision on from the store. The field is reset to `None` when the watch stream fetches the revision.
     behind: Option<i64>,
-    /// Whether whoever fetches has been told so.
-    reads: bool,
+    /// Whether the watch is currently reading its missed changes from the store. This becomes true when the watch
+    /// stream fetches `behind`, the revision at which the missed changes begin.
+    is_reading_store: bool,
     ended: Option<(i64, ApplyError)>,
 }
 
-impl Queue {
-    /// Leaves out what comes before `revision`.
-    pub(super) fn not_before(&mut self, revision: i64) {
+impl WatchQueue {
+    /// Sets the revision at which the watch starts. Key changes before `revision` are not delivered to the watch.
+    pub(super) fn set_start_revision(&mut self, revision: i64) {
         self.from = revision;
     }
 
-    /// Takes a change; true if that is news.
+    /// Adds a key change to the queue of this watch. If the queue is full, the change is not queued. The watch is then
+    /// marked as lagging, and will read the change from the store. Returns true if, as a result, the watch has an
+    /// update for its stream to fetch.
     pub(super) fn push(&mut self, at: KvRevision, record: &KvRecord) -> bool {
-        if self.ended.is_some() || self.behind.is_some() || self.reads || at.main < self.from {
+        if self.ended.is_some()
+            || self.behind.is_some()
+            || self.is_reading_store
+            || at.main < self.from
+        {
             return false;
         }
         let bytes = record.key.len() + record.value.len();
@@ -61,21 +75,23 @@ impl Queue {
         true
     }
 
-    /// From `revision` on the store has to be read, but for what is not wanted.
+    /// Marks the watch as lagging, so that it reads its changes from the store. Reading starts at `revision`, or at the
+    /// watch's start revision if that is later.
     pub(super) fn fall_behind(&mut self, revision: i64) {
         let revision = match planted(Bug::WatchGoesBack) && self.changes.is_empty() {
             true => revision,
             false => revision.max(self.from),
         };
-        if self.behind.is_none() && !self.reads {
-            // A revision is told as a whole.
+        if self.behind.is_none() && !self.is_reading_store {
+            // The changes of one revision must be delivered together.
             self.changes.retain(|(at, _)| at.main < revision);
             self.behind = Some(revision);
         }
     }
 
-    /// The watch ends: nothing after `revision` is delivered. True if it has not ended before.
-    pub(super) fn end(&mut self, revision: i64, reason: ApplyError) -> bool {
+    /// Cancels the watch, so that no change after `revision` is delivered. Returns false if the watch had already been
+    /// cancelled.
+    pub(super) fn cancel(&mut self, revision: i64, reason: ApplyError) -> bool {
         let first = self.ended.is_none();
         if first {
             self.ended = Some((revision, reason));
@@ -87,21 +103,22 @@ impl Queue {
         self.ended.is_some()
     }
 
-    /// Changes that are kept.
+    /// Returns the number of queued changes.
     pub(super) fn len(&self) -> usize {
         self.changes.len()
     }
 
-    /// Whether the store has to be read, or is being read.
+    /// Whether the watch has fallen behind. Such a watch either still has to read its missed changes from the store, or
+    /// is reading them now.
     pub(super) fn is_behind(&self) -> bool {
-        self.behind.is_some() || self.reads
+        self.behind.is_some() || self.is_reading_store
     }
 
-    pub(super) fn take(&mut self, view: Arc<View>) -> News {
+    pub(super) fn take(&mut self, view: Arc<ReadView>) -> WatchUpdate {
         self.bytes = 0;
         let behind = self.behind.take();
-        self.reads |= behind.is_some();
-        News {
+        self.is_reading_store |= behind.is_some();
+        WatchUpdate {
             changes: std::mem::take(&mut self.changes),
             behind,
             ended: self.ended.clone(),
@@ -109,20 +126,20 @@ impl Queue {
         }
     }
 
-    /// Everything has been read from the store.
-    pub(super) fn go_on(&mut self) {
-        self.reads = false;
+    /// Resumes queueing after the watch has read all missed changes from the store.
+    pub(super) fn resume(&mut self) {
+        self.is_reading_store = false;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Queue;
+    use super::WatchQueue;
 
     #[test]
-    fn a_jump_of_the_state_leaves_out_what_comes_before_the_start() {
-        let mut queue = Queue::default();
-        queue.not_before(33);
+    fn lagging_watch_never_reads_from_before_its_start_revision() {
+        let mut queue = WatchQueue::default();
+        queue.set_start_revision(33);
         queue.fall_behind(8);
         assert_eq!(queue.behind, Some(33));
     }

@@ -1,7 +1,7 @@
-//! A simulated link of limited bandwidth. Its connections take turns, one packet each, as TCP connections share a bottleneck.
-//! Within a connection everything waits behind what was written earlier, pings included.
+//! A simulated network link with limited bandwidth. The connections on it take turns, one packet each, as TCP
+//! connections do at a bottleneck. Within one connection, all data, including pings, queues behind earlier writes.
 
-use crate::platform::Sleep;
+use crate::platform::SingleTimerSleep;
 use bytes::{Buf as _, Bytes};
 use std::io::Result;
 use std::pin::Pin;
@@ -11,26 +11,31 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Number of full packets that a link carries in a second. More would cost simulation speed.
+/// Number of packets that a simulated network link carries per second when it is fully used. The packet size is derived
+/// from this number and the link's bandwidth. A higher number would slow the simulation down.
 const PACKETS_PER_SECOND: u64 = 50;
 
-/// Largest packet, bytes.
+/// Maximum packet size in bytes.
 const PACKET_BYTES_MAX: usize = 16 << 10;
 
-/// Shortest sleep of the simulated runtime. A shorter delay is added to that of the next packet.
+/// Shortest sleep that the simulated runtime supports. If the delay of a packet is shorter than this, the packet
+/// arrives immediately. The skipped delay is then added to the delay of the next packet.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
-/// One direction between two hosts; clones share the bandwidth.
+/// One direction of a simulated network link between two hosts, with limited bandwidth. Clones share the bandwidth.
 #[derive(Clone)]
-pub(super) struct Link {
+pub(super) struct SimNetworkLink {
     bytes_per_second: u64,
     busy_until: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Link {
-    pub(super) fn new(bytes_per_second: u64) -> Link {
-        assert!(bytes_per_second > 0, "a link carries something");
-        Link {
+impl SimNetworkLink {
+    pub(super) fn new(bytes_per_second: u64) -> SimNetworkLink {
+        assert!(
+            bytes_per_second > 0,
+            "the bandwidth of a simulated network link must be positive"
+        );
+        SimNetworkLink {
             bytes_per_second,
             busy_until: Arc::default(),
         }
@@ -41,7 +46,8 @@ impl Link {
         bytes.unwrap_or(usize::MAX).min(PACKET_BYTES_MAX)
     }
 
-    /// Queues a packet, and returns the time until it has arrived.
+    /// Simulates sending a packet with a size of `bytes` bytes over this link. Returns the time until the packet
+    /// arrives.
     fn transmit(&self, bytes: usize) -> Duration {
         let now = Instant::now();
         let busy_until = self.busy_until.lock();
@@ -53,18 +59,18 @@ impl Link {
     }
 }
 
-/// A stream whose incoming bytes pass a [`Link`], if it has one.
-pub(crate) struct Throttled<S> {
+/// A stream whose incoming bytes are rate-limited by a [`SimNetworkLink`]. Without one, the stream has no bandwidth limit.
+pub(crate) struct BandwidthLimitedStream<S> {
     stream: S,
-    link: Option<Link>,
+    link: Option<SimNetworkLink>,
     packet: Bytes,
-    /// Ends when `packet` has arrived.
-    arrival: Option<Sleep>,
+    /// Timer that fires when `packet` arrives.
+    arrival: Option<SingleTimerSleep>,
 }
 
-impl<S> Throttled<S> {
-    pub(super) fn new(stream: S, link: Option<Link>) -> Throttled<S> {
-        Throttled {
+impl<S> BandwidthLimitedStream<S> {
+    pub(super) fn new(stream: S, link: Option<SimNetworkLink>) -> BandwidthLimitedStream<S> {
+        BandwidthLimitedStream {
             stream,
             link,
             packet: Bytes::new(),
@@ -73,7 +79,7 @@ impl<S> Throttled<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for BandwidthLimitedStream<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -89,7 +95,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
             ready!(Pin::new(&mut this.stream).poll_read(cx, &mut packet))?;
             this.packet = Bytes::copy_from_slice(packet.filled());
             let delay = link.transmit(this.packet.len());
-            this.arrival = (delay >= TIMER_RESOLUTION).then(|| Sleep::new(delay));
+            this.arrival = (delay >= TIMER_RESOLUTION).then(|| SingleTimerSleep::new(delay));
         }
         if let Some(arrival) = &mut this.arrival {
             ready!(Pin::new(arrival).poll(cx));
@@ -102,7 +108,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Throttled<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Throttled<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for BandwidthLimitedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

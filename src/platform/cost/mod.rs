@@ -1,5 +1,6 @@
-//! Virtual time for work that is free in a simulation unless a plan says otherwise: TCP handshakes, bytes on a link and rows that
-//! a member touches. In a real build the work takes its own time, and everything here compiles to nothing.
+//! Simulates the time that work takes: TCP handshakes, sending bytes over a network link, and processing database rows.
+//! In a simulation, this work takes no virtual time unless the test plan sets a cost for it. In the real build this
+//! module compiles to nothing.
 
 #[cfg(simulated)]
 mod link;
@@ -28,36 +29,39 @@ mod real {
 
 #[cfg(simulated)]
 mod simulated {
-    use super::link::{Link, Throttled};
+    use super::link::{BandwidthLimitedStream, SimNetworkLink};
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeMap;
     use std::net::IpAddr;
     use std::time::Duration;
     use tokio::net::TcpStream;
 
-    /// A TCP stream that receives no faster than its link allows.
-    pub(crate) type Socket = Throttled<TcpStream>;
+    /// A simulated TCP stream that receives no faster than the bandwidth limit between its two hosts allows.
+    pub(crate) type Socket = BandwidthLimitedStream<TcpStream>;
 
     thread_local! {
-        static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), Link>> = RefCell::default();
+        static LINKS: RefCell<BTreeMap<(IpAddr, IpAddr), SimNetworkLink>> = RefCell::default();
         static CONNECT_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         static ROW_COSTS: RefCell<Vec<Duration>> = RefCell::default();
     }
 
-    /// Limits the link from one host to another, for connections that the simulation on this thread opens from now on.
+    /// Limits the simulated bandwidth from host `from` to host `to`. The limit applies only to the current thread's
+    /// simulation, and only to connections opened after this call.
     ///
     /// # Panics
-    /// If `bytes_per_second` is 0.
+    /// Panics if `bytes_per_second` is 0.
     pub fn limit_bandwidth(from: IpAddr, to: IpAddr, bytes_per_second: u64) {
-        LINKS.with_borrow_mut(|links| links.insert((from, to), Link::new(bytes_per_second)));
+        LINKS.with_borrow_mut(|links| {
+            links.insert((from, to), SimNetworkLink::new(bytes_per_second))
+        });
     }
 
-    /// Sets the duration of every TCP handshake, which the simulated network completes at once.
+    /// Sets the duration of every TCP handshake. By default, the simulated network completes a handshake immediately.
     pub fn set_connect_time(time: Duration) {
         CONNECT_TIME.set(time);
     }
 
-    /// Waits for as long as a TCP handshake takes.
+    /// Simulates the time that a TCP handshake takes, by sleeping for the configured duration.
     pub(crate) async fn charge_connect() {
         let time = CONNECT_TIME.get();
         if !time.is_zero() {
@@ -65,7 +69,8 @@ mod simulated {
         }
     }
 
-    /// Sets the CPU time for one row, for the members with the ids 1, 2 and so on. Higher ids wrap around.
+    /// Sets the simulated CPU time that each member needs per database row. `costs[0]` applies to member 1, `costs[1]`
+    /// to member 2, and so on. If there are more members than costs, the list repeats.
     pub fn set_row_costs(costs: Vec<Duration>) {
         ROW_COSTS.set(costs);
     }
@@ -75,10 +80,10 @@ mod simulated {
         let link = ends.and_then(|(from, to)| {
             LINKS.with_borrow(|links| links.get(&(from.ip(), to.ip())).cloned())
         });
-        Throttled::new(stream, link)
+        BandwidthLimitedStream::new(stream, link)
     }
 
-    /// Blocks the calling task for as long as a member needs for `rows`.
+    /// Sleeps for the simulated CPU time that the member needs to process `rows` database rows.
     pub(crate) async fn charge_rows(member_id: u64, rows: usize) {
         let per_row = ROW_COSTS.with_borrow(|costs| {
             let position = member_id.wrapping_sub(1).checked_rem(costs.len() as u64)?;

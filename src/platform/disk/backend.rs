@@ -1,22 +1,22 @@
-//! The one type redb sees, whatever the bytes lie on.
+//! The storage backend that is passed to redb. One type covers both real files and files on a simulated disk.
 
 use redb::{BackendError, StorageBackend};
 use std::io;
 use std::ops::Bound;
 
-/// An open disk. Dropping it releases the lock on the file.
+/// An open file on a real or simulated disk. Dropping it releases the file lock.
 #[derive(Debug)]
-pub struct Backend(Box<dyn StorageBackend>);
+pub struct DiskFile(Box<dyn StorageBackend>);
 
-impl Backend {
-    pub(super) fn new(backend: impl StorageBackend) -> Backend {
-        Backend(Box::new(backend))
+impl DiskFile {
+    pub(super) fn new(backend: impl StorageBackend) -> DiskFile {
+        DiskFile(Box::new(backend))
     }
 }
 
 type LockResult<T> = Result<T, BackendError>;
 
-impl StorageBackend for Backend {
+impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
         self.0.len()
     }

@@ -1,21 +1,23 @@
-//! The writes between two syncs.
+//! The writes to a simulated file between two syncs.
 
-use crate::platform::seeded::Seeded;
+use crate::platform::seeded_rng::SeededRng;
 
-/// What a disk writes whole or not at all, bytes.
+/// Sector size in bytes. A disk writes a sector atomically.
 const SECTOR: usize = 512;
 
-/// Operations in the order they were made. Their bytes lie in one buffer, so that a batch that is used again costs no
-/// allocation: a small commit makes seven writes of 25 kB together.
+/// The writes and length changes that were made to a simulated file between two syncs, in their original order. The
+/// data of all writes is kept in one buffer, so a batch can be reused without allocating memory. As an example of the
+/// size, a small database commit consists of seven writes with 25 kB in total.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
-    operations: Vec<Operation>,
+pub(super) struct SimWriteBatch {
+    operations: Vec<SimFileOperation>,
     bytes: Vec<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Operation {
-    /// `len` bytes from `start` in the batch's buffer go to `offset` on the disk.
+enum SimFileOperation {
+    /// A write of `len` bytes at position `offset` in the file. The bytes are stored in the batch's buffer, beginning
+    /// at position `start`.
     Write {
         offset: usize,
         start: usize,
@@ -24,11 +26,11 @@ enum Operation {
     SetLen(usize),
 }
 
-impl Batch {
+impl SimWriteBatch {
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(data);
-        self.operations.push(Operation::Write {
+        self.operations.push(SimFileOperation::Write {
             offset,
             start,
             len: data.len(),
@@ -36,14 +38,14 @@ impl Batch {
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
-        self.operations.push(Operation::SetLen(len));
+        self.operations.push(SimFileOperation::SetLen(len));
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }
 
-    /// Empties it, keeping its memory.
+    /// Empties the batch but keeps its allocations.
     pub(super) fn clear(&mut self) {
         self.operations.clear();
         self.bytes.clear();
@@ -52,35 +54,36 @@ impl Batch {
     pub(super) fn apply(&self, disk: &mut Vec<u8>) {
         for operation in &self.operations {
             match *operation {
-                Operation::Write { offset, start, len } => {
+                SimFileOperation::Write { offset, start, len } => {
                     write(disk, offset, &self.bytes[start..start + len]);
                 }
-                Operation::SetLen(len) => disk.resize(len, 0),
+                SimFileOperation::SetLen(len) => disk.resize(len, 0),
             }
         }
     }
 
-    /// What a power cut in the middle leaves: each operation lost, done, or done in some of its sectors.
-    pub(super) fn torn(&self, chance: &mut Seeded) -> Batch {
-        let mut torn = Batch::default();
+    /// Returns the writes of this batch as they would be found on the disk after a power cut. For each operation, one
+    /// of three outcomes is picked at random: it is lost, it is kept in full, or only some of its sectors are kept.
+    pub(super) fn torn(&self, rng: &mut SeededRng) -> SimWriteBatch {
+        let mut torn = SimWriteBatch::default();
         for operation in &self.operations {
             match *operation {
-                Operation::Write { offset, start, len } => {
+                SimFileOperation::Write { offset, start, len } => {
                     let data = &self.bytes[start..start + len];
-                    match chance.below(3) {
+                    match rng.below(3) {
                         0 => {}
                         1 => torn.write(offset, data),
                         _ => {
                             for sector in sectors(offset, data) {
-                                if chance.coin() {
+                                if rng.coin_flip() {
                                     torn.write(sector.0, sector.1);
                                 }
                             }
                         }
                     }
                 }
-                Operation::SetLen(len) => {
-                    if chance.coin() {
+                SimFileOperation::SetLen(len) => {
+                    if rng.coin_flip() {
                         torn.set_len(len);
                     }
                 }
@@ -90,7 +93,8 @@ impl Batch {
     }
 }
 
-/// What of `data`, which goes to `offset`, lies in each sector, and where.
+/// Splits a write into pieces that each lie within one disk sector. The write puts `data` at the file offset `offset`.
+/// Returns each piece together with its own file offset.
 fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     let mut sectors = Vec::new();
     while !data.is_empty() {
@@ -101,7 +105,8 @@ fn sectors(mut offset: usize, mut data: &[u8]) -> Vec<(usize, &[u8])> {
     sectors
 }
 
-/// Writes into `disk`, which grows as a file does.
+/// Writes `data` at `offset` into the file contents `disk`. If the contents are too short, they are first extended with
+/// zeros, like a real file.
 pub(super) fn write(disk: &mut Vec<u8>, offset: usize, data: &[u8]) {
     let end = offset + data.len();
     if disk.len() < end {

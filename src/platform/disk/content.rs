@@ -1,44 +1,47 @@
 //! The bytes of one file on a simulated disk.
 
-use super::batch::{Batch, write};
-use super::space::{BLOCK, Space};
-use crate::platform::seeded::Seeded;
+use super::batch::{SimWriteBatch, write};
+use super::space::{AllocatedDiskBlocks, BLOCK};
+use crate::platform::seeded_rng::SeededRng;
 
 #[derive(Debug, Default)]
-pub(super) struct Content {
-    /// What reads see.
-    pub(super) view: Vec<u8>,
-    /// What a power cut leaves.
+pub(super) struct SimFileContent {
+    /// The file's contents as reads see them, including writes that are not durable yet.
+    pub(super) visible: Vec<u8>,
+    /// The file's contents that are certain to survive a power cut.
     pub(super) durable: Vec<u8>,
-    /// Written since the last sync.
-    pub(super) open: Batch,
-    pub(super) space: Space,
+    /// The writes and length changes that were made to the file since its last sync.
+    pub(super) unsynced: SimWriteBatch,
+    pub(super) space: AllocatedDiskBlocks,
 }
 
-impl Content {
+impl SimFileContent {
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
-        write(&mut self.view, offset, data);
-        self.open.write(offset, data);
+        write(&mut self.visible, offset, data);
+        self.unsynced.write(offset, data);
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
         self.space.truncate(len);
-        self.view.resize(len, 0);
-        self.open.set_len(len);
+        self.visible.resize(len, 0);
+        self.unsynced.set_len(len);
     }
 
-    /// Changes a byte of the `nth` block in use, durable or not. `false` if that lies behind the end of what is durable.
-    pub(super) fn rot(&mut self, nth: usize, chance: &mut Seeded) -> bool {
+    /// Corrupts one byte of the `nth` allocated block. The byte is changed both in the durable contents of the file and
+    /// in the contents that reads see. Returns `false` if the block lies beyond the end of the durable contents.
+    pub(super) fn corrupt_block(&mut self, nth: usize, rng: &mut SeededRng) -> bool {
         let start = self.space.start_of(nth);
         let len = self.durable.len().saturating_sub(start).min(BLOCK);
         if len == 0 {
             return false;
         }
-        let within = usize::try_from(chance.below(len as u64)).expect("less than a block");
-        // Never 0, or nothing would change.
-        let bits = u8::try_from(chance.below(255) + 1).expect("1 to 255");
+        let within =
+            usize::try_from(rng.below(len as u64)).expect("the offset is less than the block size");
+        // The mask is never 0, so the byte always changes.
+        let bits = u8::try_from(rng.below(255) + 1)
+            .expect("the XOR mask is between 1 and 255, so it fits in u8");
         self.durable[start + within] ^= bits;
-        if let Some(byte) = self.view.get_mut(start + within) {
+        if let Some(byte) = self.visible.get_mut(start + within) {
             *byte ^= bits;
         }
         true

@@ -1,4 +1,4 @@
-//! The real disk: one file, one process.
+//! Files on a real disk. Each file is locked by one process.
 
 use redb::StorageBackend as _;
 use redb::backends::FileBackend;
@@ -6,38 +6,45 @@ use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What to do about a member whose data is gone or damaged. Started anew as the one it was, it would have forgotten its votes,
-/// and what it has acknowledged.
-pub const REPLACE: &str = "remove the member from its cluster, add it anew, and start it with an empty data directory and \
+/// Text for error messages that tells the operator how to replace a member whose data is lost or damaged. Simply
+/// restarting such a member under its old identity is unsafe, because the member has lost its votes and the log entries
+/// that it acknowledged.
+pub const REPLACE: &str = "remove the member from its cluster, add it again, and start it with an empty data directory and \
                            --initial-cluster-state existing";
 
-/// How much of a file is looked at to see whether it is blank: redb's magic number and more.
-const BEGINNING_BYTES: usize = 64;
+/// Number of bytes that are checked at the start of a database file. If all of them are zero, the file counts as blank.
+/// In a valid file, these bytes include redb's magic number.
+const BLANK_CHECK_BYTES: usize = 64;
 
-/// Opens the file. One that is not there yet is made under another name, with its missing directories, and gets its own
-/// name from [`keep`]: so a file of that name that holds nothing has been damaged, and is refused instead of being taken
-/// for a new one. None but the owner may read what is made, as it holds password hashes.
+/// Opens the database file at `path`.
+///
+/// If the file is missing, it is created under a temporary name, along with any missing directories.
+/// [`mark_initialised`] gives the file its final name once the database in it is complete. A file that has the final
+/// name has therefore held a complete database. If such a file is empty or starts with zeros, it is rejected as damaged
+/// instead of being treated as new.
+///
+/// Only the owner may read a newly created file, because the database holds password hashes.
 pub(super) fn open(path: &Path) -> io::Result<FileBackend> {
-    named(path, || {
+    with_path_context(path, || {
         if path.try_exists()? {
             let backend = open_locked(path)?;
-            refuse_blank(&backend)?;
-            // Left by a member that was building its database anew.
-            remove(&unfinished(path))?;
+            reject_blank(&backend)?;
+            // Remove the file that an interrupted defragmentation may have left.
+            remove(&temporary_path(path))?;
             return Ok(backend);
         }
-        let unfinished = unfinished(path);
+        let temporary = temporary_path(path);
         private_directory().create(directory(path))?;
-        let backend = open_locked(&unfinished)?;
-        // Left by a start that was cut short; nothing in it was ever acknowledged.
+        let backend = open_locked(&temporary)?;
+        // Discard the contents left by an interrupted first start. None of it was ever acknowledged.
         backend.set_len(0)?;
         Ok(backend)
     })
 }
 
-/// Opens a file beside the one that [`open`] opened, or makes it.
-pub(super) fn open_beside(path: &Path) -> io::Result<FileBackend> {
-    named(path, || {
+/// Opens or creates a file that accompanies the database file, such as the write-ahead log or the blob file.
+pub(super) fn open_auxiliary(path: &Path) -> io::Result<FileBackend> {
+    with_path_context(path, || {
         let is_new = !path.try_exists()?;
         let backend = open_locked(path)?;
         if is_new {
@@ -47,37 +54,38 @@ pub(super) fn open_beside(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Gives a file that [`open`] made its name, now that the database in it is complete; does nothing to one that has it.
-pub(super) fn keep(path: &Path) -> io::Result<()> {
-    if named(path, || path.try_exists())? {
+/// Gives a database file that [`open`] created under a temporary name its final name, `path`. Call this once the
+/// database in the file is complete. Does nothing if a file already exists at `path`.
+pub(super) fn mark_initialised(path: &Path) -> io::Result<()> {
+    if with_path_context(path, || path.try_exists())? {
         return Ok(());
     }
     replace(path)
 }
 
-/// Opens an empty file that can get the name of the one that [`open`] opened, by [`replace`].
-pub(super) fn open_second(path: &Path) -> io::Result<FileBackend> {
-    let unfinished = unfinished(path);
-    named(&unfinished, || {
-        let backend = open_locked(&unfinished)?;
+/// Opens an empty temporary file that [`replace`] can rename to the database file.
+pub(super) fn open_replacement(path: &Path) -> io::Result<FileBackend> {
+    let temporary = temporary_path(path);
+    with_path_context(&temporary, || {
+        let backend = open_locked(&temporary)?;
         backend.set_len(0)?;
         Ok(backend)
     })
 }
 
-/// Gives the unfinished file its name, be there another of that name or not.
+/// Renames the temporary database file (`path` with `.new` appended) to `path`, replacing any existing file.
 pub(super) fn replace(path: &Path) -> io::Result<()> {
-    named(path, || {
-        std::fs::rename(unfinished(path), path)?;
-        // The file's name must survive a power cut, not only its bytes.
+    with_path_context(path, || {
+        std::fs::rename(temporary_path(path), path)?;
+        // Sync the directory, so that the rename also survives a power cut.
         File::open(directory(path))?.sync_all()
     })
 }
 
-/// Removes the unfinished file, if there is one.
+/// Removes the temporary database file (`path` with `.new` appended), if it exists.
 pub(super) fn discard(path: &Path) -> io::Result<()> {
-    let unfinished = unfinished(path);
-    named(&unfinished, || remove(&unfinished))
+    let temporary = temporary_path(path);
+    with_path_context(&temporary, || remove(&temporary))
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -87,7 +95,10 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-pub(super) fn named<T>(path: &Path, act: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub(super) fn with_path_context<T>(
+    path: &Path,
+    act: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
     act().map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
@@ -97,7 +108,7 @@ pub(super) fn directory(path: &Path) -> &Path {
         .unwrap_or(Path::new("."))
 }
 
-fn unfinished(path: &Path) -> PathBuf {
+fn temporary_path(path: &Path) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     name.into()
@@ -105,7 +116,7 @@ fn unfinished(path: &Path) -> PathBuf {
 
 fn open_locked(path: &Path) -> io::Result<FileBackend> {
     let file = private_file().open(path)?;
-    // redb locks the file as well, but only once it reads it, and it does not name it.
+    // redb also locks the file, but only when it first reads it, and its error does not name the file.
     file.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => {
             io::Error::new(io::ErrorKind::ResourceBusy, "in use by another process")
@@ -115,8 +126,8 @@ fn open_locked(path: &Path) -> io::Result<FileBackend> {
     FileBackend::new(file).map_err(io::Error::other)
 }
 
-fn refuse_blank(backend: &FileBackend) -> io::Result<()> {
-    let mut beginning = [0; BEGINNING_BYTES];
+fn reject_blank(backend: &FileBackend) -> io::Result<()> {
+    let mut beginning = [0; BLANK_CHECK_BYTES];
     let len = backend.len()?;
     let read = beginning
         .len()
@@ -125,11 +136,10 @@ fn refuse_blank(backend: &FileBackend) -> io::Result<()> {
     if beginning.iter().any(|byte| *byte != 0) {
         return Ok(());
     }
-    let what = format!(
-        "the file has {len} bytes and begins with zeros, so it has lost what it held; restore it, or \
-         {REPLACE}"
+    let message = format!(
+        "the file has {len} bytes and begins with zeros, so its contents are lost; restore the file, or {REPLACE}"
     );
-    Err(io::Error::new(io::ErrorKind::InvalidData, what))
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
 fn private_directory() -> DirBuilder {

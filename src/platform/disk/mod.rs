@@ -1,13 +1,15 @@
-//! Where the store's bytes live: a file, or a simulated disk.
+//! The disk that holds a member's store: real files or a simulated disk.
 
 mod backend;
 #[cfg(simulated)]
 mod batch;
 #[cfg(simulated)]
 mod content;
-#[cfg(simulated)]
-mod failing;
 mod file;
+#[cfg(simulated)]
+mod injected_errors;
+#[cfg(simulated)]
+mod interrupted_creation;
 mod register;
 #[cfg(simulated)]
 mod sim_disk;
@@ -20,41 +22,40 @@ mod sim_register;
 mod slot;
 #[cfg(simulated)]
 mod space;
-#[cfg(simulated)]
-mod unfinished;
 
-pub use backend::Backend;
-#[cfg(simulated)]
-pub use failing::DiskOperation;
+pub use backend::DiskFile;
 pub use file::REPLACE;
-pub use register::Register;
+#[cfg(simulated)]
+pub use injected_errors::DiskOperation;
+pub use register::CommitRegister;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
-pub use slot::{REGISTER_BYTES, Slot};
+pub use slot::{CommitRegisterSlot, REGISTER_BYTES};
 
 use super::random_u64;
-use register::file::FileRegister;
+use register::file::CommitCounterFile;
 #[cfg(simulated)]
 use sim_file::SimFile;
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// The register's file has the database's name with this extension.
+/// File extension of the commit register. This is the small file that holds the commit counter, with which a member
+/// detects that its store has lost commits. Apart from the extension, the file has the same name as the database file.
 const REGISTER_EXTENSION: &str = "commits";
 
-/// That of the journal has this one.
+/// File extension of the write-ahead log (journal).
 const JOURNAL_EXTENSION: &str = "journal";
 
-/// And that of large values this one.
+/// File extension of the blob file, which holds large values.
 const BLOBS_EXTENSION: &str = "blobs";
 
-/// One member's disk; clones share it.
+/// The disk of one member. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct Disk(Medium);
+pub struct Disk(RealOrSimulatedDisk);
 
 #[derive(Clone, Debug)]
-enum Medium {
+enum RealOrSimulatedDisk {
     File(PathBuf),
     #[cfg(simulated)]
     Simulated(SimDisk),
@@ -63,161 +64,177 @@ enum Medium {
 impl fmt::Display for Disk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Medium::File(path) => path.display().fmt(f),
+            RealOrSimulatedDisk::File(path) => path.display().fmt(f),
             #[cfg(simulated)]
-            Medium::Simulated(_) => f.write_str("simulated disk"),
+            RealOrSimulatedDisk::Simulated(_) => f.write_str("simulated disk"),
         }
     }
 }
 
 impl Disk {
-    /// The database file at `path`, made with its missing directories when first opened.
+    /// Creates a disk whose database is the file at `path`. The file and any missing directories are created on first
+    /// open.
     pub fn file(path: PathBuf) -> Disk {
-        Disk(Medium::File(path))
+        Disk(RealOrSimulatedDisk::File(path))
     }
 
-    /// A simulated disk.
+    /// Creates a disk backed by a [`SimDisk`].
     #[cfg(simulated)]
     pub fn simulated(disk: SimDisk) -> Disk {
-        Disk(Medium::Simulated(disk))
+        Disk(RealOrSimulatedDisk::Simulated(disk))
     }
 
-    /// Opens it for redb: `Database::builder().create_with_backend(disk.backend()?)`. What a power cut left of a database
-    /// in the making is emptied, so that the member can start; redb alone would refuse it for ever.
+    /// Opens the database file for redb: `Database::builder().create_with_backend(disk.backend()?)`.
+    ///
+    /// If a power cut interrupted the creation of the database, the file is emptied so that the member can start. redb
+    /// itself would reject such a file on every start.
     ///
     /// # Errors
-    /// Name the file. Of kind `ResourceBusy` when another process has it open, `InvalidData` when it was complete once
-    /// ([`Disk::keep`]) and is blank now.
-    pub fn backend(&self) -> io::Result<Backend> {
+    /// Returns an I/O error that names the file. Its kind is `ResourceBusy` if another process has the file open. Its
+    /// kind is `InvalidData` if the file is empty or starts with zeros although it once held a complete database
+    /// ([`Disk::mark_initialised`]).
+    pub fn backend(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            Medium::File(path) => Ok(Backend::new(file::open(path)?)),
+            RealOrSimulatedDisk::File(path) => Ok(DiskFile::new(file::open(path)?)),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => {
-                let backend = Backend::new(SimFile::store(disk));
-                unfinished::discard(&backend)?;
+            RealOrSimulatedDisk::Simulated(disk) => {
+                let backend = DiskFile::new(SimFile::store(disk));
+                interrupted_creation::discard(&backend)?;
                 Ok(backend)
             }
         }
     }
 
-    /// The journal beside the database: a file that is appended to and synced between two syncs of the database. To be
-    /// called once the database is open, since only that excludes other processes.
+    /// Opens the write-ahead log (journal), a file next to the database. The member appends its writes to the journal
+    /// and syncs the journal. This makes the writes durable without waiting for the next sync of the database.
+    ///
+    /// Open the database before the journal, because the lock on the database file keeps other processes out.
     ///
     /// # Errors
-    /// Name the file.
-    pub fn journal(&self) -> io::Result<Backend> {
+    /// Returns an I/O error that names the file.
+    pub fn journal(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            Medium::File(path) => {
-                let journal = file::open_beside(&path.with_extension(JOURNAL_EXTENSION))?;
-                Ok(Backend::new(journal))
+            RealOrSimulatedDisk::File(path) => {
+                let journal = file::open_auxiliary(&path.with_extension(JOURNAL_EXTENSION))?;
+                Ok(DiskFile::new(journal))
             }
             #[cfg(simulated)]
-            Medium::Simulated(disk) => Ok(Backend::new(SimFile::journal(disk))),
+            RealOrSimulatedDisk::Simulated(disk) => Ok(DiskFile::new(SimFile::journal(disk))),
         }
     }
 
-    /// The file of large values beside the database. To be called once the database is open.
+    /// Opens the blob file, a file next to the database in which large values are stored. Open the database before this
+    /// file.
     ///
     /// # Errors
-    /// Name the file.
-    pub fn blobs(&self) -> io::Result<Backend> {
+    /// Returns an I/O error that names the file.
+    pub fn blobs(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            Medium::File(path) => {
-                let blobs = file::open_beside(&path.with_extension(BLOBS_EXTENSION))?;
-                Ok(Backend::new(blobs))
+            RealOrSimulatedDisk::File(path) => {
+                let blobs = file::open_auxiliary(&path.with_extension(BLOBS_EXTENSION))?;
+                Ok(DiskFile::new(blobs))
             }
             #[cfg(simulated)]
-            Medium::Simulated(disk) => Ok(Backend::new(SimFile::blobs(disk))),
+            RealOrSimulatedDisk::Simulated(disk) => Ok(DiskFile::new(SimFile::blobs(disk))),
         }
     }
 
-    /// A second file beside the database, empty, in which that can be built anew: [`Disk::replace`] puts it in its place,
-    /// [`Disk::discard`] removes it, and so does the next start.
+    /// Opens an empty replacement file, into which a defragmentation copies the database. Afterwards, [`Disk::replace`]
+    /// makes the replacement file the new database file. If that call is not made, the file is removed by
+    /// [`Disk::discard`] or at the member's next start.
     ///
     /// # Errors
-    /// Name the file.
-    pub fn second(&self) -> io::Result<Backend> {
+    /// Returns an I/O error that names the file.
+    pub fn open_replacement(&self) -> io::Result<DiskFile> {
         match &self.0 {
-            Medium::File(path) => Ok(Backend::new(file::open_second(path)?)),
+            RealOrSimulatedDisk::File(path) => Ok(DiskFile::new(file::open_replacement(path)?)),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => Ok(Backend::new(SimFile::nameless(disk))),
+            RealOrSimulatedDisk::Simulated(disk) => Ok(DiskFile::new(SimFile::unnamed(disk))),
         }
     }
 
-    /// Puts the second file, which has been synced, in the place of the database: at once or not at all, and for good once a
-    /// barrier has been awaited. Whoever has the old file open can still read it.
+    /// Atomically replaces the database file with the replacement file that a defragmentation has written. The caller
+    /// must have synced the replacement file. The replacement becomes durable at the next [`Disk::barrier`]. Handles
+    /// that are already open can still read the old file.
     ///
     /// # Errors
-    /// Name the file; which of the two is the database is then for the next start to find out.
+    /// Returns an I/O error that names the file. After an error, it is unknown until the next start whether the old or
+    /// the new file is the database.
     pub fn replace(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(path) => file::replace(path),
+            RealOrSimulatedDisk::File(path) => file::replace(path),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => disk.name_newest(),
+            RealOrSimulatedDisk::Simulated(disk) => disk.rename_newest_to_store(),
         }
     }
 
-    /// Removes the second file.
+    /// Removes the replacement database file that `open_replacement` created for a defragmentation.
     ///
     /// # Errors
-    /// Name the file.
+    /// Returns an I/O error that names the file.
     pub fn discard(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(path) => file::discard(path),
-            // Gone with its last handle.
+            RealOrSimulatedDisk::File(path) => file::discard(path),
+            // An unnamed simulated file is freed when its last handle is closed.
             #[cfg(simulated)]
-            Medium::Simulated(_) => Ok(()),
+            RealOrSimulatedDisk::Simulated(_) => Ok(()),
         }
     }
 
-    /// The register beside the database. To be called once the database is open, since only that excludes other processes.
-    pub fn register(&self) -> Register {
-        Register(match &self.0 {
-            Medium::File(path) => {
-                register::Medium::File(FileRegister::new(path.with_extension(REGISTER_EXTENSION)))
-            }
+    /// Returns the [`CommitRegister`], the small file next to the database that holds the store's commit counter. Open
+    /// the database before calling this, because the lock on the database file keeps other processes out.
+    pub fn register(&self) -> CommitRegister {
+        CommitRegister(match &self.0 {
+            RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitCounterFile::File(
+                CommitCounterFile::new(path.with_extension(REGISTER_EXTENSION)),
+            ),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => register::Medium::Simulated {
-                disk: disk.clone(),
-                epoch: disk.opened(),
-            },
+            RealOrSimulatedDisk::Simulated(disk) => {
+                register::RealOrSimulatedCommitCounterFile::Simulated {
+                    disk: disk.clone(),
+                    epoch: disk.opened_epoch(),
+                }
+            }
         })
     }
 
-    /// A number that tells a new store from all others.
-    pub fn draw_id(&self) -> u64 {
+    /// Generates a random id that distinguishes a new store from all others.
+    pub fn generate_store_id(&self) -> u64 {
         match &self.0 {
-            Medium::File(_) => random_u64(),
-            // From the disk's own seed: a member's random numbers stay as they are.
+            RealOrSimulatedDisk::File(_) => random_u64(),
+            // Use the disk's own seed, so that the member's random sequence is not affected.
             #[cfg(simulated)]
-            Medium::Simulated(disk) => disk.draw_id(),
+            RealOrSimulatedDisk::Simulated(disk) => disk.generate_store_id(),
         }
     }
 
-    /// Says that the database on it has been created completely: from now on a blank disk is a damaged one.
+    /// Records that the creation of the database has finished. From then on, a database file that is empty or starts
+    /// with zeros is treated as damaged rather than as new.
     ///
     /// # Errors
-    /// Name the file.
-    pub fn keep(&self) -> io::Result<()> {
+    /// Returns an I/O error that names the file.
+    pub fn mark_initialised(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(path) => file::keep(path),
+            RealOrSimulatedDisk::File(path) => file::mark_initialised(path),
             #[cfg(simulated)]
-            Medium::Simulated(_) => Ok(()),
+            RealOrSimulatedDisk::Simulated(_) => Ok(()),
         }
     }
 
-    /// Resolves when everything synced before the call survives a power cut. Nothing may be acknowledged before it.
+    /// Waits until all file syncs that were issued before this call have made their data durable. The member must not
+    /// acknowledge a write before this function has returned.
     ///
-    /// A real sync has waited already, so this is free. A simulated sync cannot wait, since redb calls it from plain code:
-    /// the time it takes, and the chance to lose it, are here.
+    /// On a real disk, the function returns immediately, because each sync has already blocked until it completed. On a
+    /// simulated disk, a sync cannot block, because redb calls it from synchronous code. The latency of the sync is
+    /// therefore simulated here instead. A power cut during this wait can still lose the data.
     ///
     /// # Errors
-    /// The power was cut: what was synced may be lost.
+    /// Returns an error if the simulated power was cut. The data of those syncs may then be lost.
     pub async fn barrier(&self) -> io::Result<()> {
         match &self.0 {
-            Medium::File(_) => Ok(()),
+            RealOrSimulatedDisk::File(_) => Ok(()),
             #[cfg(simulated)]
-            Medium::Simulated(disk) => disk.barrier().await,
+            RealOrSimulatedDisk::Simulated(disk) => disk.barrier().await,
         }
     }
 }

@@ -1,18 +1,23 @@
-//! A disk with crash semantics. It outlives the members that use it.
+//! A simulated disk with crash semantics. It outlives the members that use it.
 //!
-//! Writes go to the *view* of their file, which reads see, and to its open *batch*. A sync seals the file's batch. A
-//! barrier, some virtual time later, makes the sealed batches *durable*, oldest first. A crash keeps a prefix of the sealed
-//! batches, tears the next one, or what is open of each file, and loses the rest, which is what a disk may do that honours
-//! syncs but has not answered them yet.
+//! A write changes the bytes that reads see, and is added to the file's *open* batch. A sync *seals* that batch, but
+//! returns before the batch is durable. `Disk::barrier` waits for the simulated sync latency and then makes the sealed
+//! batches *durable*, oldest first.
 //!
-//! What else can be wrong with it: `sim_faults.rs`. Not modelled: syncs that lie, lost directory entries.
+//! A crash keeps a random prefix of the sealed batches, applies only part of the next one (a torn write), and loses the
+//! rest. If it keeps all sealed batches, it tears each open batch instead. A correct real disk may behave in the same
+//! way while its syncs are still in progress.
+//!
+//! Other faults are in `sim_faults.rs`. Syncs that falsely report success and lost directory entries are not modelled.
+//!
+//! The file is long because writes, syncs, renames and crashes all change one state under one lock.
 
-use super::batch::Batch;
-use super::content::Content;
-use super::failing::{DiskOperation, Failing, io_error};
-use super::sim_register::SimRegister;
-use super::slot::Slot;
-use crate::platform::seeded::Seeded;
+use super::batch::SimWriteBatch;
+use super::content::SimFileContent;
+use super::injected_errors::{DiskOperation, InjectedDiskErrors, io_error};
+use super::sim_register::SimCommitCounterFile;
+use super::slot::CommitRegisterSlot;
+use crate::platform::seeded_rng::SeededRng;
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
@@ -22,169 +27,189 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// How long a barrier takes unless told otherwise: an SSD that is not quite idle.
-const LATENCY: Range<Duration> = Duration::from_micros(500)..Duration::from_micros(4_500);
+/// Default range of the time that a sync takes to become durable, modelled on a lightly loaded SSD.
+const DEFAULT_SYNC_LATENCY: Range<Duration> =
+    Duration::from_micros(500)..Duration::from_micros(4_500);
 
-/// Emptied batches kept for use again. One is enough for a member that awaits each barrier.
+/// Maximum number of empty write batches that are kept for reuse. One batch is enough for a member that waits for each
+/// sync to complete before it starts the next sync.
 const SPARE_BATCHES_MAX: usize = 2;
 
-/// A simulated disk; clones share it.
+/// A simulated disk that can lose unsynced writes in a crash, as a real disk does. Clones refer to the same disk.
 #[derive(Clone, Debug)]
-pub struct SimDisk(Arc<Mutex<State>>);
+pub struct SimDisk(Arc<Mutex<SimDiskState>>);
 
-/// What a disk was asked to do since it was made.
+/// Counts of the operations on a simulated disk since its creation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounters {
-    /// Writes.
+    /// Number of writes.
     pub writes: u64,
-    /// Syncs.
+    /// Number of syncs.
     pub syncs: u64,
-    /// Bytes in those writes.
+    /// Total number of bytes written.
     pub bytes: u64,
 }
 
-/// Number of a file. A name may pass to another; handles keep the file.
+/// Identifier of a simulated file, like an inode number. An open handle keeps referring to the same file, even if a
+/// rename gives its name to another file.
 pub(super) type FileNumber = usize;
 
-/// What is the database at first.
+/// File number of the initial database file, before any defragmentation replaces it.
 const FIRST_STORE: FileNumber = 0;
 
-/// What is appended and synced between two syncs of the database.
+/// File number of the write-ahead log (journal).
 pub(super) const JOURNAL: FileNumber = 1;
 
-/// What is too large for the database.
+/// File number of the blob file, which holds large values.
 pub(super) const BLOBS: FileNumber = 2;
 
-/// What a sync, or a change of names, leaves to be made durable.
+/// A file sync or rename that has been issued but is not durable yet.
 #[derive(Debug)]
-enum Sealed {
-    /// Writes to a file.
-    Writes(FileNumber, Batch),
-    /// The file is the database from then on.
-    Store(FileNumber),
+enum PendingDiskChange {
+    /// A sync of one file, together with the writes that the sync makes durable.
+    Writes(FileNumber, SimWriteBatch),
+    /// A rename that turns the file with this number into the database file.
+    RenameToStore(FileNumber),
 }
 
 #[derive(Debug)]
-pub(super) struct State {
-    /// By number.
-    files: Vec<Content>,
-    /// Which of them is the database.
+pub(super) struct SimDiskState {
+    /// All files, indexed by `FileNumber`.
+    files: Vec<SimFileContent>,
+    /// The current database file.
     store: FileNumber,
-    /// Which of them a power cut leaves as the database.
+    /// The file that would be the database after a power cut. It differs from `store` while the rename of a replacement
+    /// file is not durable yet.
     durable_store: FileNumber,
-    /// Synced and not durable yet, oldest first.
-    sealed: VecDeque<Sealed>,
-    /// Number of the first batch in `sealed`, counted from the disk's beginning.
-    first_sealed: u64,
-    spare: Vec<Batch>,
-    /// Handles of an earlier epoch are dead.
+    /// File syncs and renames that have been issued but are not durable yet, oldest first.
+    pending_changes: VecDeque<PendingDiskChange>,
+    /// Sequence number of the oldest change in `sealed`, the queue of syncs and renames that are not durable yet.
+    /// Changes are numbered consecutively from the creation of the disk.
+    first_pending_sequence: u64,
+    spare: Vec<SimWriteBatch>,
+    /// Number of power cuts so far. A file handle stores the value that this field had when the handle was opened.
+    /// After the next power cut the two values differ, and all operations on the handle fail.
     epoch: u64,
-    /// Epoch of the newest handle.
-    opened: Option<u64>,
-    /// Operations left until the power fails.
-    fuse: Option<u64>,
+    /// Number of power cuts that had happened when the database was last opened, or `None` if the database has never
+    /// been opened.
+    opened_epoch: Option<u64>,
+    /// Number of operations left until the power is cut.
+    cut_countdown: Option<u64>,
     latency: Range<Duration>,
-    /// Value of `latency` without a fault.
+    /// Range of the sync latency while the disk is healthy. When an injected slow-disk fault ends, `latency` is reset
+    /// to this range.
     base_latency: Range<Duration>,
-    latency_chance: Seeded,
-    crash_chance: Seeded,
+    latency_rng: SeededRng,
+    crash_rng: SeededRng,
     counters: DiskCounters,
-    register: SimRegister,
-    /// Most blocks that all files together may use.
+    register: SimCommitCounterFile,
+    /// Maximum number of blocks that all files together may use.
     blocks_max: Option<usize>,
-    /// Whether the last write has been followed by a sync.
-    synced: bool,
-    pub(super) failing: Failing,
+    /// Whether a sync has been issued since the last write. This is true as soon as the sync is issued, even if the
+    /// sync has not completed and the data is not durable yet.
+    sync_issued_after_last_write: bool,
+    pub(super) injected_errors: InjectedDiskErrors,
     pub(super) stalled: bool,
-    pub(super) rotten: bool,
-    /// Whether its bytes rot, or are about to.
-    pub(super) rots: bool,
-    /// Whether a fault failed an operation since the disk was last opened.
+    pub(super) is_corrupted: bool,
+    /// Whether bit rot has been injected, or announced in advance with `expect_rot`.
+    pub(super) expects_corruption: bool,
+    /// Whether an injected fault has caused a disk operation to fail since the disk was last opened.
     pub(super) failed: bool,
-    pub(super) fault_chance: Seeded,
-    /// Told when the power is cut or a stall begins or ends.
+    pub(super) fault_rng: SeededRng,
+    /// Wakes waiting tasks when the power is cut, and when the disk stalls or resumes.
     pub(super) changed: Arc<Notify>,
 }
 
 impl SimDisk {
-    /// An empty disk. `seed` decides its latencies and what its crashes leave, and nothing else does.
+    /// Creates an empty simulated disk. `seed` determines all of its random behaviour: the latency of each sync, and
+    /// which writes a crash loses.
     pub fn new(seed: u64) -> SimDisk {
-        let mut seeds = Seeded::new(seed);
-        SimDisk(Arc::new(Mutex::new(State {
+        let mut seeds = SeededRng::new(seed);
+        SimDisk(Arc::new(Mutex::new(SimDiskState {
             files: empty_files(),
             store: FIRST_STORE,
             durable_store: FIRST_STORE,
-            sealed: VecDeque::new(),
-            first_sealed: 0,
+            pending_changes: VecDeque::new(),
+            first_pending_sequence: 0,
             spare: Vec::new(),
             epoch: 0,
-            opened: None,
-            fuse: None,
-            latency: LATENCY,
-            base_latency: LATENCY,
-            latency_chance: Seeded::new(seeds.next()),
-            crash_chance: Seeded::new(seeds.next()),
+            opened_epoch: None,
+            cut_countdown: None,
+            latency: DEFAULT_SYNC_LATENCY,
+            base_latency: DEFAULT_SYNC_LATENCY,
+            latency_rng: SeededRng::new(seeds.next()),
+            crash_rng: SeededRng::new(seeds.next()),
             counters: DiskCounters::default(),
-            register: SimRegister::new(seeds.next()),
+            register: SimCommitCounterFile::new(seeds.next()),
             blocks_max: None,
-            synced: true,
-            failing: Failing::default(),
+            sync_issued_after_last_write: true,
+            injected_errors: InjectedDiskErrors::default(),
             stalled: false,
-            rotten: false,
-            rots: false,
+            is_corrupted: false,
+            expects_corruption: false,
             failed: false,
-            fault_chance: Seeded::new(seeds.next()),
+            fault_rng: SeededRng::new(seeds.next()),
             changed: Arc::default(),
         })))
     }
 
-    /// How long barriers take from now on, virtual time. An empty range takes its start.
+    /// Sets how long each future sync takes to become durable, in virtual time. The duration of each sync is picked at
+    /// random from the range `latency`. If the range is empty, every sync takes `latency.start`.
     pub fn set_latency(&self, latency: Range<Duration>) {
         self.state().latency = latency;
     }
 
-    /// Barriers take as long again as they did at first.
+    /// Restores the disk's normal sync latency, undoing [`SimDisk::set_latency`].
     pub fn reset_latency(&self) {
         let mut state = self.state();
         state.latency = state.base_latency.clone();
     }
 
-    /// Sets how long a sync takes from now on, and again after [`SimDisk::reset_latency`].
+    /// Sets how long syncs take to become durable, and makes this the normal latency that [`SimDisk::reset_latency`]
+    /// restores.
     pub fn set_base_latency(&self, latency: Range<Duration>) {
         self.state().base_latency = latency;
         self.reset_latency();
     }
 
-    /// Cuts the power after so many more operations (reads, writes, syncs and the like): a crash inside a commit.
+    /// Schedules a power cut that happens after `operations` more disk operations, such as reads, writes and syncs.
+    /// Like a burning fuse, the count runs down with each operation. This lets a test crash a member in the middle of a
+    /// commit. `None` cancels the scheduled power cut.
     pub fn set_fuse(&self, operations: Option<u64>) {
-        self.state().fuse = operations;
+        self.state().cut_countdown = operations;
     }
 
-    /// Kills every open handle: whoever still holds one, such as a database about to be dropped, can no longer write.
-    /// Nothing is lost unless [`SimDisk::crash`] follows; without it, this is a killed process on a machine that lives.
+    /// Cuts the member off from the disk by invalidating all open file handles. Even a database that is just being
+    /// dropped can then no longer write.
+    ///
+    /// This call alone loses no data, so it models a process that is killed while its machine keeps running. To model a
+    /// real power failure, which also loses unsynced writes, call [`SimDisk::crash`] afterwards.
     pub fn cut_power(&self) {
         self.state().cut();
     }
 
-    /// The power fails: kills every open handle and loses what a disk may lose. See the module's description.
+    /// Simulates a power failure. All open file handles become invalid. Each write that is not durable yet may be lost,
+    /// or may be kept only in part; the outcome is random.
     pub fn crash(&self) {
         let mut state = self.state();
         let state = &mut *state;
         state.cut();
         state.crash_register();
-        let sealed = std::mem::take(&mut state.sealed);
-        let kept = state.crash_chance.below(sealed.len() as u64 + 1);
-        state.first_sealed += sealed.len() as u64;
+        let sealed = std::mem::take(&mut state.pending_changes);
+        let kept = state.crash_rng.below(sealed.len() as u64 + 1);
+        state.first_pending_sequence += sealed.len() as u64;
         for (index, sealed) in (0_u64..).zip(&sealed) {
             match sealed {
-                Sealed::Writes(file, batch) if index == kept => {
+                PendingDiskChange::Writes(file, batch) if index == kept => {
                     let durable = &mut state.files[*file].durable;
-                    batch.torn(&mut state.crash_chance).apply(durable);
+                    batch.torn(&mut state.crash_rng).apply(durable);
                 }
-                Sealed::Writes(file, batch) => batch.apply(&mut state.files[*file].durable),
-                // A name changes at once or not at all.
-                Sealed::Store(_) if index == kept => {}
-                Sealed::Store(file) => state.durable_store = *file,
+                PendingDiskChange::Writes(file, batch) => {
+                    batch.apply(&mut state.files[*file].durable)
+                }
+                // A rename is atomic, so it cannot be torn.
+                PendingDiskChange::RenameToStore(_) if index == kept => {}
+                PendingDiskChange::RenameToStore(file) => state.durable_store = *file,
             }
             if index == kept {
                 break;
@@ -192,78 +217,79 @@ impl SimDisk {
         }
         state.store = state.durable_store;
         for file in &mut state.files {
-            // What was never synced may have been written all the same, but not before what was.
+            // Unsynced writes may have reached the disk too, but only after all synced ones.
             if kept == sealed.len() as u64 {
-                let torn = file.open.torn(&mut state.crash_chance);
+                let torn = file.unsynced.torn(&mut state.crash_rng);
                 torn.apply(&mut file.durable);
             }
-            file.open.clear();
-            file.view.clone_from(&file.durable);
+            file.unsynced.clear();
+            file.visible.clone_from(&file.durable);
         }
-        state.synced = true;
+        state.sync_issued_after_last_write = true;
     }
 
-    /// Gives the memory back: the disk is empty from now on and every open handle fails.
+    /// Empties the disk to free its memory, and invalidates all open handles.
     pub fn wipe(&self) {
         let mut state = self.state();
         state.cut();
-        state.sealed.clear();
+        state.pending_changes.clear();
         state.files = empty_files();
         (state.store, state.durable_store) = (FIRST_STORE, FIRST_STORE);
         state.register.wipe();
         state.blocks_max = None;
     }
 
-    /// See [`super::Disk::barrier`].
+    /// Waits until all syncs issued so far are durable. See [`super::Disk::barrier`].
     pub(super) async fn barrier(&self) -> io::Result<()> {
         let (epoch, sealed_until, latency, register) = {
             let mut state = self.state();
-            if state.is_cut() {
+            if state.is_powered_off() {
                 return Err(power_cut());
             }
-            if state.sealed.is_empty() {
+            if state.pending_changes.is_empty() {
                 return Ok(());
             }
-            let sealed_until = state.first_sealed + state.sealed.len() as u64;
-            // One device: what was written beside the store before the flush began is durable after it, too.
+            let sealed_until = state.first_pending_sequence + state.pending_changes.len() as u64;
+            // The register is on the same device, so this flush also makes its earlier write durable.
             let register = state.register.is_pending();
-            (state.epoch, sealed_until, state.draw_latency(), register)
+            (state.epoch, sealed_until, state.random_latency(), register)
         };
         tokio::time::sleep(latency).await;
-        self.until(|state| !state.stalled || state.epoch != epoch)
+        self.wait_until(|state| !state.stalled || state.epoch != epoch)
             .await;
         let mut state = self.state();
         if state.epoch != epoch {
             return Err(power_cut());
         }
-        state.settle(sealed_until);
+        state.make_durable(sealed_until);
         if register {
-            state.register.settle();
+            state.register.finish_sync();
         }
         Ok(())
     }
 
-    /// Waits until something holds; it is looked at whenever `changed` is told.
-    pub(super) async fn until(&self, holds: impl Fn(&State) -> bool) {
+    /// Waits until `condition` returns true. The condition is checked again whenever `changed` is notified.
+    pub(super) async fn wait_until(&self, condition: impl Fn(&SimDiskState) -> bool) {
         loop {
             let changed = {
                 let state = self.state();
-                if holds(&state) {
+                if condition(&state) {
                     return;
                 }
                 Arc::clone(&state.changed)
             };
-            // Nothing runs between the look and this wait: a simulation has one thread.
+            // No notification can be missed between the check and this wait, because a simulation has one thread.
             changed.notified().await;
         }
     }
 
-    /// What it was asked to do so far.
+    /// Returns the counts of operations so far.
     pub fn counters(&self) -> DiskCounters {
         self.state().counters
     }
 
-    /// Hash of the durable bytes.
+    /// Returns a hash of the durable contents of three files: the database, the write-ahead log (journal), and the blob
+    /// file that holds large values.
     pub fn fingerprint(&self) -> u64 {
         let state = self.state();
         let hash = |seed, file: FileNumber| xxh3_64_with_seed(&state.files[file].durable, seed);
@@ -272,71 +298,81 @@ impl SimDisk {
             .fold(0, hash)
     }
 
-    /// Begins a boot; gives its epoch and the file that is the database.
+    /// Records that the member is starting and opening its database. Returns two values. The first is the number of
+    /// power cuts so far, which a file handle stores in order to detect a later power cut. The second is the file
+    /// number of the database file.
     pub(super) fn boot(&self) -> (u64, FileNumber) {
         let mut state = self.state();
-        state.opened = Some(state.epoch);
+        state.opened_epoch = Some(state.epoch);
         state.failed = false;
-        state.forget_nameless(None);
+        state.free_unnamed_files(None);
         (state.epoch, state.store)
     }
 
-    /// An empty file without a name, for the newest boot.
+    /// Creates an empty file that has no name, and returns its file number. The file is lost at the next restart,
+    /// unless a rename has made it the database file before then.
     pub(super) fn create(&self) -> FileNumber {
         let mut state = self.state();
-        state.files.push(Content::default());
+        state.files.push(SimFileContent::default());
         state.files.len() - 1
     }
 
-    /// Makes the newest file the database, once everything that has been synced is durable.
-    pub(super) fn name_newest(&self) -> io::Result<()> {
-        let mut state = self.operate(self.opened())?;
+    /// Renames the most recently created file so that it becomes the database file. The rename becomes durable only
+    /// after all earlier syncs have become durable.
+    pub(super) fn rename_newest_to_store(&self) -> io::Result<()> {
+        let mut state = self.begin_operation(self.opened_epoch())?;
         state.store = state.files.len() - 1;
-        let named = Sealed::Store(state.store);
-        state.sealed.push_back(named);
+        let named = PendingDiskChange::RenameToStore(state.store);
+        state.pending_changes.push_back(named);
         Ok(())
     }
 
-    /// Nobody has the file open any more.
+    /// Handles the closing of the last handle to `file`. Frees the file's contents unless it is the database, the
+    /// journal or the blob file.
     pub(super) fn close(&self, file: FileNumber, epoch: u64) {
         let mut state = self.state();
         if state.epoch == epoch {
-            state.forget_nameless(Some(file));
+            state.free_unnamed_files(Some(file));
         }
     }
 
-    /// A number for a new store.
-    pub(super) fn draw_id(&self) -> u64 {
-        self.state().register.draw()
+    /// Generates an id for a new store.
+    pub(super) fn generate_store_id(&self) -> u64 {
+        self.state().register.generate_store_id()
     }
 
-    pub(super) fn read_register(&self, epoch: u64) -> io::Result<Option<[Slot; 2]>> {
-        Ok(self.live(epoch)?.register.read())
+    pub(super) fn read_register(&self, epoch: u64) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
+        Ok(self.lock_for_epoch(epoch)?.register.read())
     }
 
-    pub(super) fn replace_register(&self, epoch: u64, content: Slot) -> io::Result<()> {
-        self.live(epoch)?.register.replace(content);
+    pub(super) fn replace_register(
+        &self,
+        epoch: u64,
+        content: CommitRegisterSlot,
+    ) -> io::Result<()> {
+        self.lock_for_epoch(epoch)?.register.replace(content);
         Ok(())
     }
 
-    pub(super) fn set_register(&self, epoch: u64, content: Slot) -> io::Result<()> {
-        let mut state = self.live(epoch)?;
+    pub(super) fn set_register(&self, epoch: u64, content: CommitRegisterSlot) -> io::Result<()> {
+        let mut state = self.lock_for_epoch(epoch)?;
         let now = Instant::now();
         if !state.stalled {
-            state.register.settle_until(now);
+            state.register.finish_syncs_until(now);
         }
-        let synced = now + state.draw_latency();
+        let synced = now + state.random_latency();
         state.register.set(content, synced);
         Ok(())
     }
 
-    /// The epoch of the newest handle.
-    pub(super) fn opened(&self) -> u64 {
+    /// Returns the number of power cuts that had happened when the database was last opened. The simulated disk calls
+    /// this number the epoch.
+    pub(super) fn opened_epoch(&self) -> u64 {
         let state = self.state();
-        state.opened.unwrap_or(state.epoch)
+        state.opened_epoch.unwrap_or(state.epoch)
     }
 
-    fn live(&self, epoch: u64) -> io::Result<MutexGuard<'_, State>> {
+    fn lock_for_epoch(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let state = self.state();
         if state.epoch != epoch {
             return Err(power_cut());
@@ -345,7 +381,7 @@ impl SimDisk {
     }
 
     pub(super) fn len(&self, file: FileNumber, epoch: u64) -> io::Result<u64> {
-        Ok(self.operate(epoch)?.files[file].view.len() as u64)
+        Ok(self.begin_operation(epoch)?.files[file].visible.len() as u64)
     }
 
     pub(super) fn read(
@@ -355,8 +391,8 @@ impl SimDisk {
         offset: u64,
         out: &mut [u8],
     ) -> io::Result<()> {
-        let state = self.operate(epoch)?;
-        let view = &state.files[file].view;
+        let state = self.begin_operation(epoch)?;
+        let view = &state.files[file].visible;
         let bytes = usize::try_from(offset)
             .ok()
             .and_then(|start| view.get(start..start.checked_add(out.len())?))
@@ -372,48 +408,54 @@ impl SimDisk {
         offset: u64,
         data: &[u8],
     ) -> io::Result<()> {
-        let mut state = self.operate(epoch)?;
+        let mut state = self.begin_operation(epoch)?;
         let offset = position(offset)?;
-        state.may(DiskOperation::Write)?;
-        let end = offset.checked_add(data.len()).ok_or_else(too_far)?;
+        state.check_fault(DiskOperation::Write)?;
+        let end = offset
+            .checked_add(data.len())
+            .ok_or_else(offset_too_large)?;
         let free = state.free_blocks();
-        let room = state.files[file].space.take(offset..end, free);
-        state.noted(room)?;
+        let allocation = state.files[file].space.allocate(offset..end, free);
+        state.record_failure(allocation)?;
         state.files[file].write(offset, data);
-        state.synced = false;
+        state.sync_issued_after_last_write = false;
         state.counters.writes += 1;
         state.counters.bytes += data.len() as u64;
         Ok(())
     }
 
     pub(super) fn set_len(&self, file: FileNumber, epoch: u64, len: u64) -> io::Result<()> {
-        let mut state = self.operate(epoch)?;
+        let mut state = self.begin_operation(epoch)?;
         let len = position(len)?;
-        state.may(DiskOperation::Write)?;
+        state.check_fault(DiskOperation::Write)?;
         state.files[file].set_len(len);
         Ok(())
     }
 
     pub(super) fn sync(&self, file: FileNumber, epoch: u64) -> io::Result<()> {
-        let mut state = self.operate(epoch)?;
+        let mut state = self.begin_operation(epoch)?;
         state.counters.syncs += 1;
-        if let Err(error) = state.may(DiskOperation::Sync) {
-            state.tear(file);
+        if let Err(error) = state.check_fault(DiskOperation::Sync) {
+            state.apply_failed_sync(file);
             return Err(error);
         }
-        state.synced = true;
-        if !state.files[file].open.is_empty() {
+        state.sync_issued_after_last_write = true;
+        if !state.files[file].unsynced.is_empty() {
             let empty = state.spare.pop().unwrap_or_default();
-            let full = std::mem::replace(&mut state.files[file].open, empty);
-            state.sealed.push_back(Sealed::Writes(file, full));
+            let full = std::mem::replace(&mut state.files[file].unsynced, empty);
+            state
+                .pending_changes
+                .push_back(PendingDiskChange::Writes(file, full));
         }
         Ok(())
     }
 
-    /// One operation of a handle: counts the fuse down, and fails once the handle is dead.
-    fn operate(&self, epoch: u64) -> io::Result<MutexGuard<'_, State>> {
-        let mut state = self.live(epoch)?;
-        match &mut state.fuse {
+    /// Starts a disk operation, and counts it towards a scheduled power cut, if there is one. `epoch` is the number of
+    /// power cuts that had happened when the file handle was opened. The operation fails if the power has been cut
+    /// again since then.
+    fn begin_operation(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
+        let mut state = self.lock_for_epoch(epoch)?;
+        match &mut state.cut_countdown {
             None => {}
             Some(0) => {
                 state.cut();
@@ -424,24 +466,25 @@ impl SimDisk {
         Ok(state)
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, SimDiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl SimDiskState {
     fn cut(&mut self) {
         self.epoch += 1;
-        self.fuse = None;
+        self.cut_countdown = None;
         self.changed.notify_waiters();
     }
 
-    /// Gives back what files take that have no name, or one of them.
-    fn forget_nameless(&mut self, which: Option<FileNumber>) {
+    /// Frees the contents of temporary files. If `which` is set, only that file is freed, and otherwise all temporary
+    /// files are freed. The database, the journal and the blob file are not temporary, so they are never freed.
+    fn free_unnamed_files(&mut self, which: Option<FileNumber>) {
         let named = [self.store, self.durable_store, JOURNAL, BLOBS];
         for (number, file) in self.files.iter_mut().enumerate() {
             if !named.contains(&number) && which.is_none_or(|which| which == number) {
-                *file = Content::default();
+                *file = SimFileContent::default();
             }
         }
     }
@@ -450,17 +493,19 @@ impl State {
         self.epoch
     }
 
-    /// Whether the newest handle is dead, or there is none.
-    pub(super) fn is_cut(&self) -> bool {
-        self.opened != Some(self.epoch)
+    /// Returns whether the simulated disk counts as powered off. That is the case if the power has been cut since the
+    /// database was last opened, or if the database has never been opened.
+    pub(super) fn is_powered_off(&self) -> bool {
+        self.opened_epoch != Some(self.epoch)
     }
 
-    /// Whether something has been written that no sync has followed.
+    /// Returns whether there has been a write since the last sync, which means that a commit is in progress.
     pub(super) fn is_in_commit(&self) -> bool {
-        !self.synced
+        !self.sync_issued_after_last_write
     }
 
-    /// Leaves room for so many more blocks.
+    /// Sets the free space of the disk to `blocks` blocks, in addition to the blocks that are already in use. `None`
+    /// makes the free space unlimited.
     pub(super) fn set_free_blocks(&mut self, blocks: Option<usize>) {
         self.blocks_max = blocks.map(|blocks| self.used_blocks().saturating_add(blocks));
     }
@@ -474,15 +519,16 @@ impl State {
         self.files.iter().map(|file| file.space.count()).sum()
     }
 
-    /// Changes `count` bytes of what has been written, in whatever file; gives how many it found.
-    pub(super) fn rot(&mut self, count: u64) -> usize {
+    /// Corrupts up to `count` random bytes in the allocated blocks of all files. Returns the number of bytes that were
+    /// changed.
+    pub(super) fn corrupt_bytes(&mut self, count: u64) -> usize {
         let mut changed = 0;
         for _ in 0..count {
-            let at = self.fault_chance.below(self.used_blocks().max(1) as u64);
-            let mut at = usize::try_from(at).expect("there are as many blocks in memory");
+            let at = self.fault_rng.below(self.used_blocks().max(1) as u64);
+            let mut at = usize::try_from(at).expect("the block count fits in usize");
             for file in &mut self.files {
                 if at < file.space.count() {
-                    changed += usize::from(file.rot(at, &mut self.fault_chance));
+                    changed += usize::from(file.corrupt_block(at, &mut self.fault_rng));
                     break;
                 }
                 at -= file.space.count();
@@ -491,39 +537,41 @@ impl State {
         changed
     }
 
-    /// An error if a fault strikes this operation.
-    fn may(&mut self, operation: DiskOperation) -> io::Result<()> {
-        let struck = self.failing.strikes(operation);
-        self.noted(if struck { Err(io_error()) } else { Ok(()) })
+    /// Returns an error if an injected fault makes this operation fail.
+    fn check_fault(&mut self, operation: DiskOperation) -> io::Result<()> {
+        let fails = self.injected_errors.should_fail(operation);
+        self.record_failure(if fails { Err(io_error()) } else { Ok(()) })
     }
 
-    /// Takes note of a fault's error.
-    fn noted<T>(&mut self, result: io::Result<T>) -> io::Result<T> {
+    /// Sets the disk's `failed` flag if `result` is an error. Returns `result` unchanged.
+    fn record_failure<T>(&mut self, result: io::Result<T>) -> io::Result<T> {
         self.failed |= result.is_err();
         result
     }
 
-    /// A sync failed: some sectors of the open batch will be durable as if synced, the others never.
-    fn tear(&mut self, file: FileNumber) {
-        let open = &mut self.files[file].open;
-        let torn = open.torn(&mut self.fault_chance);
+    /// Simulates the effect that a failed sync has on `file`. Of the sectors that were written since the previous sync,
+    /// a random subset still becomes durable. The other sectors never become durable.
+    fn apply_failed_sync(&mut self, file: FileNumber) {
+        let open = &mut self.files[file].unsynced;
+        let torn = open.torn(&mut self.fault_rng);
         open.clear();
         if !torn.is_empty() {
-            self.sealed.push_back(Sealed::Writes(file, torn));
+            self.pending_changes
+                .push_back(PendingDiskChange::Writes(file, torn));
         }
     }
 
-    /// Makes the sealed batches before number `until` durable; another barrier may have done so already.
-    fn settle(&mut self, until: u64) {
-        while self.first_sealed < until {
-            let sealed = self
-                .sealed
-                .pop_front()
-                .expect("batches leave the queue here or in a crash, which changes the epoch");
-            self.first_sealed += 1;
+    /// Makes pending syncs and renames durable, namely all those whose sequence number is below `until`. Some of them
+    /// may be durable already, because another task that waits for the same syncs may have called this function first.
+    fn make_durable(&mut self, until: u64) {
+        while self.first_pending_sequence < until {
+            let sealed = self.pending_changes.pop_front().expect(
+                "a pending disk change is removed only by this loop or by a crash, and no crash has happened",
+            );
+            self.first_pending_sequence += 1;
             let (file, mut batch) = match sealed {
-                Sealed::Writes(file, batch) => (file, batch),
-                Sealed::Store(file) => {
+                PendingDiskChange::Writes(file, batch) => (file, batch),
+                PendingDiskChange::RenameToStore(file) => {
                     self.durable_store = file;
                     continue;
                 }
@@ -536,38 +584,40 @@ impl State {
         }
     }
 
-    /// What is left of the register. A note of what is durable is lost only if its own sync is under way, and not together
-    /// with bytes that rot: that would be one fault more than a counter of commits can notice.
+    /// Simulates the effect of a crash on the file that holds the commit counter (the commit register). A write to that
+    /// file can be lost only if the sync of that write is still in progress. If the run also injects bit rot, no write
+    /// is lost, because a member cannot detect the damage when both faults occur together.
     fn crash_register(&mut self) {
-        if self.rots {
-            self.register.settle_all();
+        if self.expects_corruption {
+            self.register.finish_all_syncs();
         } else if self.register.is_pending() && !self.stalled {
-            self.register.settle_until(Instant::now());
+            self.register.finish_syncs_until(Instant::now());
         }
         self.register.crash();
     }
 
-    fn draw_latency(&mut self) -> Duration {
+    fn random_latency(&mut self) -> Duration {
         let width = self.latency.end.saturating_sub(self.latency.start);
         match u64::try_from(width.as_nanos()) {
             Ok(0) | Err(_) => self.latency.start,
-            Ok(width) => {
-                self.latency.start + Duration::from_nanos(self.latency_chance.below(width))
-            }
+            Ok(width) => self.latency.start + Duration::from_nanos(self.latency_rng.below(width)),
         }
     }
 }
 
-fn empty_files() -> Vec<Content> {
-    (0..=BLOBS).map(|_| Content::default()).collect()
+fn empty_files() -> Vec<SimFileContent> {
+    (0..=BLOBS).map(|_| SimFileContent::default()).collect()
 }
 
 fn position(offset: u64) -> io::Result<usize> {
-    usize::try_from(offset).map_err(|_| too_far())
+    usize::try_from(offset).map_err(|_| offset_too_large())
 }
 
-fn too_far() -> io::Error {
-    io::Error::new(io::ErrorKind::FileTooLarge, "beyond the address space")
+fn offset_too_large() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::FileTooLarge,
+        "the file offset exceeds the address space",
+    )
 }
 
 fn power_cut() -> io::Error {

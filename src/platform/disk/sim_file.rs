@@ -1,11 +1,11 @@
-//! One boot's handle on a simulated disk.
+//! A handle to a file on a simulated disk, valid until the next power cut.
 
 use super::SimDisk;
 use super::sim_disk::{BLOBS, FileNumber, JOURNAL};
 use redb::StorageBackend;
 use std::io;
 
-/// Dies with the power: from then on every operation fails, whoever still holds it.
+/// A handle to a simulated file. After a power cut, every operation on it fails.
 #[derive(Debug)]
 pub(super) struct SimFile {
     disk: SimDisk,
@@ -14,7 +14,7 @@ pub(super) struct SimFile {
 }
 
 impl SimFile {
-    /// A handle on the database for one boot.
+    /// Opens the database file. The simulated disk treats this call as a new start of the member.
     pub(super) fn store(disk: &SimDisk) -> SimFile {
         let (epoch, file) = disk.boot();
         SimFile {
@@ -24,26 +24,29 @@ impl SimFile {
         }
     }
 
-    /// A handle on the journal, for the boot that opened the database last.
+    /// Opens the write-ahead log (journal). All operations on the returned handle fail if the power has been cut since
+    /// the database was last opened.
     pub(super) fn journal(disk: &SimDisk) -> SimFile {
-        SimFile::of_boot(disk, JOURNAL)
+        SimFile::open_in_current_boot(disk, JOURNAL)
     }
 
-    /// A handle on the file of large values, for the same boot.
+    /// Opens the blob file, which holds large values. All operations on the returned handle fail if the power has been
+    /// cut since the database was last opened.
     pub(super) fn blobs(disk: &SimDisk) -> SimFile {
-        SimFile::of_boot(disk, BLOBS)
+        SimFile::open_in_current_boot(disk, BLOBS)
     }
 
-    /// A handle on a new file without a name, for the same boot.
-    pub(super) fn nameless(disk: &SimDisk) -> SimFile {
-        SimFile::of_boot(disk, disk.create())
+    /// Creates and opens a temporary file that has no name. All operations on the returned handle fail if the power has
+    /// been cut since the database was last opened.
+    pub(super) fn unnamed(disk: &SimDisk) -> SimFile {
+        SimFile::open_in_current_boot(disk, disk.create())
     }
 
-    fn of_boot(disk: &SimDisk, file: FileNumber) -> SimFile {
+    fn open_in_current_boot(disk: &SimDisk, file: FileNumber) -> SimFile {
         SimFile {
             disk: disk.clone(),
             file,
-            epoch: disk.opened(),
+            epoch: disk.opened_epoch(),
         }
     }
 }

@@ -1,78 +1,84 @@
-//! The register of a simulated disk: what a crash leaves of it.
+//! The commit register (the small file that holds the commit counter) of a simulated disk, with crash semantics.
 
-use super::slot::Slot;
-use crate::platform::seeded::Seeded;
+use super::slot::CommitRegisterSlot;
+use crate::platform::seeded_rng::SeededRng;
 use tokio::time::Instant;
 
-/// Both slots, and what is on its way to them.
+/// The simulated version of the file that holds the commit counter. Like the real file, it holds two copies of the
+/// counter, which are written alternately. It keeps the durable contents separate from the writes that are not durable
+/// yet.
 #[derive(Debug)]
-pub(super) struct SimRegister {
-    durable: Option<[Slot; 2]>,
+pub(super) struct SimCommitCounterFile {
+    durable: Option<[CommitRegisterSlot; 2]>,
     next: usize,
-    /// Written, and not synced yet; with the moment at which its own sync ends.
-    pending: Option<(Slot, Instant)>,
-    waiting: Option<Slot>,
-    chance: Seeded,
+    /// The write whose sync is in progress, with the time at which that sync completes.
+    pending: Option<(CommitRegisterSlot, Instant)>,
+    queued: Option<CommitRegisterSlot>,
+    rng: SeededRng,
 }
 
-impl SimRegister {
-    pub(super) fn new(seed: u64) -> SimRegister {
-        SimRegister {
+impl SimCommitCounterFile {
+    pub(super) fn new(seed: u64) -> SimCommitCounterFile {
+        SimCommitCounterFile {
             durable: None,
             next: 0,
             pending: None,
-            waiting: None,
-            chance: Seeded::new(seed),
+            queued: None,
+            rng: SeededRng::new(seed),
         }
     }
 
-    /// A number that no other store of this disk has.
-    pub(super) fn draw(&mut self) -> u64 {
-        self.chance.next()
+    /// Generates an id for a new store. The id differs from those of all other stores that were created on this
+    /// simulated disk.
+    pub(super) fn generate_store_id(&mut self) -> u64 {
+        self.rng.next()
     }
 
-    /// What the next boot finds; a real one reads what is not synced either.
-    pub(super) fn read(&mut self) -> Option<[Slot; 2]> {
-        self.waiting = None;
-        self.settle();
+    /// Returns the two copies of the commit counter, as a member would read them after a restart of its process. As
+    /// with a real file, the result includes a write that has not been synced yet.
+    pub(super) fn read(&mut self) -> Option<[CommitRegisterSlot; 2]> {
+        self.queued = None;
+        self.finish_sync();
         self.durable
     }
 
-    pub(super) fn replace(&mut self, content: Slot) {
+    pub(super) fn replace(&mut self, content: CommitRegisterSlot) {
         self.durable = Some([content; 2]);
-        (self.next, self.pending, self.waiting) = (0, None, None);
+        (self.next, self.pending, self.queued) = (0, None, None);
     }
 
-    /// Writes `content`, whose sync ends at `synced` unless another one is under way.
-    pub(super) fn set(&mut self, content: Slot, synced: Instant) {
+    /// Writes `content` and starts a sync that completes at the time `sync_completes_at`. If a sync is already in
+    /// progress, queues `content` instead.
+    pub(super) fn set(&mut self, content: CommitRegisterSlot, sync_completes_at: Instant) {
         if self.pending.is_some() {
-            self.waiting = Some(content);
+            self.queued = Some(content);
         } else {
-            self.pending = Some((content, synced));
+            self.pending = Some((content, sync_completes_at));
         }
     }
 
-    /// Finishes the syncs that have had their time by `now`.
-    pub(super) fn settle_until(&mut self, now: Instant) {
+    /// Completes the syncs that are due by `now`.
+    pub(super) fn finish_syncs_until(&mut self, now: Instant) {
         while self.pending.is_some_and(|(_, synced)| synced <= now) {
-            self.settle();
+            self.finish_sync();
         }
     }
 
-    /// Finishes every sync.
-    pub(super) fn settle_all(&mut self) {
+    /// Completes the sync that is in progress. If another write is queued behind that sync, performs that write and
+    /// completes its sync too.
+    pub(super) fn finish_all_syncs(&mut self) {
         while self.is_pending() {
-            self.settle();
+            self.finish_sync();
         }
     }
 
-    /// Whether a sync is on its way.
+    /// Returns whether a sync is in progress.
     pub(super) fn is_pending(&self) -> bool {
         self.pending.is_some()
     }
 
-    /// The sync has finished.
-    pub(super) fn settle(&mut self) {
+    /// Completes the sync that is in progress. If another write is queued behind that sync, starts that write.
+    pub(super) fn finish_sync(&mut self) {
         let Some((content, synced)) = self.pending.take() else {
             return;
         };
@@ -80,18 +86,19 @@ impl SimRegister {
             slots[self.next] = content;
             self.next ^= 1;
         }
-        // It takes no longer than the one before, which it waited for.
-        self.pending = self.waiting.take().map(|content| (content, synced));
+        // The queued write inherits the completion time of the sync that it waited for.
+        self.pending = self.queued.take().map(|content| (content, synced));
     }
 
-    /// The power fails: what was on its way is lost, kept or torn.
+    /// Simulates a power failure. If a write is still being synced, one of three outcomes is picked at random: the
+    /// write is lost, it is kept, or only half of it is kept.
     pub(super) fn crash(&mut self) {
-        self.waiting = None;
+        self.queued = None;
         let (Some((content, _)), Some(slots)) = (self.pending.take(), &mut self.durable) else {
             return;
         };
         let slot = &mut slots[self.next];
-        match self.chance.below(3) {
+        match self.rng.below(3) {
             0 => {}
             1 => *slot = content,
             _ => {
@@ -102,7 +109,7 @@ impl SimRegister {
     }
 
     pub(super) fn wipe(&mut self) {
-        (self.durable, self.next, self.pending, self.waiting) = (None, 0, None, None);
+        (self.durable, self.next, self.pending, self.queued) = (None, 0, None, None);
     }
 }
 
@@ -113,19 +120,20 @@ mod tests {
     use std::collections::BTreeSet;
     use std::time::Duration;
 
-    /// The moment at which everything is said to be synced; outside of a simulation, time is the system's.
+    /// Returns the time one second from now, which the tests use as the time at which a sync completes. Outside a
+    /// simulation, the current time comes from the system clock.
     fn later() -> Instant {
         Instant::now() + Duration::from_secs(1)
     }
 
     #[test]
-    fn a_crash_leaves_one_slot_whole_and_never_what_was_not_written() {
+    fn crash_during_commit_counter_write_leaves_the_other_copy_intact() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..100 {
-            let mut register = SimRegister::new(seed);
+            let mut register = SimCommitCounterFile::new(seed);
             register.replace([1; REGISTER_BYTES]);
             register.set([2; REGISTER_BYTES], later());
-            register.settle();
+            register.finish_sync();
             register.set([3; REGISTER_BYTES], later());
             register.set([4; REGISTER_BYTES], later());
             register.crash();
@@ -137,8 +145,8 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_process_leaves_what_it_wrote() {
-        let mut register = SimRegister::new(1);
+    fn unsynced_commit_counter_write_survives_process_kill() {
+        let mut register = SimCommitCounterFile::new(1);
         assert_eq!(register.read(), None);
         register.replace([1; REGISTER_BYTES]);
         register.set([2; REGISTER_BYTES], later());
@@ -147,14 +155,14 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_that_has_had_its_time_is_not_lost() {
-        let mut register = SimRegister::new(1);
+    fn synced_commit_counter_write_survives_crash() {
+        let mut register = SimCommitCounterFile::new(1);
         register.replace([1; REGISTER_BYTES]);
         let synced = later();
         register.set([2; REGISTER_BYTES], synced);
-        register.settle_until(synced - Duration::from_nanos(1));
+        register.finish_syncs_until(synced - Duration::from_nanos(1));
         assert!(register.is_pending());
-        register.settle_until(synced);
+        register.finish_syncs_until(synced);
         register.crash();
         assert_eq!(register.read().unwrap()[0], [2; REGISTER_BYTES]);
     }

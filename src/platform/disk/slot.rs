@@ -1,7 +1,9 @@
-//! What a register holds.
+//! The type of a slot: one of the two copies of the value in the commit register, the file that holds the commit
+//! counter.
 
-/// Bytes of a slot that are read. Slots lie on pages of their own, so that no torn write touches both.
+/// Size of one copy of the commit counter, in bytes. The counter's file (the commit register) holds two copies. Each
+/// copy is in a page of its own, so that a torn write cannot damage both.
 pub const REGISTER_BYTES: usize = 64;
 
-/// What a slot holds.
-pub type Slot = [u8; REGISTER_BYTES];
+/// The bytes of one copy of the commit counter. The counter's file holds two such copies, which are called slots.
+pub type CommitRegisterSlot = [u8; REGISTER_BYTES];

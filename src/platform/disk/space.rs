@@ -1,35 +1,35 @@
-//! Which blocks of a simulated disk are in use, and how many may be.
+//! Block allocation of a file on a simulated disk.
 //!
-//! As with a file on Linux, a longer file alone takes no space: a block is in use once it has been written to. So it is a
-//! write that finds no room, and never one that goes where something stood before.
+//! As with a sparse file on Linux, extending a file takes no space: a block is allocated when it is first written. Only
+//! a write to a new block can therefore run out of space, never an overwrite.
 
 use std::io;
 use std::ops::Range;
 
-/// What a file system hands out at a time, bytes.
+/// Size in bytes of a file system block, the unit of allocation.
 pub(super) const BLOCK: usize = 4096;
 
-/// What Linux calls a file system without a free block (`ENOSPC`).
+/// Linux error number for a full file system.
 const ENOSPC: i32 = 28;
 
-/// The blocks in use.
+/// The allocated blocks of a simulated file.
 #[derive(Debug, Default)]
-pub(super) struct Space {
+pub(super) struct AllocatedDiskBlocks {
     used: Vec<bool>,
     count: usize,
 }
 
-impl Space {
-    /// How many are in use.
+impl AllocatedDiskBlocks {
+    /// Returns the number of allocated blocks.
     pub(super) fn count(&self) -> usize {
         self.count
     }
 
-    /// Takes the blocks of `bytes` into use, all of them or none, if no more than `free` are not yet.
+    /// Allocates all blocks that the byte range `bytes` touches. If they do not all fit, none is allocated.
     ///
     /// # Errors
-    /// `StorageFull`.
-    pub(super) fn take(&mut self, bytes: Range<usize>, free: usize) -> io::Result<()> {
+    /// Returns `StorageFull` if more than `free` new blocks are needed.
+    pub(super) fn allocate(&mut self, bytes: Range<usize>, free: usize) -> io::Result<()> {
         let blocks = bytes.start / BLOCK..bytes.end.div_ceil(BLOCK);
         if self.used.len() < blocks.end {
             self.used.resize(blocks.end, false);
@@ -44,18 +44,18 @@ impl Space {
         Ok(())
     }
 
-    /// Gives back what lies behind the new end.
+    /// Frees the blocks beyond the new file length `len`.
     pub(super) fn truncate(&mut self, len: usize) {
         let kept = len.div_ceil(BLOCK).min(self.used.len());
         self.count -= self.used[kept..].iter().filter(|used| **used).count();
         self.used.truncate(kept);
     }
 
-    /// Where the `nth` block in use begins, counted from 0.
+    /// Returns the byte offset of the `nth` allocated block, counted from 0.
     pub(super) fn start_of(&self, nth: usize) -> usize {
         let used = self.used.iter().enumerate().filter(|(_, used)| **used);
         let block = used.map(|(block, _)| block).nth(nth);
-        block.expect("there are as many") * BLOCK
+        block.expect("nth is less than the number of allocated blocks") * BLOCK
     }
 }
 
@@ -64,12 +64,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_disk_takes_what_needs_no_new_block() {
-        let mut space = Space::default();
-        space.take(0..BLOCK + 1, 2).unwrap();
-        space.take(10..BLOCK * 2, 0).unwrap();
-        space.take(BLOCK * 7..BLOCK * 8, 1).unwrap();
-        let full = space.take(BLOCK * 2 - 1..BLOCK * 2 + 1, 0).unwrap_err();
+    fn full_disk_still_allows_overwriting_blocks_that_are_already_allocated() {
+        let mut space = AllocatedDiskBlocks::default();
+        space.allocate(0..BLOCK + 1, 2).unwrap();
+        space.allocate(10..BLOCK * 2, 0).unwrap();
+        space.allocate(BLOCK * 7..BLOCK * 8, 1).unwrap();
+        let full = space.allocate(BLOCK * 2 - 1..BLOCK * 2 + 1, 0).unwrap_err();
         assert_eq!(full.kind(), io::ErrorKind::StorageFull);
         assert_eq!(space.count(), 3);
         assert_eq!(
@@ -78,6 +78,6 @@ mod tests {
         );
         space.truncate(BLOCK * 3);
         assert_eq!(space.count(), 2);
-        space.take(BLOCK * 2..BLOCK * 3, 1).unwrap();
+        space.allocate(BLOCK * 2..BLOCK * 3, 1).unwrap();
     }
 }

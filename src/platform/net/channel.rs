@@ -1,11 +1,12 @@
-//! A client's way to one server: one HTTP/2 connection at a time, opened when a call needs it and again when it broke.
+//! A client channel to one server. It holds one HTTP/2 connection at a time, which it opens on demand and reopens after
+//! a failure.
 //!
-//! Stands in for tonic's `Channel`, whose timers and buffers need a real reactor. It never repeats a request that a server
-//! may have seen.
+//! This replaces tonic's `Channel`, whose timers and buffers need a real reactor. It never retries a request that a
+//! server may have seen.
 
-use super::dial::{ChannelOptions, Connection, dial};
-use super::response_body::broken;
-use super::unsent::unsent;
+use super::dial::{ChannelOptions, ClientConnection, dial};
+use super::response_body::connection_lost;
+use super::unsent_status::mark_unsent;
 use super::{ClientTls, ResponseBody, grpc_timeout};
 use futures_util::future::select_ok;
 use hyper::client::conn::http2::SendRequest;
@@ -16,39 +17,42 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-/// Connections tried for one call. A second is needed when the server said goodbye while the request was queued; a third
-/// when the next server did so too.
+/// Maximum number of connections on which one call is attempted. A second attempt is needed if the server starts to
+/// close the connection while the request is still queued. A third attempt is needed if the same happens on the new
+/// connection.
 const ATTEMPTS_MAX: usize = 3;
 
-/// A reconnecting HTTP/2 client for one server; clones share the connection. Use it as `KvClient::new(channel)`.
+/// A reconnecting HTTP/2 client for one server. Clones share the connection. Use it as `KvClient::new(channel)`.
 ///
-/// A request's `grpc-timeout` is enforced here up to the answer's headers; [`super::with_deadline`] covers the whole call.
-/// Every error is a [`Status`]; [`super::is_unsent`] tells whether the request may have been executed.
+/// The channel enforces the `grpc-timeout` of a request only until the response headers arrive. Use
+/// [`super::with_deadline`] to limit the whole call. Every error is a [`Status`]. Pass the error to
+/// [`super::is_unsent`] to learn whether the request was definitely not executed.
 #[derive(Clone)]
-pub struct Channel(Arc<Shared>);
+pub struct Channel(Arc<ChannelInner>);
 
-struct Shared {
-    /// Where the server is reached: at any of these, of which there is at least one.
+struct ChannelInner {
+    /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
     options: ChannelOptions,
-    /// Whether any received byte counts as the answer to a ping.
+    /// Whether keepalive counts progress, that is, any received data, as proof that the connection is alive. If true, a
+    /// late acknowledgement of a ping does not close the connection as long as data keeps arriving.
     counts_progress: bool,
     tls: Option<ClientTls>,
-    /// Held while connecting, so that many waiting calls make one connection.
+    /// Lock that a call holds while it opens the connection, so that concurrent calls share one connection attempt.
     dialing: tokio::sync::Mutex<()>,
-    state: Mutex<State>,
+    state: Mutex<ChannelConnectionState>,
 }
 
 #[derive(Default)]
-struct State {
-    connection: Option<Connection>,
-    /// Connections tried so far, which numbers the current one.
+struct ChannelConnectionState {
+    connection: Option<ClientConnection>,
+    /// Number of connection attempts so far. The value also serves as the sequence number of the current connection.
     dials: u64,
-    /// Why the last try failed.
+    /// Error of the last connection attempt, if it failed.
     failure: Option<Status>,
 }
 
-impl State {
+impl ChannelConnectionState {
     fn sender(&self) -> Option<(u64, SendRequest<Body>)> {
         let connection = self.connection.as_ref()?;
         (!connection.sender.is_closed()).then(|| (self.dials, connection.sender.clone()))
@@ -64,12 +68,12 @@ impl std::fmt::Debug for Channel {
 }
 
 impl Channel {
-    /// A channel to `address` (`host:port`). Nothing is sent until the first call.
+    /// Creates a channel to `address` (`host:port`). It connects on the first call.
     pub fn new(address: impl Into<String>, options: ChannelOptions) -> Channel {
         Channel::secured(address, options, None)
     }
 
-    /// The same, over TLS if `tls` says how.
+    /// Creates a channel to `address` (`host:port`) that uses TLS if `tls` is set.
     pub fn secured(
         address: impl Into<String>,
         options: ChannelOptions,
@@ -78,27 +82,33 @@ impl Channel {
         Channel::to_any(vec![address.into()], options, tls)
     }
 
-    /// The same, to a server that has several `addresses`: all are tried at once, and the first that answers is taken.
+    /// Creates a channel to a server with several `addresses`. It dials all of them concurrently and uses the first
+    /// that connects.
     ///
     /// # Panics
-    /// If there is no address.
+    /// Panics if `addresses` is empty.
     pub fn to_any(
         addresses: Vec<String>,
         options: ChannelOptions,
         tls: Option<ClientTls>,
     ) -> Channel {
-        Channel::with_progress(addresses, options, false, tls)
+        Channel::with_keepalive_mode(addresses, options, false, tls)
     }
 
-    /// As [`Channel::to_any`]. With `counts_progress`, keepalive closes a connection only if no byte at all arrives in time.
-    pub(crate) fn with_progress(
+    /// Creates a channel in the same way as [`Channel::to_any`], but lets the caller choose how keepalive works. If
+    /// `counts_progress` is true, any received data counts as proof that the connection is alive, even if the
+    /// acknowledgement of a ping is late.
+    pub(crate) fn with_keepalive_mode(
         addresses: Vec<String>,
         options: ChannelOptions,
         counts_progress: bool,
         tls: Option<ClientTls>,
     ) -> Channel {
-        assert!(!addresses.is_empty(), "a server is reached somewhere");
-        Channel(Arc::new(Shared {
+        assert!(
+            !addresses.is_empty(),
+            "a channel needs at least one address"
+        );
+        Channel(Arc::new(ChannelInner {
             addresses,
             options,
             counts_progress,
@@ -108,11 +118,11 @@ impl Channel {
         }))
     }
 
-    /// Breaks the connection. Calls in flight end as lost (perhaps executed); the next call connects anew.
+    /// Aborts the connection. Calls in flight fail with an unknown outcome, and the next call reconnects.
     pub fn reset(&self) {
         let connection = self.0.state().connection.take();
         if let Some(connection) = connection {
-            connection.knife.sever();
+            connection.abort_handle.abort();
         }
     }
 
@@ -120,42 +130,45 @@ impl Channel {
         self,
         mut request: http::Request<Body>,
     ) -> Result<http::Response<ResponseBody>, Status> {
-        // A deadline too far away for the clock is none.
+        // A deadline that overflows the clock is treated as no deadline.
         let deadline =
             grpc_timeout(request.headers()).and_then(|limit| Instant::now().checked_add(limit));
-        *request.uri_mut() = self.0.absolute(request.uri())?;
+        *request.uri_mut() = self.0.absolute_uri(request.uri())?;
         for _ in 0..ATTEMPTS_MAX {
-            let (dial, mut sender) = until(deadline, self.0.connected())
+            let (dial, mut sender) = with_optional_deadline(deadline, self.0.get_or_connect())
                 .await
                 .unwrap_or_else(|| Err(Status::deadline_exceeded("no connection in time")))
-                .map_err(|status| unsent(&status))?;
-            let Some(answer) = until(deadline, sender.try_send_request(request)).await else {
+                .map_err(|status| mark_unsent(&status))?;
+            let Some(result) =
+                with_optional_deadline(deadline, sender.try_send_request(request)).await
+            else {
                 return Err(Status::deadline_exceeded("no answer in time"));
             };
-            let mut error = match answer {
+            let mut error = match result {
                 Ok(response) => return Ok(response.map(ResponseBody::new)),
                 Err(error) => error,
             };
-            // hyper gives a request back if and only if it has not touched the connection.
+            // hyper returns the request if and only if none of it was written to the connection.
             let Some(returned) = error.take_message() else {
-                return Err(broken(error.error()));
+                return Err(connection_lost(error.error()));
             };
             request = returned;
             self.0.discard(dial);
         }
         let closing = Status::unavailable("every connection was closing");
-        Err(unsent(&closing))
+        Err(mark_unsent(&closing))
     }
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
-        // No code panics while holding the lock, and the state is whole between any two statements.
+impl ChannelInner {
+    fn state(&self) -> MutexGuard<'_, ChannelConnectionState> {
+        // No code panics while holding the lock, and the state is consistent between any two statements.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The open connection, or a new one; with its number for [`Shared::discard`].
-    async fn connected(&self) -> Result<(u64, SendRequest<Body>), Status> {
+    /// Returns the open connection, or opens a new one. Also returns the connection's sequence number, which identifies
+    /// it to [`ChannelInner::discard`].
+    async fn get_or_connect(&self) -> Result<(u64, SendRequest<Body>), Status> {
         let dials = {
             let state = self.state();
             if let Some(sender) = state.sender() {
@@ -169,14 +182,15 @@ impl Shared {
             if let Some(sender) = state.sender() {
                 return Ok(sender);
             }
-            // Whoever held the lock failed meanwhile. Trying again for each waiting call would add up their timeouts.
+            // Another call failed to connect while this one waited for the lock. Reuse its error, because one attempt
+            // per waiting call would add up their timeouts.
             if state.dials != dials
                 && let Some(failure) = &state.failure
             {
                 return Err(failure.clone());
             }
         }
-        let dialed = self.dialed().await;
+        let dialed = self.dial_any().await;
         let mut state = self.state();
         state.dials += 1;
         match dialed {
@@ -194,7 +208,7 @@ impl Shared {
         }
     }
 
-    async fn dialed(&self) -> Result<Connection, Status> {
+    async fn dial_any(&self) -> Result<ClientConnection, Status> {
         let dials = self.addresses.iter();
         let tls = self.tls.as_ref();
         let dials =
@@ -202,7 +216,8 @@ impl Shared {
         Ok(select_ok(dials).await?.0)
     }
 
-    /// Forgets connection number `dial`, which takes no more requests. Calls in flight on it go on.
+    /// Stops using a connection for new requests, because that connection no longer accepts any. `dial` is the sequence
+    /// number that identifies the connection. Calls that are already in flight on the connection continue.
     fn discard(&self, dial: u64) {
         let mut state = self.state();
         if state.dials == dial {
@@ -210,8 +225,9 @@ impl Shared {
         }
     }
 
-    /// tonic names only the path; HTTP/2 wants scheme and authority too. Any name of the server will do.
-    fn absolute(&self, uri: &http::Uri) -> Result<http::Uri, Status> {
+    /// Turns a URI from tonic, which consists only of a path, into the absolute URI that HTTP/2 requires, by adding a
+    /// scheme and an authority. If the server has several addresses, any of them can serve as the authority.
+    fn absolute_uri(&self, uri: &http::Uri) -> Result<http::Uri, Status> {
         let path = uri
             .path_and_query()
             .map_or("/", http::uri::PathAndQuery::as_str);
@@ -222,13 +238,16 @@ impl Shared {
             .build()
             .map_err(|error| {
                 let reason = format!("bad address {:?}: {error}", self.addresses[0]);
-                unsent(&Status::invalid_argument(reason))
+                mark_unsent(&Status::invalid_argument(reason))
             })
     }
 }
 
-/// Awaits `future`, but not beyond `deadline`.
-async fn until<T>(deadline: Option<Instant>, future: impl Future<Output = T>) -> Option<T> {
+/// Awaits `future`, or returns `None` if `deadline` passes first.
+async fn with_optional_deadline<T>(
+    deadline: Option<Instant>,
+    future: impl Future<Output = T>,
+) -> Option<T> {
     match deadline {
         None => Some(future.await),
         Some(deadline) => {

@@ -1,17 +1,20 @@
-//! gRPC deadlines, on the clock of the runtime at hand.
+//! gRPC deadlines, measured on the clock of the current runtime, real or simulated.
 
 use std::time::Duration;
 use tonic::Status;
 
-/// How much longer than its deadline [`with_deadline`] waits, so that the channel, which knows whether the request was
-/// sent, speaks first. The header's value is cut to eight digits, so the two ends never quite agree.
+/// Extra time that [`with_deadline`] waits after its deadline, so that the channel's own timeout fires first. The
+/// channel's error is preferable, because only the channel knows whether the request was sent.
+///
+/// Without this margin, either timeout could fire first, because the two deadlines never match exactly. The channel
+/// reads its deadline from the `grpc-timeout` header, whose value is cut to eight digits.
 const SLACK: Duration = Duration::from_millis(20);
 
-/// Message of every deadline that passed at the server.
+/// Status message for a call whose deadline expired on the server.
 const SERVER_DEADLINE: &str = "the call's deadline passed at the server";
 
-/// What a `grpc-timeout` header says: at most eight digits and a unit. `None` without a header or with a bad one, which
-/// gRPC's specification lets a server ignore.
+/// Parses the `grpc-timeout` header, whose value consists of at most eight digits followed by a unit. Returns `None` if
+/// the header is missing or malformed. The gRPC specification allows a server to ignore a malformed value.
 pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     let value = headers.get("grpc-timeout")?.to_str().ok()?;
     let (digits, unit) = value.split_at_checked(value.len().checked_sub(1)?)?;
@@ -31,10 +34,12 @@ pub fn grpc_timeout(headers: &http::HeaderMap) -> Option<Duration> {
     }
 }
 
-/// Server side: an axum middleware that drops the handler when the call's `grpc-timeout` is over.
+/// Server-side axum middleware that enforces the `grpc-timeout` of a call. When the timeout expires, the middleware
+/// drops the future of the call's handler.
 ///
-/// What the handler had already started elsewhere goes on. A streaming answer is covered up to its headers; after that
-/// the client's reset ends it.
+/// Work that the handler has already passed to other tasks continues. For a streaming response, the middleware enforces
+/// the timeout only until the response headers are sent. After that, the client enforces the timeout by resetting the
+/// stream.
 pub async fn deadline(
     request: axum::extract::Request,
     next: axum::middleware::Next,
@@ -48,10 +53,12 @@ pub async fn deadline(
     }
 }
 
-/// Client side: makes one call that ends, body and trailers included, when `limit` is over, and tells the server.
+/// Makes a gRPC client call that times out after `limit`. The timeout covers the whole call, including the response
+/// body and the trailers. The timeout is also sent to the server.
 ///
 /// # Errors
-/// The call's own, or `DeadlineExceeded`: then it may still be executed, unless [`super::is_unsent`] says otherwise.
+/// Returns the call's own error, or `DeadlineExceeded`. After a timeout, the server may still execute the request,
+/// unless [`super::is_unsent`] returns true for the error.
 pub async fn with_deadline<T, R, F>(
     limit: Duration,
     message: T,

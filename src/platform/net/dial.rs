@@ -1,8 +1,10 @@
 //! Opens one HTTP/2 client connection.
 
-use super::idle_timeout::IdleTimeout;
-use super::severable::{Knife, Severable};
-use super::{ClientTls, Executor, Io, Keepalive, MAX_CONCURRENT_STREAMS, Timer};
+use super::abortable_stream::{AbortHandle, AbortableStream};
+use super::idle_timeout::IdleTimeoutStream;
+use super::{
+    ClientTls, FlushFilterStream, HyperExecutor, HyperTimer, Keepalive, MAX_CONCURRENT_STREAMS,
+};
 use crate::platform::cost::{charge_connect, socket};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
@@ -12,13 +14,14 @@ use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::body::Body;
 
-/// How a [`Channel`](super::Channel) connects.
+/// Connection settings of a [`Channel`](super::Channel).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChannelOptions {
-    /// How long connecting may take. Default 1 s.
+    /// Timeout for establishing a connection. Default 1 s.
     pub connect_timeout: Duration,
-    /// Pings to the server, also while idle; default one after 2 s of silence, with 2 s to answer. `None` sends none, and
-    /// a call caught in a partition waits for its deadline.
+    /// Settings for the keepalive pings that the client sends to the server. Pings are also sent while no call is open.
+    /// By default, the client sends a ping after 2 s of silence and waits 2 s for the acknowledgement. `None` disables
+    /// pings. A call that is cut off by a network partition then waits until its deadline.
     pub keepalive: Option<Keepalive>,
 }
 
@@ -34,22 +37,22 @@ impl Default for ChannelOptions {
     }
 }
 
-/// An open connection and the means to break it.
-pub(super) struct Connection {
+/// An open HTTP/2 client connection, with a handle to abort it.
+pub(super) struct ClientConnection {
     pub(super) sender: SendRequest<Body>,
-    pub(super) knife: Knife,
+    pub(super) abort_handle: AbortHandle,
 }
 
-/// Connects to `address` (`host:port`) within the options' `connect_timeout`.
+/// Connects to `address` (`host:port`) within the `connect_timeout` of `options`.
 ///
 /// # Errors
-/// `Unavailable`; nothing that could be executed has been sent.
+/// Returns `Unavailable`. No request has been sent in that case.
 pub(super) async fn dial(
     address: &str,
     options: ChannelOptions,
     counts_progress: bool,
     tls: Option<&ClientTls>,
-) -> Result<Connection, Status> {
+) -> Result<ClientConnection, Status> {
     let connect = async {
         charge_connect().await;
         let stream = TcpStream::connect(address).await?;
@@ -60,8 +63,9 @@ pub(super) async fn dial(
         let stream = connect
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
-        let (io, pings) = IdleTimeout::new(socket(stream), options.keepalive, counts_progress);
-        let (io, knife) = Severable::new(Io::new(io));
+        let (io, pings) =
+            IdleTimeoutStream::new(socket(stream), options.keepalive, counts_progress);
+        let (io, abort_handle) = AbortableStream::new(FlushFilterStream::new(io));
         let sender = match tls {
             None => handshake(io, pings).await?,
             Some(tls) => {
@@ -70,7 +74,10 @@ pub(super) async fn dial(
                 handshake(io.map_err(failed)?, pings).await?
             }
         };
-        Ok(Connection { sender, knife })
+        Ok(ClientConnection {
+            sender,
+            abort_handle,
+        })
     };
     match tokio::time::timeout(options.connect_timeout, connect).await {
         Ok(connected) => connected,
@@ -85,18 +92,19 @@ async fn handshake(
     io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     keepalive: Option<Keepalive>,
 ) -> Result<SendRequest<Body>, Status> {
-    let mut builder = http2::Builder::new(Executor);
-    // Answers to calls that were given up are still on their way. h2 remembers 50 such calls, takes an answer to any other for the
-    // server's mistake, and closes the connection after a thousand of them. A member that passes on calls of others gives up many.
+    let mut builder = http2::Builder::new(HyperExecutor);
+    // Responses to cancelled calls may still be in flight. By default h2 remembers 50 reset streams, treats a response
+    // on any other as a protocol error, and closes the connection after a thousand such errors. A member that forwards
+    // calls cancels many of them.
     builder
         .max_concurrent_reset_streams(MAX_CONCURRENT_STREAMS as usize)
         .max_local_error_reset_streams(None);
-    builder.timer(Timer);
+    builder.timer(HyperTimer);
     if let Some(Keepalive { interval, timeout }) = keepalive {
         builder
             .keep_alive_interval(interval)
             .keep_alive_timeout(timeout)
-            // An idle connection must be known to be dead before the next call is lost on it.
+            // Detect a dead idle connection before the next call is lost on it.
             .keep_alive_while_idle(true);
     }
     let (sender, connection) = builder

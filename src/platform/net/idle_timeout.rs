@@ -1,8 +1,9 @@
-//! Keepalive that counts progress. On a slow link a ping, or its answer, waits behind all data that was written before it, so a
-//! late answer does not mean that the connection is broken. Only silence does.
+//! Keepalive that treats any received data as a sign of life. On a slow network link, a ping or its acknowledgement
+//! queues behind all earlier data. A late acknowledgement therefore does not mean that the connection is broken; only
+//! complete silence does.
 
 use super::Keepalive;
-use crate::platform::Sleep;
+use crate::platform::SingleTimerSleep;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -10,47 +11,53 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Factor by which the answer to a ping may be late while other bytes arrive. The limit remains because h2 stops reading, and so
-/// stops polling the idle timeout, when it cannot write such an answer itself.
+/// Factor by which the HTTP/2 ping timeout is multiplied on a connection that has an idle timeout. On such a
+/// connection, the idle timeout normally detects a failure, and the ping timeout is only a fallback.
+///
+/// The fallback is needed because the idle timeout is checked only during reads. h2 stops reading while it is unable to
+/// write its acknowledgement of a ping from the other side.
 const PING_TIMEOUT_FACTOR: u32 = 100;
 
 /// A stream whose reads fail once no byte has arrived for a given time.
-pub(super) struct IdleTimeout<S> {
+pub(super) struct IdleTimeoutStream<S> {
     stream: S,
-    deadline: Option<Deadline>,
+    deadline: Option<IdleTimeoutState>,
 }
 
-struct Deadline {
+struct IdleTimeoutState {
     limit: Duration,
     last_read: Instant,
-    /// Is reset only when it expires, which is cheaper than at every read.
-    timer: Sleep,
+    /// Timer for the idle timeout. Resetting the timer after every read would be costly. Instead it is left to fire,
+    /// and is only then moved to the new deadline.
+    timer: SingleTimerSleep,
 }
 
-impl<S> IdleTimeout<S> {
-    /// Enforces `keepalive` on `stream` if it `counts_progress`. Also returns the pings that HTTP/2 has to send.
+impl<S> IdleTimeoutStream<S> {
+    /// Wraps `stream`. If `counts_progress` is true, the wrapper enforces an idle timeout: reads fail once no byte has
+    /// arrived for `keepalive.interval + keepalive.timeout`. Returns the wrapped stream, and the keepalive settings
+    /// that HTTP/2 should use for its pings on that stream.
     pub(super) fn new(
         stream: S,
         keepalive: Option<Keepalive>,
         counts_progress: bool,
-    ) -> (IdleTimeout<S>, Option<Keepalive>) {
+    ) -> (IdleTimeoutStream<S>, Option<Keepalive>) {
         let Some(Keepalive { interval, timeout }) = keepalive.filter(|_| counts_progress) else {
             let deadline = None;
-            return (IdleTimeout { stream, deadline }, keepalive);
+            return (IdleTimeoutStream { stream, deadline }, keepalive);
         };
         let limit = interval + timeout;
-        let deadline = Some(Deadline {
+        let deadline = Some(IdleTimeoutState {
             limit,
             last_read: Instant::now(),
-            timer: Sleep::new(limit),
+            timer: SingleTimerSleep::new(limit),
         });
         let timeout = timeout * PING_TIMEOUT_FACTOR;
         let pings = Keepalive { interval, timeout };
-        (IdleTimeout { stream, deadline }, Some(pings))
+        (IdleTimeoutStream { stream, deadline }, Some(pings))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeoutStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -76,7 +83,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for IdleTimeout<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for IdleTimeout<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for IdleTimeoutStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -1,32 +1,35 @@
-//! The byte stream under every connection.
+//! The stream wrapper underneath every connection, which suppresses empty flushes.
 
 use std::io::{IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream that flushes only what was written.
+/// A stream wrapper that filters out unnecessary flushes. It passes a flush on to the inner stream only if something
+/// has been written since the previous flush.
 ///
-/// The simulated TCP stream sends a message on every flush, even an empty one, and h2 flushes whenever it is woken: two
-/// peers would wake each other for ever. A real TCP stream ignores flushes, so there this wrapper changes nothing.
+/// The wrapper exists for simulations. The simulated TCP stream sends a message on every flush, even if there is no
+/// data, and that message wakes the other end. h2 flushes each time it is woken. Without the wrapper, the two ends of a
+/// connection would therefore wake each other forever. A real TCP stream ignores flushes, so the wrapper makes no
+/// difference there.
 #[derive(Debug)]
-pub struct Io<S> {
+pub struct FlushFilterStream<S> {
     stream: S,
-    /// Something was written since the last flush.
+    /// Whether anything was written since the last flush.
     unflushed: bool,
 }
 
-impl<S> Io<S> {
-    /// Wraps a stream nothing has been written to.
+impl<S> FlushFilterStream<S> {
+    /// Wraps a stream that has no unflushed writes.
     pub fn new(stream: S) -> Self {
-        Io {
+        FlushFilterStream {
             stream,
             unflushed: false,
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Io<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for FlushFilterStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -36,7 +39,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Io<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Io<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for FlushFilterStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! The body of an answer, whose break is an error the caller can understand.
+//! A response body that reports a broken connection as a meaningful gRPC status.
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -6,8 +6,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
 
-/// What [`super::Channel`] answers with. A connection that breaks within it is `Unavailable`, as one that breaks before
-/// it; tonic by itself would say `Unknown`.
+/// The response body of a call made through a [`super::Channel`]. If the connection breaks while the body is being
+/// read, this type reports the gRPC code `Unavailable`. That is the same code as for a connection that breaks before
+/// the response arrives. Without this type, tonic would report `Unknown`.
 #[derive(Debug)]
 pub struct ResponseBody(Incoming);
 
@@ -27,7 +28,7 @@ impl Body for ResponseBody {
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         Pin::new(&mut self.0)
             .poll_frame(cx)
-            .map_err(|error| broken(&error))
+            .map_err(|error| connection_lost(&error))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -39,8 +40,9 @@ impl Body for ResponseBody {
     }
 }
 
-/// The status of a call whose connection broke after the request was handed to it: it may have been executed.
-pub(super) fn broken(error: &hyper::Error) -> Status {
+/// Returns the gRPC status for a call whose connection broke after the request had been handed to the connection. The
+/// server may or may not have executed the request.
+pub(super) fn connection_lost(error: &hyper::Error) -> Status {
     let mut text = format!("connection lost: {error}");
     if let Some(cause) = std::error::Error::source(error) {
         text = format!("{text}: {cause}");

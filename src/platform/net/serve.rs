@@ -1,15 +1,15 @@
-//! The accept loop: every connection of a listener, until told to stop.
+//! The accept loop, which serves every connection of a listener until it is stopped.
 //!
-//! What a connection speaks, its first bytes tell: HTTP/2, and HTTP/1.1 where [`ServeOptions::http1`] has an answer to it.
+//! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
-use super::first_bytes::{FirstBytes, Protocol};
-use super::idle_timeout::IdleTimeout;
-use super::runtime::Coalescing;
+use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
+use super::idle_timeout::IdleTimeoutStream;
+use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
-use super::{Io, Keepalive, Listener, ServerTls, Timer};
+use super::{FlushFilterStream, HyperTimer, Keepalive, Listener, ServerTls};
 use crate::platform::cost::{Socket, socket};
-use crate::platform::traffic::{Counted, Traffic};
-use crate::platform::{Setter, Watched, watched};
+use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
+use crate::platform::{WatchedValue, WatchedValueSetter, watched};
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
@@ -21,48 +21,58 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-/// Calls one connection may have open if nothing is said. hyper's default of 200 is too few for watchers that
-/// share a connection, and each open call costs memory before anyone has authenticated. A client may also give up as many at
-/// once; h2 takes more than 20 for an attack, and ends the connection with all its other calls.
+/// Default limit on the number of concurrent calls per connection.
+///
+/// hyper's default of 200 is too low for a client that runs many watches over one connection. The limit cannot be
+/// arbitrarily high, because each open call uses memory even before the client has authenticated.
+///
+/// The same value also limits how many calls a client may cancel at once. By default, h2 treats more than 20
+/// cancellations as an attack, and closes the connection with all its other calls.
 pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 
-/// How long open calls may take to end after a stop, before their connections are closed.
+/// Time that open calls get to finish when the server shuts down, before their connections are closed.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 /// Default of [`ServeOptions::handshake_timeout`].
-const FIRST_BYTES_LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the headers of a request over HTTP/1.1 may take, the silence before them included. More than the minute that often
-/// lies between two questions of one program, so that it need not connect anew for each.
-const HEADERS_LIMIT: Duration = Duration::from_secs(75);
+/// Timeout for receiving the headers of an HTTP/1.1 request. It includes the time for which the connection is idle
+/// before the request. Many clients poll once per minute. The timeout is longer than that, so that such a client can
+/// keep using one connection.
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(75);
 
-/// Most that the headers of such a request may take, bytes: signed tokens are long.
+/// Maximum size in bytes of the headers of an HTTP/1.1 request. It leaves room for long JWTs.
 const HEADERS_BYTES_MAX: usize = 64 << 10;
 
-/// Pause after a failed accept. Out of file descriptors, the next accept fails at once too, and would for ever.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// Backoff after a failed accept. Without it, the loop would spin while the process is out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
-/// How connections are served.
+/// Settings for serving the connections of a listener.
 #[derive(Clone)]
 pub struct ServeOptions {
-    /// Certificates, for a listener that speaks TLS.
+    /// TLS configuration, or `None` for plaintext.
     pub tls: Option<ServerTls>,
-    /// Calls that one connection may have open; more wait at the client.
+    /// Maximum number of concurrent calls per connection. Further calls wait at the client.
     pub calls_max: u32,
-    /// Pings to clients; `None` sends none, and a client that vanished silently is never noticed.
+    /// Settings for the keepalive pings that the server sends to clients. `None` disables pings. The server then never
+    /// notices a client that disappears without closing its connection.
     pub keepalive: Option<Keepalive>,
-    /// Whether any received byte counts as the answer to a ping, which may wait behind data on a slow link.
+    /// Whether keepalive counts progress, that is, any data received from the client, as proof that the connection is
+    /// alive. If true, a late acknowledgement of a ping does not close the connection as long as data keeps arriving.
+    /// This matters on a slow network link, where the acknowledgement can queue behind other data.
     pub counts_progress: bool,
-    /// Time limit for the TLS handshake, and again for the first bytes after it. Default 5 s.
+    /// Time limit for the TLS handshake. The default is 5 s. The server also waits at most this long for the client's
+    /// first HTTP bytes. The two waits are timed separately.
     pub handshake_timeout: Duration,
-    /// HTTP/2 flow-control window of one call, bytes. Default 1 MiB; a connection has four times as much.
+    /// HTTP/2 flow-control window per call, in bytes. Default 1 MiB. The connection window is four times as large.
     pub window_bytes: u32,
-    /// Largest HTTP/2 frame accepted, 16 384 (default) to 16 777 215 bytes.
+    /// Size of the largest HTTP/2 frame that the server accepts, in bytes. The value must be between 16,384 and
+    /// 16,777,215. The default is 16,384.
     pub max_frame_bytes: u32,
-    /// What answers requests over HTTP/1.1; `None` closes connections that bring them.
+    /// Router for HTTP/1.1 requests. With `None`, HTTP/1.1 connections are closed.
     pub http1: Option<axum::Router>,
-    /// Where the bytes of all connections are counted.
-    pub traffic: Arc<Traffic>,
+    /// Counters for the bytes of all connections.
+    pub traffic: Arc<TrafficCounters>,
 }
 
 impl Default for ServeOptions {
@@ -72,7 +82,7 @@ impl Default for ServeOptions {
             calls_max: MAX_CONCURRENT_STREAMS,
             keepalive: None,
             counts_progress: false,
-            handshake_timeout: FIRST_BYTES_LIMIT,
+            handshake_timeout: HANDSHAKE_TIMEOUT,
             window_bytes: WINDOW_BYTES,
             max_frame_bytes: 16_384,
             http1: None,
@@ -81,10 +91,11 @@ impl Default for ServeOptions {
     }
 }
 
-/// Serves `app` on every connection of `listener` until `stop` holds `true`; then accepts no more, lets open calls end
-/// for [`SHUTDOWN_GRACE`], closes what is left and returns. A dropped `stop` sender means that no stop will come.
+/// Serves `app` on every connection of `listener` until `stop` becomes `true`. The server then stops accepting
+/// connections, gives open calls [`SHUTDOWN_GRACE`] to finish, closes the remaining connections and returns. If the
+/// sender of `stop` is dropped, the server runs forever.
 ///
-/// Dropping the future closes every connection at once.
+/// Dropping the future closes all connections immediately.
 pub async fn serve(
     listener: Listener,
     app: axum::Router,
@@ -93,10 +104,12 @@ pub async fn serve(
 ) {
     let connections = accept(&listener, app, options, stop).await;
     drop(listener);
-    connections.end().await;
+    connections.shut_down().await;
 }
 
-/// As [`serve`], but gives the listener back, for somebody else to serve: whoever connects meanwhile waits for that one.
+/// Serves connections in the same way as [`serve`], but returns the listener after the shutdown, so that a second
+/// server can take it over. A client that connects before the second server has started waits in the listener's accept
+/// queue.
 pub async fn serve_for_now(
     listener: Listener,
     app: axum::Router,
@@ -104,21 +117,21 @@ pub async fn serve_for_now(
     stop: watch::Receiver<bool>,
 ) -> Listener {
     let connections = accept(&listener, app, options, stop).await;
-    connections.end().await;
+    connections.shut_down().await;
     listener
 }
 
-/// Connections of a listener that accepts no more.
-struct Connections {
-    drain: Setter<bool>,
+/// The connections that are still open after their listener has stopped accepting new ones.
+struct OpenConnections {
+    drain: WatchedValueSetter<bool>,
     open: mpsc::Sender<()>,
     all_closed: mpsc::Receiver<()>,
 }
 
-impl Connections {
-    /// Lets open calls end for a while, and closes what is left.
-    async fn end(self) {
-        let Connections {
+impl OpenConnections {
+    /// Gives open calls the grace period to finish, then closes the remaining connections.
+    async fn shut_down(self) {
+        let OpenConnections {
             drain,
             open,
             mut all_closed,
@@ -130,21 +143,24 @@ impl Connections {
             .is_err()
         {
             let connections = all_closed.sender_strong_count();
-            tracing::info!(connections, "closing connections with open calls");
+            tracing::info!(
+                connections,
+                "shutdown grace period expired, closing connections that still have open calls"
+            );
         }
     }
 }
 
-/// Serves every connection that comes before `stop`.
+/// Accepts and serves connections until `stop` becomes `true`.
 async fn accept(
     listener: &Listener,
     app: axum::Router,
     options: ServeOptions,
     mut stop: watch::Receiver<bool>,
-) -> Connections {
-    // The value tells connections to drain, and that its setter is gone, to close.
+) -> OpenConnections {
+    // Setting the value makes the connections drain. Dropping the setter makes them close.
     let (drain, draining) = watched(false);
-    // Each connection holds a sender, so that the end of all of them can be awaited.
+    // Each connection holds a sender, so the channel closes when the last connection ends.
     let (open, all_closed) = mpsc::channel::<()>(1);
     loop {
         tokio::select! {
@@ -159,83 +175,86 @@ async fn accept(
                         let _open = open;
                         match connection.await {
                             Ok(()) => {}
-                            // Whoever only looks whether the port is open says nothing at all.
-                            Err(ConnectionError::Tls(error)) if error.kind() != ErrorKind::UnexpectedEof => {
+                            // A port check disconnects without sending anything, which deserves no warning.
+                            Err(ServerConnectionError::Tls(error)) if error.kind() != ErrorKind::UnexpectedEof => {
                                 tracing::warn!(%peer, %error, "rejected connection");
                             }
                             Err(error) => tracing::debug!(%peer, %error, "connection ended"),
                         }
                     });
                 }
-                // The client left while it waited in the queue.
+                // The client disconnected while it was in the accept queue.
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     tracing::warn!(address = %listener.local_addr(), %error, "accept failed");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
         }
     }
-    Connections {
+    OpenConnections {
         drain,
         open,
         all_closed,
     }
 }
 
-/// Resolves when the stop signal holds `true`, now or later.
+/// Waits until `stop` is `true`. Never resolves if the sender is dropped first.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         std::future::pending().await
     }
 }
 
-/// Serves one client, behind a handshake if the listener speaks TLS.
+/// Serves one client connection, after a TLS handshake if the listener uses TLS.
 async fn serve_stream(
     stream: TcpStream,
     app: axum::Router,
     mut options: ServeOptions,
-    drain: Watched<bool>,
-) -> Result<(), ConnectionError> {
+    drain: WatchedValue<bool>,
+) -> Result<(), ServerConnectionError> {
     let (stream, pings) =
-        IdleTimeout::new(socket(stream), options.keepalive, options.counts_progress);
+        IdleTimeoutStream::new(socket(stream), options.keepalive, options.counts_progress);
     options.keepalive = pings;
-    let stream = Io::new(Counted::new(stream, Arc::clone(&options.traffic)));
+    let stream = FlushFilterStream::new(ByteCountingStream::new(
+        stream,
+        Arc::clone(&options.traffic),
+    ));
     let Some(tls) = options.tls.clone() else {
         return serve_connection(stream, app, options, drain).await;
     };
-    // On the heap, or the task of every plain connection would have room for TLS too.
-    Box::pin(serve_secured(stream, tls, app, options, drain)).await
+    // Box the future, or the task of every plaintext connection would reserve memory for TLS too.
+    Box::pin(serve_tls(stream, tls, app, options, drain)).await
 }
 
-async fn serve_secured(
-    stream: Io<Counted<IdleTimeout<Socket>>>,
+async fn serve_tls(
+    stream: FlushFilterStream<ByteCountingStream<IdleTimeoutStream<Socket>>>,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
-    drain: Watched<bool>,
-) -> Result<(), ConnectionError> {
+    drain: WatchedValue<bool>,
+) -> Result<(), ServerConnectionError> {
     let handshake = tokio::time::timeout(options.handshake_timeout, tls.accept(stream)).await;
-    let stream = handshake.map_err(|_| ConnectionError::Silence)??;
+    let stream = handshake.map_err(|_| ServerConnectionError::HandshakeTimeout)??;
     let Some(name) = common_name(stream.get_ref().1) else {
         return serve_connection(stream, app, options, drain).await;
     };
-    // Who the certificate names goes with every request of the connection.
+    // Attach the CN of the client certificate to every request on the connection.
     let name = axum::Extension(name);
     options.http1 = options.http1.map(|http1| http1.layer(name.clone()));
     serve_connection(stream, app.layer(name), options, drain).await
 }
 
-/// Why a connection ended before its client closed it.
+/// The reason why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
-enum ConnectionError {
-    #[error("no TLS handshake in time")]
-    Silence,
+enum ServerConnectionError {
+    #[error("TLS handshake timed out")]
+    HandshakeTimeout,
     #[error("TLS: {0}")]
     Tls(#[from] std::io::Error),
     #[error(transparent)]
-    Begin(std::io::Error),
-    #[error("HTTP/1.1 is not spoken here")]
+    ProtocolDetection(std::io::Error),
+    #[error("HTTP/1.1 is not enabled on this listener")]
     Http1,
     #[error(transparent)]
     Http(#[from] hyper::Error),
@@ -244,42 +263,44 @@ enum ConnectionError {
 /// Default of [`ServeOptions::window_bytes`].
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// Size of a connection's window, in windows of one call. h2 also derives from it how many small messages may wait: some 8,000 by
-/// default, so that a client can renew thousands of leases in one go.
+/// Ratio between the HTTP/2 flow-control window of a whole connection and the flow-control window of a single call.
+///
+/// The size of the connection's window also determines how many small messages h2 lets a client queue. With the default
+/// settings, a client can queue about 8,000 messages, which allows it to renew thousands of leases at once.
 const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     app: axum::Router,
     options: ServeOptions,
-    drain: Watched<bool>,
-) -> Result<(), ConnectionError> {
-    let begun = tokio::select! {
+    drain: WatchedValue<bool>,
+) -> Result<(), ServerConnectionError> {
+    let detected = tokio::select! {
         biased;
-        begun = FirstBytes::of(stream, options.handshake_timeout) => begun,
-        // Who has said nothing yet waits for nothing.
+        detected = StreamWithKnownHttpVersion::detect_protocol(stream, options.handshake_timeout) => detected,
+        // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };
-    let (protocol, io) = begun.map_err(ConnectionError::Begin)?;
+    let (protocol, io) = detected.map_err(ServerConnectionError::ProtocolDetection)?;
     let io = TokioIo::new(io);
     match protocol {
-        Protocol::Http2 => {
+        HttpVersion::Http2 => {
             let service = TowerToHyperService::new(app);
-            let coalescing = Coalescing::default();
+            let coalescing = WriteCoalescingExecutor::default();
             let builder = http2_builder(&options, coalescing.clone());
-            // On the heap, or the task of every HTTP/1.1 connection would have room for it too.
+            // Box the future, or the task of every HTTP/1.1 connection would reserve memory for it too.
             let mut connection = Box::pin(builder.serve_connection(io, service));
             let shut_down = http2::Connection::graceful_shutdown;
             let served = until_drained(connection.as_mut(), shut_down, drain);
             Ok(Box::pin(coalescing.drive(served)).await?)
         }
-        Protocol::Http1 => {
-            let app = options.http1.ok_or(ConnectionError::Http1)?;
+        HttpVersion::Http1 => {
+            let app = options.http1.ok_or(ServerConnectionError::Http1)?;
             let service = TowerToHyperService::new(app);
             let mut builder = http1::Builder::new();
             builder
-                .timer(Timer)
-                .header_read_timeout(HEADERS_LIMIT)
+                .timer(HyperTimer)
+                .header_read_timeout(HEADER_READ_TIMEOUT)
                 .max_buf_size(HEADERS_BYTES_MAX);
             let connection = pin!(builder.serve_connection(io, service).with_upgrades());
             let shut_down = http1::UpgradeableConnection::graceful_shutdown;
@@ -288,10 +309,13 @@ async fn serve_connection(
     }
 }
 
-fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder<Coalescing> {
+fn http2_builder(
+    options: &ServeOptions,
+    executor: WriteCoalescingExecutor,
+) -> http2::Builder<WriteCoalescingExecutor> {
     let mut builder = http2::Builder::new(executor);
     builder
-        .timer(Timer)
+        .timer(HyperTimer)
         .max_concurrent_streams(options.calls_max)
         .max_pending_accept_reset_streams(options.calls_max as usize)
         .initial_stream_window_size(options.window_bytes)
@@ -305,11 +329,13 @@ fn http2_builder(options: &ServeOptions, executor: Coalescing) -> http2::Builder
     builder
 }
 
-/// Runs a connection to its end. Told to drain, it takes no more requests; once `drain`'s setter is gone, it is closed.
+/// Runs a connection until it ends. The server controls the shutdown through `drain`. When `drain` becomes `true`, the
+/// connection shuts down gracefully: open calls continue, but no new requests are accepted. When the server drops the
+/// setter of `drain`, the connection is closed immediately.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),
-    drain: Watched<bool>,
+    drain: WatchedValue<bool>,
 ) -> hyper::Result<()> {
     tokio::select! {
         biased;
@@ -322,7 +348,7 @@ async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     tokio::select! {
         biased;
         ended = connection.as_mut() => ended,
-        // Only the setter's end ends this.
+        // This resolves only when the setter is dropped.
         _ = drain.wait_for(|_| false) => Ok(()),
     }
 }

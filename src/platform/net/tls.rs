@@ -1,5 +1,6 @@
-//! TLS for both ends of a connection, with ring, which is deterministic under simulation. Files are read again for every
-//! handshake, as etcd does, so that a renewed certificate needs no restart.
+//! TLS for clients and servers. It uses the `ring` crate for cryptography, because `ring` is deterministic under
+//! simulation. As in etcd, the certificate files are read again for every handshake, so that a renewed certificate
+//! needs no restart.
 
 use super::TlsRules;
 use rustls::client::WebPkiServerVerifier;
@@ -20,112 +21,121 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use x509_cert::der::Decode as _;
 use x509_cert::der::asn1::{PrintableStringRef, Utf8StringRef};
 
-/// What is spoken above TLS: by members and clients of gRPC, and by everybody else.
+/// ALPN protocol id of HTTP/2, which members and gRPC clients use.
 const HTTP_2: &[u8] = b"h2";
+/// ALPN protocol id of HTTP/1.1. It is used by clients that do not speak HTTP/2.
 const HTTP_1: &[u8] = b"http/1.1";
 
-/// Object identifier of a subject's common name.
+/// Object identifier of the common name (CN) in a certificate's subject.
 const COMMON_NAME: &str = "2.5.4.3";
 
-/// What cannot be used, and why; names files, and says nothing of their contents.
+/// An invalid TLS configuration. The message names the file and the reason, and never includes file contents.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct TlsError(String);
 
-fn wrong(path: &Path, cause: impl Display) -> TlsError {
+fn file_error(path: &Path, cause: impl Display) -> TlsError {
     let cause = cause.to_string();
-    // The library's own words are about somebody else's certificate, and tell no way out.
+    // The message from rustls refers to a peer's certificate and suggests no fix.
     let cause = match cause.contains("UnsupportedCertVersion") {
-        true => "X.509 version 1 is not supported; a certificate with extensions has version 3",
+        true => {
+            "X.509 version 1 certificates are not supported; use a version 3 certificate (one with extensions)"
+        }
         false => &cause,
     };
     TlsError(format!("{}: {cause}", path.display()))
 }
 
-/// The files of one side, all in PEM.
+/// The TLS settings for one side of a connection: the paths of the PEM files, and the allowed protocol versions and
+/// cipher suites.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate, with those between it and the authority behind it.
+    /// Path of the certificate file, which may also hold intermediate certificates after the certificate itself.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// Path of the certificate's private key.
     pub key: PathBuf,
-    /// Whom the other side's certificate must come from. A server without it asks for none.
+    /// Path of the file with the CA certificates that are used to verify the other side of the connection. If this is
+    /// `None` on a server, the server does not ask clients for a certificate.
     pub authority: Option<PathBuf>,
-    /// What is spoken.
+    /// The allowed TLS versions and cipher suites.
     pub rules: TlsRules,
 }
 
-/// What the files of one side say.
-struct Identity {
+/// The parsed certificates, key and settings for one side of a TLS connection.
+struct TlsMaterial {
     certificates: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     authority: Option<RootCertStore>,
-    revoked: Revoked,
-    /// What errors name.
-    place: PathBuf,
+    revoked: RevocationLists,
+    /// Path of the certificate file, for error messages.
+    error_path: PathBuf,
     rules: TlsRules,
 }
 
-/// Certificates that their authority has taken back.
+/// Certificate revocation lists (CRLs).
 #[derive(Default)]
-struct Revoked {
+struct RevocationLists {
     lists: Vec<CertificateRevocationListDer<'static>>,
-    /// What errors name.
-    place: PathBuf,
+    /// Path of the CRL file, for error messages.
+    error_path: PathBuf,
 }
 
-impl Revoked {
-    /// The lists in a file, in PEM, or one as it is.
-    fn read(path: &Path) -> Result<Revoked, TlsError> {
-        let bytes = std::fs::read(path).map_err(|cause| wrong(path, cause))?;
+impl RevocationLists {
+    /// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
+    fn read(path: &Path) -> Result<RevocationLists, TlsError> {
+        let bytes = std::fs::read(path).map_err(|cause| file_error(path, cause))?;
         let read = CertificateRevocationListDer::pem_slice_iter(&bytes);
         let read: Result<Vec<_>, pem::Error> = read.collect();
-        let mut lists = read.map_err(|cause| wrong(path, cause))?;
+        let mut lists = read.map_err(|cause| file_error(path, cause))?;
         if lists.is_empty() {
             lists.push(bytes.into());
         }
-        let place = path.to_owned();
-        Ok(Revoked { lists, place })
+        let error_path = path.to_owned();
+        Ok(RevocationLists { lists, error_path })
     }
 }
 
 impl TlsFiles {
-    /// What the files say, and the revocation lists in `revoked`.
-    fn read_all(&self, revoked: Option<&Path>) -> Result<Identity, TlsError> {
-        let revoked = revoked.map(Revoked::read).transpose()?.unwrap_or_default();
-        Ok(Identity {
+    /// Reads the certificate, key and CA files. If `revoked` is set, also reads the certificate revocation lists (CRLs)
+    /// from that path.
+    fn read_with_crls(&self, revoked: Option<&Path>) -> Result<TlsMaterial, TlsError> {
+        let revoked = revoked
+            .map(RevocationLists::read)
+            .transpose()?
+            .unwrap_or_default();
+        Ok(TlsMaterial {
             revoked,
             ..self.read()?
         })
     }
 
-    fn read(&self) -> Result<Identity, TlsError> {
-        let authority = self.authority.as_deref().map(roots).transpose()?;
-        Ok(Identity {
+    fn read(&self) -> Result<TlsMaterial, TlsError> {
+        let authority = self.authority.as_deref().map(load_roots).transpose()?;
+        Ok(TlsMaterial {
             certificates: certificates(&self.certificate)?,
-            key: PrivateKeyDer::from_pem_file(&self.key).map_err(|e| wrong(&self.key, e))?,
+            key: PrivateKeyDer::from_pem_file(&self.key).map_err(|e| file_error(&self.key, e))?,
             authority,
-            revoked: Revoked::default(),
-            place: self.certificate.clone(),
+            revoked: RevocationLists::default(),
+            error_path: self.certificate.clone(),
             rules: self.rules.clone(),
         })
     }
 }
 
-impl Identity {
+impl TlsMaterial {
     fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
         let all = provider();
-        if !self.rules.fits(&all) {
+        if !self.rules.is_supported_by(&all) {
             let wanted = self.rules.suites.join(", ");
             return Err(TlsError(format!(
                 "none of the cipher suites is supported: {wanted}"
             )));
         }
-        Ok(self.rules.narrow(&all))
+        Ok(self.rules.restrict(&all))
     }
 
     fn server(self) -> Result<ServerConfig, TlsError> {
-        let failed = |cause: &dyn Display| wrong(&self.place, cause);
+        let failed = |cause: &dyn Display| file_error(&self.error_path, cause);
         let builder = ServerConfig::builder_with_provider(self.provider()?)
             .with_protocol_versions(&self.rules.versions())
             .map_err(|cause| failed(&cause))?;
@@ -134,13 +144,14 @@ impl Identity {
             Some(roots) => {
                 let roots = Arc::new(roots);
                 let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
-                // An authority that has taken nothing back need not say so.
+                // Accept certificates whose CA has no CRL.
                 let verifier = verifier
                     .with_crls(self.revoked.lists)
                     .allow_unknown_revocation_status();
                 let verifier = verifier.build();
-                let verifier =
-                    verifier.map_err(|cause| unusable(cause, &self.revoked.place, &self.place))?;
+                let verifier = verifier.map_err(|cause| {
+                    verifier_error(cause, &self.revoked.error_path, &self.error_path)
+                })?;
                 builder.with_client_cert_verifier(verifier)
             }
         };
@@ -150,29 +161,30 @@ impl Identity {
         Ok(config)
     }
 
-    /// `checks` says whether the server must have a certificate of the authority's.
-    fn client(self, checks: bool) -> Result<ClientConfig, TlsError> {
-        let failed = |cause: &dyn Display| wrong(&self.place, cause);
+    /// Builds the client configuration. If `verify_server` is set, the server's certificate must be signed by the CA.
+    fn client(self, verify_server: bool) -> Result<ClientConfig, TlsError> {
+        let failed = |cause: &dyn Display| file_error(&self.error_path, cause);
         let builder = ClientConfig::builder_with_provider(self.provider()?)
             .with_protocol_versions(&self.rules.versions())
             .map_err(|cause| failed(&cause))?;
-        let builder = if checks {
+        let builder = if verify_server {
             let authority = self.authority;
-            let nobody = || failed(&"no authority to check servers with");
-            let roots = Arc::new(authority.ok_or_else(nobody)?);
+            let missing_ca = || failed(&"no CA certificate is configured to verify servers");
+            let roots = Arc::new(authority.ok_or_else(missing_ca)?);
             let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider());
             let verifier = verifier
                 .with_crls(self.revoked.lists)
                 .allow_unknown_revocation_status();
             let verifier = verifier.build();
-            let verifier =
-                verifier.map_err(|cause| unusable(cause, &self.revoked.place, &self.place))?;
+            let verifier = verifier.map_err(|cause| {
+                verifier_error(cause, &self.revoked.error_path, &self.error_path)
+            })?;
             builder.with_webpki_verifier(verifier)
         } else {
-            let anybody = Arc::new(Anybody(provider()));
+            let accept_any = Arc::new(AcceptAnyServerCert(provider()));
             builder
                 .dangerous()
-                .with_custom_certificate_verifier(anybody)
+                .with_custom_certificate_verifier(accept_any)
         };
         let config = builder.with_client_auth_cert(self.certificates, self.key);
         let mut config = config.map_err(|cause| failed(&cause))?;
@@ -181,46 +193,51 @@ impl Identity {
     }
 }
 
-/// Why certificates cannot be checked: because of the revocation lists of `revoked`, or of what else came from `place`.
-fn unusable(cause: VerifierBuilderError, revoked: &Path, place: &Path) -> TlsError {
+/// Converts an error from building a certificate verifier into a `TlsError` whose message names the faulty file. If the
+/// error is an invalid certificate revocation list, the message names the file at `revoked`. For any other error, it
+/// names the certificate file at `error_path`.
+fn verifier_error(cause: VerifierBuilderError, revoked: &Path, error_path: &Path) -> TlsError {
     match &cause {
-        VerifierBuilderError::InvalidCrl(_) => wrong(
+        VerifierBuilderError::InvalidCrl(_) => file_error(
             revoked,
             format!(
-                "{cause}; it must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`"
+                "{cause}; the CRL must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`"
             ),
         ),
-        _ => wrong(place, cause),
+        _ => file_error(error_path, cause),
     }
 }
 
-/// The same as [`TlsFiles`], of a simulation, which reads no files: the texts themselves.
+/// Certificates and a key in PEM format, held in memory. A simulation reads no real files, so it uses this type instead
+/// of [`TlsFiles`].
 #[cfg(simulated)]
 #[derive(Clone, Copy)]
-pub struct TlsTexts {
-    /// The certificate.
+pub struct TlsPemData {
+    /// The certificate, in PEM format.
     pub certificate: &'static [u8],
-    /// Its private key.
+    /// The private key of the certificate.
     pub key: &'static [u8],
-    /// Whom the other side's certificate must come from.
+    /// The CA certificates, in PEM format, that are used to verify the other side of the connection.
     pub authority: &'static [u8],
 }
 
 #[cfg(simulated)]
-impl TlsTexts {
-    fn read(self) -> Result<Identity, TlsError> {
-        let place = PathBuf::from("simulated");
+impl TlsPemData {
+    fn read(self) -> Result<TlsMaterial, TlsError> {
+        let error_path = PathBuf::from("simulated");
         let parse = |text| CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
         let mut authority = RootCertStore::empty();
-        for certificate in parse(self.authority).map_err(|e| wrong(&place, e))? {
-            authority.add(certificate).map_err(|e| wrong(&place, e))?;
+        for certificate in parse(self.authority).map_err(|e| file_error(&error_path, e))? {
+            authority
+                .add(certificate)
+                .map_err(|e| file_error(&error_path, e))?;
         }
-        Ok(Identity {
-            certificates: parse(self.certificate).map_err(|e| wrong(&place, e))?,
-            key: PrivateKeyDer::from_pem_slice(self.key).map_err(|e| wrong(&place, e))?,
+        Ok(TlsMaterial {
+            certificates: parse(self.certificate).map_err(|e| file_error(&error_path, e))?,
+            key: PrivateKeyDer::from_pem_slice(self.key).map_err(|e| file_error(&error_path, e))?,
             authority: Some(authority),
-            revoked: Revoked::default(),
-            place,
+            revoked: RevocationLists::default(),
+            error_path,
             rules: TlsRules::default(),
         })
     }
@@ -228,7 +245,7 @@ impl TlsTexts {
 
 #[expect(
     deprecated,
-    reason = "no post-quantum key exchange; what has it draws chance that no simulation controls"
+    reason = "ring has no post-quantum key exchange, but providers that do use randomness outside the simulation's control"
 )]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
@@ -236,26 +253,29 @@ fn provider() -> Arc<CryptoProvider> {
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-    let certificates: Vec<_> = read.map_err(|cause| wrong(path, cause))?;
+    let certificates: Vec<_> = read.map_err(|cause| file_error(path, cause))?;
     if certificates.is_empty() {
-        return Err(wrong(path, "no certificate in it"));
+        return Err(file_error(path, "the file contains no certificate"));
     }
     Ok(certificates)
 }
 
-fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
+fn load_roots(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(path)? {
-        roots.add(certificate).map_err(|cause| wrong(path, cause))?;
+        roots
+            .add(certificate)
+            .map_err(|cause| file_error(path, cause))?;
     }
     Ok(roots)
 }
 
-/// Takes any certificate, if only the server has its key.
+/// A certificate verifier that accepts any server certificate. It checks only that the server holds the private key of
+/// that certificate.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyServerCert(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyServerCert {
     fn verify_server_cert(
         &self,
         _certificate: &CertificateDer<'_>,
@@ -292,63 +312,76 @@ impl ServerCertVerifier for Anybody {
     }
 }
 
-/// How a side is made of what its files say now.
-type Make<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
+/// A function that reads the certificate and key files again and builds a TLS configuration from their current
+/// contents.
+type ConfigLoader<C> = Box<dyn Fn() -> Result<C, TlsError> + Send + Sync>;
 
-/// A side that is made anew for each connection, and what came of it when that last worked.
-struct Reloaded<C> {
-    make: Make<C>,
-    last: Mutex<Arc<C>>,
+/// A TLS configuration that is reloaded from its files for every new connection. If a reload fails, the last valid
+/// configuration is used.
+struct ReloadingTlsConfig<C> {
+    loader: ConfigLoader<C>,
+    last_valid: Mutex<Arc<C>>,
 }
 
-impl<C> Reloaded<C> {
-    fn load(make: Make<C>) -> Result<Self, TlsError> {
-        let last = Mutex::new(Arc::new(make()?));
-        Ok(Reloaded { make, last })
+impl<C> ReloadingTlsConfig<C> {
+    fn load(loader: ConfigLoader<C>) -> Result<Self, TlsError> {
+        let last = Mutex::new(Arc::new(loader()?));
+        Ok(ReloadingTlsConfig {
+            loader,
+            last_valid: last,
+        })
     }
 
-    /// What the files say now; while they are being replaced, what they said before.
+    /// Reloads the TLS configuration from its files and returns it. If reloading fails, for example because the files
+    /// are just being replaced, returns the last valid configuration instead.
     fn current(&self) -> Arc<C> {
-        let made = (self.make)();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        match made {
+        let loaded = (self.loader)();
+        let mut last = self
+            .last_valid
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        match loaded {
             Ok(config) => *last = Arc::new(config),
-            Err(error) => tracing::warn!(%error, "certificates cannot be read again"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot reload the TLS certificates, using the previous ones")
+            }
         }
         Arc::clone(&last)
     }
 }
 
-/// A listener's side; clones share it.
+/// Server-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
-pub struct ServerTls(Arc<Reloaded<ServerConfig>>);
+pub struct ServerTls(Arc<ReloadingTlsConfig<ServerConfig>>);
 
 impl ServerTls {
-    /// Reads the files.
+    /// Loads the configuration from `files`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load(files: TlsFiles) -> Result<ServerTls, TlsError> {
         ServerTls::load_checked(files, None)
     }
 
-    /// Reads the files, and refuses whom the revocation lists in the file `revoked` name.
+    /// Loads the server's TLS configuration from `files`, with a check for revoked certificates. `revoked` is the
+    /// optional path of a certificate revocation list (CRL). The server rejects any client certificate that is in that
+    /// list.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ServerTls, TlsError> {
-        let make = Box::new(move || files.read_all(revoked.as_deref())?.server());
-        Reloaded::load(make).map(|loaded| ServerTls(Arc::new(loaded)))
+        let loader = Box::new(move || files.read_with_crls(revoked.as_deref())?.server());
+        ReloadingTlsConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
-    /// A simulated listener's.
+    /// Builds the configuration of a simulated listener from in-memory PEM data.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Returns a [`TlsError`] if the data is invalid.
     #[cfg(simulated)]
-    pub fn simulated(texts: TlsTexts) -> Result<ServerTls, TlsError> {
-        let make = Box::new(move || texts.read()?.server());
-        Reloaded::load(make).map(|loaded| ServerTls(Arc::new(loaded)))
+    pub fn simulated(texts: TlsPemData) -> Result<ServerTls, TlsError> {
+        let loader = Box::new(move || texts.read()?.server());
+        ReloadingTlsConfig::load(loader).map(|loaded| ServerTls(Arc::new(loaded)))
     }
 
     pub(super) async fn accept<S>(&self, stream: S) -> io::Result<server::TlsStream<S>>
@@ -359,65 +392,70 @@ impl ServerTls {
     }
 }
 
-/// A connecting side; clones share it.
+/// Client-side TLS configuration, reloaded for every connection. Clones share it.
 #[derive(Clone)]
-pub struct ClientTls(Arc<Reloaded<ClientConfig>>);
+pub struct ClientTls(Arc<ReloadingTlsConfig<ClientConfig>>);
 
 impl ClientTls {
-    /// Reads the files.
+    /// Loads the configuration from `files`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load(files: TlsFiles) -> Result<ClientTls, TlsError> {
         ClientTls::load_checked(files, None)
     }
 
-    /// Reads the files, and calls no server that the revocation lists in the file `revoked` name.
+    /// Loads the client's TLS configuration from `files`, with a check for revoked certificates. `revoked` is the
+    /// optional path of a certificate revocation list (CRL). The client rejects any server certificate that is in that
+    /// list.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
+    /// Returns a [`TlsError`] that names the unusable file.
     pub fn load_checked(files: TlsFiles, revoked: Option<PathBuf>) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || files.read_all(revoked.as_deref())?.client(true));
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+        let loader = Box::new(move || files.read_with_crls(revoked.as_deref())?.client(true));
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// The same for a client without a certificate of its own: servers must have one of `authority`'s.
+    /// Loads a configuration without a client certificate. Servers are verified against the CA file `authority`.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
-    pub fn nameless(authority: PathBuf) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || {
+    /// Returns a [`TlsError`] that names the unusable file.
+    pub fn without_client_cert(authority: PathBuf) -> Result<ClientTls, TlsError> {
+        let loader = Box::new(move || {
             let builder = ClientConfig::builder_with_provider(provider())
                 .with_safe_default_protocol_versions()
-                .map_err(|cause| wrong(&authority, cause))?;
-            let builder = builder.with_root_certificates(roots(&authority)?);
+                .map_err(|cause| file_error(&authority, cause))?;
+            let builder = builder.with_root_certificates(load_roots(&authority)?);
             let mut config = builder.with_no_client_auth();
             config.alpn_protocols = vec![HTTP_2.to_vec()];
             Ok(config)
         });
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// The same for servers whose certificates prove nothing: nobody else can listen in, but anybody can be at the other end.
+    /// Loads a configuration that does not verify server certificates. The connection is encrypted, but the server is
+    /// not authenticated.
     ///
     /// # Errors
-    /// [`TlsError`] names the file.
-    pub fn believing_anybody(files: TlsFiles) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || files.read()?.client(false));
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+    /// Returns a [`TlsError`] that names the unusable file.
+    pub fn insecure_skip_verify(files: TlsFiles) -> Result<ClientTls, TlsError> {
+        let loader = Box::new(move || files.read()?.client(false));
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// A simulated client's, or that of a simulated member towards others.
+    /// Builds a client-side TLS configuration from PEM data that is held in memory. Simulated clients use it, and so do
+    /// simulated members when they connect to their peers.
     ///
     /// # Errors
-    /// [`TlsError`].
+    /// Returns a [`TlsError`] if the data is invalid.
     #[cfg(simulated)]
-    pub fn simulated(texts: TlsTexts) -> Result<ClientTls, TlsError> {
-        let make = Box::new(move || texts.read()?.client(true));
-        Reloaded::load(make).map(|loaded| ClientTls(Arc::new(loaded)))
+    pub fn simulated(texts: TlsPemData) -> Result<ClientTls, TlsError> {
+        let loader = Box::new(move || texts.read()?.client(true));
+        ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// `address` is `host:port`; the server's certificate must be the host's.
+    /// Performs the client handshake. `address` is `host:port`, and the server's certificate must be valid for the
+    /// host.
     pub(super) async fn connect<S>(
         &self,
         address: &str,
@@ -434,11 +472,11 @@ impl ClientTls {
     }
 }
 
-/// The common name in a client's verified certificate, if it has one.
+/// The common name (CN) in a client's verified certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonName(pub String);
 
-/// Whom the certificate of a connection's client names.
+/// Returns the CN in the client's certificate, or `None` if there is no certificate or its CN is missing or empty.
 pub(super) fn common_name(connection: &rustls::ServerConnection) -> Option<CommonName> {
     let leaf = connection.peer_certificates()?.first()?;
     let certificate = x509_cert::Certificate::from_der(leaf).ok()?;
@@ -453,7 +491,7 @@ pub(super) fn common_name(connection: &rustls::ServerConnection) -> Option<Commo
             printable.map(|text| text.as_str().to_owned()).ok()
         })
     };
-    // Of several the last counts, as in Go.
+    // If there are several CNs, use the last one, as Go does.
     let name = name.map(text).next_back().flatten();
     name.filter(|name| !name.is_empty()).map(CommonName)
 }

@@ -1,55 +1,57 @@
-//! Which versions and cipher suites of TLS are spoken, where somebody wants fewer.
+//! Optional restrictions on TLS versions and cipher suites.
 
 use rustls::crypto::CryptoProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
 use std::sync::Arc;
 
-/// What is spoken. The default is all that there is, which is nothing weak.
+/// The allowed TLS versions and cipher suites. The default allows all versions and suites that rustls supports. This is
+/// safe, because rustls supports no weak ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsRules {
-    /// Not version 1.2.
+    /// Whether TLS 1.2 is disabled.
     pub without_1_2: bool,
-    /// Not version 1.3.
+    /// Whether TLS 1.3 is disabled.
     pub without_1_3: bool,
-    /// The suites of version 1.2, by the names that the standards give them; none for all. Those of 1.3 are always spoken, as in
-    /// Go.
+    /// The allowed TLS 1.2 cipher suites, by their standard names. An empty list allows all TLS 1.2 suites. The list
+    /// does not affect TLS 1.3, whose suites are always allowed, as in Go's TLS library.
     pub suites: Vec<String>,
 }
 
 impl TlsRules {
-    /// Whether `provider` has any of the suites, if there are some.
-    pub(super) fn fits(&self, provider: &CryptoProvider) -> bool {
-        let known = |suite: &SupportedCipherSuite| self.names(suite);
+    /// Returns true if `provider` supports at least one of the configured cipher suites. Also returns true if no cipher
+    /// suites are configured.
+    pub(super) fn is_supported_by(&self, provider: &CryptoProvider) -> bool {
+        let known = |suite: &SupportedCipherSuite| self.lists_suite(suite);
         self.suites.is_empty() || provider.cipher_suites.iter().any(known)
     }
 
-    /// `provider` with what is spoken.
-    pub(super) fn narrow(&self, provider: &CryptoProvider) -> Arc<CryptoProvider> {
-        let mut narrow = provider.clone();
+    /// Returns a copy of `provider` with only the allowed cipher suites.
+    pub(super) fn restrict(&self, provider: &CryptoProvider) -> Arc<CryptoProvider> {
+        let mut restricted = provider.clone();
         if !self.suites.is_empty() {
-            let is_spoken =
-                |suite: &SupportedCipherSuite| suite.tls13().is_some() || self.names(suite);
-            narrow.cipher_suites.retain(is_spoken);
+            let is_allowed =
+                |suite: &SupportedCipherSuite| suite.tls13().is_some() || self.lists_suite(suite);
+            restricted.cipher_suites.retain(is_allowed);
         }
-        Arc::new(narrow)
+        Arc::new(restricted)
     }
 
     pub(super) fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
         let versions = [(self.without_1_2, &TLS12), (self.without_1_3, &TLS13)];
-        let spoken = versions.into_iter().filter(|(without, _)| !without);
-        spoken.map(|(_, version)| version).collect()
+        let allowed = versions.into_iter().filter(|(without, _)| !without);
+        allowed.map(|(_, version)| version).collect()
     }
 
-    fn names(&self, suite: &SupportedCipherSuite) -> bool {
-        // This library alone has the version in the names of 1.3.
+    fn lists_suite(&self, suite: &SupportedCipherSuite) -> bool {
+        // Only rustls prefixes the names of TLS 1.3 suites with `TLS13_`.
         let name = suite
             .suite()
             .as_str()
             .unwrap_or_default()
             .replace("TLS13_", "TLS_");
-        // Go has names without the hash as well.
-        let is_it = |wanted: &String| *wanted == name || format!("{wanted}_SHA256") == name;
-        self.suites.iter().any(is_it)
+        // Go also accepts names without the hash suffix.
+        let is_match = |wanted: &String| *wanted == name || format!("{wanted}_SHA256") == name;
+        self.suites.iter().any(is_match)
     }
 }

@@ -1,7 +1,7 @@
-//! What can be wrong with a simulated disk besides a power cut.
+//! Tests of simulated disk faults other than power cuts.
 
-use super::world::simulate;
-use crate::platform::{Backend, Disk, DiskOperation, SimDisk};
+use super::fixture::simulate;
+use crate::platform::{Disk, DiskFile, DiskOperation, SimDisk};
 use redb::StorageBackend;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 const BLOCK: usize = 4_096;
 
-/// Opens a disk that holds a block of sevens, durably.
-async fn one_block(sim: &SimDisk) -> (Disk, Backend) {
+/// Opens the database file on `sim` and writes one block in which every byte is 7. Waits until that block is durable.
+async fn open_file_with_one_block(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
     backend.write(0, &[7; BLOCK]).unwrap();
@@ -19,17 +19,17 @@ async fn one_block(sim: &SimDisk) -> (Disk, Backend) {
     (disk, backend)
 }
 
-fn content(backend: &Backend) -> Vec<u8> {
+fn content(backend: &DiskFile) -> Vec<u8> {
     let mut out = vec![0; usize::try_from(backend.len().unwrap()).unwrap()];
     backend.read(0, &mut out).unwrap();
     out
 }
 
 #[test]
-fn writes_fail_as_often_as_asked_for_and_change_nothing() {
+fn injected_write_error_fails_the_given_number_of_writes_without_changing_data() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (disk, backend) = one_block(&sim).await;
+        let (disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_failing(DiskOperation::Write, Some(2));
         let failed = backend.write(0, &[1]).unwrap_err();
         assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
@@ -45,23 +45,27 @@ fn writes_fail_as_often_as_asked_for_and_change_nothing() {
         sim.heal();
         backend.write(0, &[4]).unwrap();
         let _again = disk.backend().unwrap();
-        assert!(!sim.has_failed(), "a new boot has seen nothing yet");
+        assert!(!sim.has_failed(), "a new boot resets the failure flag");
     });
 }
 
 #[test]
-fn what_a_failed_sync_was_to_keep_is_kept_in_part_and_never_more() {
+fn sectors_lost_by_a_failed_sync_are_not_written_by_later_syncs() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..60 {
         kept.insert(simulate(seed, 0.0, move || async move {
             let sim = SimDisk::new(seed);
-            let (disk, backend) = one_block(&sim).await;
+            let (disk, backend) = open_file_with_one_block(&sim).await;
             sim.set_failing(DiskOperation::Sync, Some(1));
             backend.write(0, &[1; 1_024]).unwrap();
             let failed = backend.sync_data().unwrap_err();
             assert_eq!(failed.raw_os_error(), Some(5), "{failed}");
-            assert_eq!(content(&backend)[..1_024], [1; 1_024], "memory has it");
-            // The next sync says that all is well, and keeps nothing more.
+            assert_eq!(
+                content(&backend)[..1_024],
+                [1; 1_024],
+                "reads still see the unsynced write"
+            );
+            // The next sync succeeds but does not persist the lost sectors.
             backend.sync_data().unwrap();
             disk.barrier().await.unwrap();
             sim.crash();
@@ -76,10 +80,10 @@ fn what_a_failed_sync_was_to_keep_is_kept_in_part_and_never_more() {
 }
 
 #[test]
-fn a_full_disk_refuses_new_blocks_only() {
+fn full_disk_rejects_only_writes_to_new_blocks() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (_disk, backend) = one_block(&sim).await;
+        let (_disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_room(Some(BLOCK));
         backend.set_len(100 * BLOCK as u64).unwrap();
         backend.write(9, &[1; 50]).unwrap();
@@ -94,11 +98,11 @@ fn a_full_disk_refuses_new_blocks_only() {
 }
 
 #[test]
-fn a_stalled_disk_ends_no_barrier_until_it_goes_on_or_the_power_is_cut() {
+fn sync_on_stalled_disk_waits_until_disk_resumes_or_power_is_cut() {
     simulate(1, 0.0, || async {
         for cut in [false, true] {
             let sim = SimDisk::new(1);
-            let (disk, backend) = one_block(&sim).await;
+            let (disk, backend) = open_file_with_one_block(&sim).await;
             sim.set_stalled(true);
             backend.write(0, &[1]).unwrap();
             backend.sync_data().unwrap();
@@ -118,13 +122,13 @@ fn a_stalled_disk_ends_no_barrier_until_it_goes_on_or_the_power_is_cut() {
 }
 
 #[test]
-fn rot_changes_what_was_written_and_survives_a_crash() {
+fn bit_rot_permanently_corrupts_only_blocks_that_were_written() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        assert_eq!(sim.rot(3), 0, "there is nothing to rot");
+        assert_eq!(sim.rot(3), 0, "an empty disk has no bytes to corrupt");
         assert!(!sim.is_rotten());
-        let (disk, backend) = one_block(&sim).await;
-        // A hole takes no space, so nothing in it can rot.
+        let (disk, backend) = open_file_with_one_block(&sim).await;
+        // A hole has no allocated blocks, so it cannot be corrupted.
         backend.set_len(100 * BLOCK as u64).unwrap();
         backend.sync_data().unwrap();
         disk.barrier().await.unwrap();
@@ -139,10 +143,10 @@ fn rot_changes_what_was_written_and_survives_a_crash() {
 }
 
 #[test]
-fn whoever_waits_for_a_power_cut_hears_of_it() {
+fn scheduled_power_cut_wakes_tasks_that_wait_for_it() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (_disk, backend) = one_block(&sim).await;
+        let (_disk, backend) = open_file_with_one_block(&sim).await;
         sim.set_fuse(Some(1));
         let waiting = {
             let sim = sim.clone();
@@ -155,6 +159,9 @@ fn whoever_waits_for_a_power_cut_hears_of_it() {
         assert!(backend.sync_data().is_err());
         waiting.await.unwrap();
         assert!(sim.has_no_power());
-        assert!(sim.has_unsynced(), "it failed inside a commit");
+        assert!(
+            sim.has_unsynced(),
+            "the power failed in the middle of a commit"
+        );
     });
 }

@@ -1,26 +1,29 @@
-//! What the simulated disk promises, without a database.
+//! Tests of the simulated disk's durability guarantees, without a database on top.
 
-use super::world::simulate;
-use crate::platform::{Backend, Disk, SimDisk};
+use super::fixture::simulate;
+use crate::platform::{Disk, DiskFile, SimDisk};
 use redb::StorageBackend;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const BLOCK: usize = 2_048;
 
-fn byte(backend: &Backend, block: u64) -> u8 {
+fn byte(backend: &DiskFile, block: u64) -> u8 {
     let mut out = [0];
     backend.read(offset(block), &mut out).unwrap();
     out[0]
 }
 
-/// Block 0 comes behind a head, since a disk that begins with zeros counts as a database in the making.
+/// Returns the byte offset of the test block with the number `block`. The test file starts with a header that is not
+/// zero, and block 0 follows that header. Without the header, the file would start with zeros. Opening it would then
+/// empty it, because it would look like a database whose creation was interrupted.
 fn offset(block: u64) -> u64 {
     (block + 1) * BLOCK as u64
 }
 
-/// Opens a disk of four blocks of zeros, which are durable.
-async fn four_blocks(sim: &SimDisk) -> (Disk, Backend) {
+/// Opens the database file on `sim` and fills it with a header followed by four blocks of zeros. Waits until this
+/// content is durable.
+async fn open_file_with_four_blocks(sim: &SimDisk) -> (Disk, DiskFile) {
     let disk = Disk::simulated(sim.clone());
     let backend = disk.backend().unwrap();
     backend.set_len(offset(4)).unwrap();
@@ -30,12 +33,12 @@ async fn four_blocks(sim: &SimDisk) -> (Disk, Backend) {
     (disk, backend)
 }
 
-fn put(backend: &Backend, block: u64, value: u8) {
+fn put(backend: &DiskFile, block: u64, value: u8) {
     backend.write(offset(block), &[value; BLOCK]).unwrap();
 }
 
 #[test]
-fn unfinished_database_is_emptied_and_anything_else_is_left_alone() {
+fn database_file_is_emptied_only_if_its_creation_was_interrupted() {
     for (content, expected) in [
         (vec![], 0),
         (vec![0; 5], 0),
@@ -55,12 +58,12 @@ fn unfinished_database_is_emptied_and_anything_else_is_left_alone() {
 }
 
 #[test]
-fn crash_keeps_a_prefix_of_the_synced_batches_and_everything_behind_a_barrier() {
+fn crash_keeps_completed_syncs_and_loses_the_newest_pending_syncs_first() {
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..200 {
         outcomes.insert(simulate(seed, 0.0, move || async move {
             let sim = SimDisk::new(seed);
-            let (disk, backend) = four_blocks(&sim).await;
+            let (disk, backend) = open_file_with_four_blocks(&sim).await;
             put(&backend, 0, 1);
             backend.sync_data().unwrap();
             disk.barrier().await.unwrap();
@@ -70,23 +73,23 @@ fn crash_keeps_a_prefix_of_the_synced_batches_and_everything_behind_a_barrier() 
             backend.sync_data().unwrap();
             put(&backend, 3, 1);
             sim.crash();
-            assert!(
-                backend.len().is_err(),
-                "a handle from before the crash is dead"
-            );
+            assert!(backend.len().is_err(), "a crash invalidates open handles");
 
             let backend = disk.backend().unwrap();
             let kept: Vec<u8> = (0..4).map(|block| byte(&backend, block)).collect();
-            assert_eq!(kept[0], 1, "behind a barrier");
+            assert_eq!(kept[0], 1, "a write followed by a barrier is durable");
             if kept[2] == 1 {
                 let mut first = [0; BLOCK];
                 backend.read(offset(1), &mut first).unwrap();
                 assert_eq!(
                     first, [1; BLOCK],
-                    "a batch survives only behind a whole one"
+                    "a batch survives only if the previous one is complete"
                 );
             }
-            assert!(kept[3] == 0 || kept[2] == 1, "the open batch comes last");
+            assert!(
+                kept[3] == 0 || kept[2] == 1,
+                "unsynced writes survive only if the synced ones do"
+            );
             kept
         }));
     }
@@ -99,16 +102,16 @@ fn crash_keeps_a_prefix_of_the_synced_batches_and_everything_behind_a_barrier() 
 }
 
 #[test]
-fn barrier_takes_time_only_for_what_was_synced_and_fails_when_the_power_does() {
+fn durability_wait_blocks_until_pending_syncs_finish_or_power_is_cut() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (disk, backend) = four_blocks(&sim).await;
+        let (disk, backend) = open_file_with_four_blocks(&sim).await;
         let before = sim.fingerprint();
         let start = Instant::now();
         disk.barrier().await.unwrap();
         assert!(
             start.elapsed() < Duration::from_micros(10),
-            "nothing to wait for"
+            "a barrier without pending syncs returns immediately"
         );
 
         put(&backend, 0, 1);
@@ -132,7 +135,10 @@ fn barrier_takes_time_only_for_what_was_synced_and_fails_when_the_power_does() {
         tokio::time::sleep(Duration::from_millis(500)).await;
         sim.cut_power();
         assert!(waiting.await.unwrap().is_err());
-        assert!(disk.barrier().await.is_err(), "nobody has opened it again");
+        assert!(
+            disk.barrier().await.is_err(),
+            "barriers fail until the disk is reopened"
+        );
 
         let backend = disk.backend().unwrap();
         assert_eq!(byte(&backend, 1), 1, "a killed process loses nothing");
@@ -143,10 +149,10 @@ fn barrier_takes_time_only_for_what_was_synced_and_fails_when_the_power_does() {
 }
 
 #[test]
-fn fuse_blows_after_the_given_operations_and_counters_count() {
+fn scheduled_power_cut_happens_after_the_given_number_of_disk_operations() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
-        let (disk, backend) = four_blocks(&sim).await;
+        let (disk, backend) = open_file_with_four_blocks(&sim).await;
         let before = sim.counters();
         sim.set_fuse(Some(2));
         put(&backend, 0, 1);
@@ -159,12 +165,15 @@ fn fuse_blows_after_the_given_operations_and_counters_count() {
         assert_eq!(after.syncs - before.syncs, 1);
         assert_eq!(after.bytes - before.bytes, BLOCK as u64);
         sim.crash();
-        assert!(disk.backend().unwrap().len().is_ok(), "the fuse is gone");
+        assert!(
+            disk.backend().unwrap().len().is_ok(),
+            "the scheduled power cut happens only once"
+        );
     });
 }
 
 #[test]
-fn reading_past_the_end_is_an_error() {
+fn reading_past_the_end_of_a_file_is_an_error() {
     let backend = Disk::simulated(SimDisk::new(1)).backend().unwrap();
     backend.set_len(10).unwrap();
     let mut out = [0; 4];

@@ -1,34 +1,35 @@
-//! Connections that do not begin to speak HTTP/2, or do so in an odd way.
+//! Tests of connections that never send the HTTP/2 preface, or that send an unusual first request.
 
+use super::fixture::{ADDRESS, TestServer, client, simulate, sleep_ms};
 use super::probe::item;
-use super::world::{ADDRESS, World, client, simulate, sleep_ms};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// Connects, sends one row of bytes after each pause of a second, and returns how long the server kept the connection.
-async fn closed_after(rows: &[&[u8]]) -> Duration {
+/// Connects to the test server and sends `chunks` one second apart. Returns the time from connecting until the server
+/// has closed the connection.
+async fn closed_after(chunks: &[&[u8]]) -> Duration {
     let start = Instant::now();
     let mut stream = TcpStream::connect(ADDRESS).await.unwrap();
-    for row in rows {
-        stream.write_all(row).await.unwrap();
+    for chunk in chunks {
+        stream.write_all(chunk).await.unwrap();
         stream.flush().await.unwrap();
         sleep_ms(1_000).await;
     }
-    let mut answer = Vec::new();
-    // Reset or end of stream: either way it is closed.
-    let _ = stream.read_to_end(&mut answer).await;
+    let mut response = Vec::new();
+    // Both a reset and an end of stream mean that the connection is closed.
+    let _ = stream.read_to_end(&mut response).await;
     start.elapsed()
 }
 
 #[test]
-fn silence_and_trickle_are_closed_after_five_seconds_and_nonsense_at_once() {
+fn server_closes_connections_that_do_not_complete_the_http2_preface() {
     simulate(1, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let preface: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
         let (seconds, slack) = (Duration::from_secs, Duration::from_millis(50));
-        for (rows, expected) in [
+        for (chunks, expected) in [
             (vec![], seconds(5)),
             (vec![&b"P"[..]], seconds(5)),
             (vec![&preface[..23]], seconds(5)),
@@ -38,39 +39,40 @@ fn silence_and_trickle_are_closed_after_five_seconds_and_nonsense_at_once() {
                 seconds(1),
             ),
         ] {
-            let took = closed_after(&rows).await;
-            assert!(took >= expected, "{rows:?}: {took:?}");
-            assert!(took < expected + slack, "{rows:?}: {took:?}");
+            let took = closed_after(&chunks).await;
+            assert!(took >= expected, "{chunks:?}: {took:?}");
+            assert!(took < expected + slack, "{chunks:?}: {took:?}");
         }
     });
 }
 
 #[test]
-fn connection_that_has_spoken_may_be_silent() {
+fn handshake_timeout_does_not_apply_after_the_http2_preface() {
     simulate(1, 0.0, || async {
-        let world = World::new(None).await;
+        let server = TestServer::new(None).await;
         let mut client = client(None);
         client.echo(item(0, 0)).await.unwrap();
         let start = Instant::now();
         client.echo(item(0, 60_000)).await.unwrap();
         assert!(start.elapsed() >= Duration::from_secs(60));
-        assert_eq!(world.probe.finished(), 2);
+        assert_eq!(server.probe.finished(), 2);
     });
 }
 
-/// A request in one frame without a body, on this stream.
+/// Builds a HEADERS frame for a request without a body on the given stream.
 fn request(stream: u8, headers: &[u8]) -> Vec<u8> {
     let length = u8::try_from(headers.len()).unwrap();
     [&[0, 0, length, 1, 5, 0, 0, 0, stream], headers].concat()
 }
 
 #[test]
-fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
+fn request_with_full_url_in_http2_authority_header_is_accepted() {
     simulate(1, 0.0, || async {
-        let _world = World::new(None).await;
+        let _server = TestServer::new(None).await;
         let mut stream = TcpStream::connect(ADDRESS).await.unwrap();
         let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-        // POST, http, a path, and `http://127.0.0.1:2379` in Huffman's code; then that again, by its number.
+        // POST, http, a path, and the Huffman-coded authority `http://127.0.0.1:2379`. The second request refers to it
+        // by its HPACK index.
         let url = b"\x9d\x29\xae\xe3\x0c\x04\x4e\xae\x05\xc0\xb8\x6e\x09\x97\x5f";
         let first = request(1, &[&b"\x83\x86\x04\x02/a\x41\x8f"[..], url].concat());
         let second = request(3, b"\x83\x86\x04\x02/a\xbe");
@@ -78,21 +80,21 @@ fn a_url_in_place_of_a_host_is_no_reason_to_refuse_a_request() {
         let sent = [&preface[..], &settings, &first, &second].concat();
         stream.write_all(&sent).await.unwrap();
         stream.flush().await.unwrap();
-        let mut answered = Vec::new();
-        while answered.len() < 2 {
+        let mut responses = Vec::new();
+        while responses.len() < 2 {
             let mut header = [0; 9];
             stream.read_exact(&mut header).await.unwrap();
             let [_, middle, low, kind, .., id] = header;
             let mut payload = vec![0; usize::from(middle) << 8 | usize::from(low)];
             stream.read_exact(&mut payload).await.unwrap();
-            // Settings and windows are the connection's.
+            // Skip SETTINGS and WINDOW_UPDATE frames, which use stream 0.
             if id > 0 {
-                answered.push((id, kind));
+                responses.push((id, kind));
             }
         }
-        // Two calls of one connection end in any order.
-        answered.sort_unstable();
+        // The two responses may arrive in either order.
+        responses.sort_unstable();
         const HEADERS: u8 = 1;
-        assert_eq!(answered, [(1, HEADERS), (3, HEADERS)]);
+        assert_eq!(responses, [(1, HEADERS), (3, HEADERS)]);
     });
 }

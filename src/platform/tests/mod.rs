@@ -1,4 +1,5 @@
-//! Stories about the transport and the disk: on simulated ones in a simulation build, on real ones in a real build.
+//! Tests of the network transport and the disk. The simulation build tests the simulated implementations, and the real
+//! build tests the real ones.
 
 mod probe;
 
@@ -17,13 +18,13 @@ mod faults;
 #[cfg(simulated)]
 mod first_bytes;
 #[cfg(simulated)]
+mod fixture;
+#[cfg(simulated)]
 mod shutdown;
 #[cfg(simulated)]
 mod simulate;
 #[cfg(simulated)]
 mod torture;
-#[cfg(simulated)]
-mod world;
 
 #[cfg(not(simulated))]
 mod loopback;

@@ -1,4 +1,4 @@
-//! The service that the stories call.
+//! The gRPC service that the transport tests call.
 
 use crate::pb::gatehousetest as pb;
 use std::sync::Arc;
@@ -10,29 +10,30 @@ use tonic::{Request, Response, Status, Streaming};
 pub(super) use pb::Item;
 pub(super) use pb::probe_client::ProbeClient;
 
-/// What the server saw; clones share it.
+/// A gRPC service for tests. It counts how many of its RPC handlers have started, finished and been cancelled. Clones
+/// share the counters.
 #[derive(Clone, Default)]
-pub(super) struct Probe(Arc<Counts>);
+pub(super) struct CallCountingTestService(Arc<RpcHandlerCounts>);
 
 #[derive(Default)]
-struct Counts {
+struct RpcHandlerCounts {
     started: AtomicU64,
     finished: AtomicU64,
     abandoned: AtomicU64,
 }
 
-impl Probe {
-    /// Echo and Exchange calls whose handler began.
+impl CallCountingTestService {
+    /// Returns the number of handlers that have started.
     pub(super) fn started(&self) -> u64 {
         self.0.started.load(Relaxed)
     }
 
-    /// Those that ran to their end.
+    /// Returns the number of handlers that ran to completion.
     pub(super) fn finished(&self) -> u64 {
         self.0.finished.load(Relaxed)
     }
 
-    /// Those dropped before.
+    /// Returns the number of handlers that were dropped before completion.
     pub(super) fn abandoned(&self) -> u64 {
         self.0.abandoned.load(Relaxed)
     }
@@ -44,28 +45,29 @@ impl Probe {
             .layer(axum::middleware::from_fn(crate::platform::deadline))
     }
 
-    fn begin(&self) -> Running {
+    fn begin(&self) -> RpcHandlerGuard {
         self.0.started.fetch_add(1, Relaxed);
-        Running {
+        RpcHandlerGuard {
             counts: self.0.clone(),
             finished: false,
         }
     }
 }
 
-/// Notices when a handler is dropped half-way.
-struct Running {
-    counts: Arc<Counts>,
+/// Guard held by a running RPC handler. When dropped, it counts the handler as finished, or as abandoned if the handler
+/// was cancelled.
+struct RpcHandlerGuard {
+    counts: Arc<RpcHandlerCounts>,
     finished: bool,
 }
 
-impl Running {
+impl RpcHandlerGuard {
     fn finish(mut self) {
         self.finished = true;
     }
 }
 
-impl Drop for Running {
+impl Drop for RpcHandlerGuard {
     fn drop(&mut self) {
         let count = if self.finished {
             &self.counts.finished
@@ -77,7 +79,7 @@ impl Drop for Running {
 }
 
 #[tonic::async_trait]
-impl pb::probe_server::Probe for Probe {
+impl pb::probe_server::Probe for CallCountingTestService {
     async fn echo(&self, request: Request<Item>) -> Result<Response<Item>, Status> {
         let running = self.begin();
         let item = request.into_inner();
@@ -135,7 +137,7 @@ impl pb::probe_server::Probe for Probe {
     }
 }
 
-/// A request numbered `number` that the server thinks about for `delay_ms`.
+/// Builds a test request with the given `number`. The server waits `delay_ms` milliseconds before it responds.
 pub(super) fn item(number: u64, delay_ms: u64) -> Item {
     Item {
         number,

@@ -1,4 +1,4 @@
-//! Where a test's story is told: a simulation of its own.
+//! Runs the body of a test in its own simulation.
 
 use madsim::Config;
 use madsim::runtime::Runtime;
@@ -6,43 +6,47 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Virtual time after which a story counts as hanging.
+/// Virtual time after which a test counts as hung.
 const TIME_LIMIT: Duration = Duration::from_secs(3_600);
 
-/// A story without its type. The runtime, its tasks and threads would otherwise be compiled once for each test.
-type Story = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// The future of a test, as a boxed trait object. If each test had its own future type, the generic code of the
+/// simulated runtime would be compiled once per test.
+type TestFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Runs `story` in a simulation of its own: a fresh thread, since a thread's earlier seed would leave traces. With
-/// `machine`, a name and an address, the story is told there; the main machine has no address.
+/// Runs `test` in a new simulation and returns its result. Each simulation runs on a fresh thread, because an earlier
+/// simulation leaves thread-local state behind.
+///
+/// If `machine` is given, the test runs on a simulated node with that name and IP address. Otherwise it runs on the
+/// simulator's main node, which has no address.
 pub(crate) fn simulate<T, Fut>(
     seed: u64,
     config: Config,
     machine: Option<(&str, &str)>,
-    story: impl FnOnce() -> Fut + Send + 'static,
+    test: impl FnOnce() -> Fut + Send + 'static,
 ) -> T
 where
     T: Send + 'static,
     Fut: Future<Output = T> + Send + 'static,
 {
-    let told = Arc::new(Mutex::new(None));
-    let teller = Arc::clone(&told);
-    let story = move || -> Story {
-        let story = story();
+    let slot = Arc::new(Mutex::new(None));
+    let slot_for_test = Arc::clone(&slot);
+    let test = move || -> TestFuture {
+        let test = test();
         Box::pin(async move {
-            let result = story.await;
-            *teller.lock().unwrap() = Some(result);
+            let result = test.await;
+            *slot_for_test.lock().unwrap() = Some(result);
         })
     };
-    tell(seed, config, machine, Box::new(story));
-    let result = told.lock().unwrap().take();
-    result.expect("a story that ended has told its result")
+    run_on_new_thread(seed, config, machine, Box::new(test));
+    let result = slot.lock().unwrap().take();
+    result.expect("a finished test has stored its result")
 }
 
-fn tell(
+fn run_on_new_thread(
     seed: u64,
     config: Config,
     machine: Option<(&str, &str)>,
-    story: Box<dyn FnOnce() -> Story + Send>,
+    test: Box<dyn FnOnce() -> TestFuture + Send>,
 ) {
     let machine = machine.map(|(name, ip)| (name.to_owned(), ip.parse().unwrap()));
     let simulation = std::thread::spawn(move || {
@@ -50,9 +54,9 @@ fn tell(
         runtime.set_time_limit(TIME_LIMIT);
         if let Some((name, ip)) = machine {
             let machine = runtime.create_node().name(name).ip(ip).build();
-            runtime.block_on(async move { machine.spawn(story()).await.unwrap() });
+            runtime.block_on(async move { machine.spawn(test()).await.unwrap() });
         } else {
-            runtime.block_on(async move { story().await });
+            runtime.block_on(async move { test().await });
         }
     });
     if let Err(panic) = simulation.join() {

@@ -1,24 +1,24 @@
-//! What time it is, for everyone who asks.
+//! The clock from which the server reads monotonic and wall-clock time.
 
 use std::time::{Duration, Instant, SystemTime};
 
 #[cfg(simulated)]
 use super::SimClock;
 
-/// A time of day as RFC 3339 has it; `nanos` are those since 1970.
+/// Formats `nanos`, a time in nanoseconds since the Unix epoch, as RFC 3339.
 pub fn rfc3339(nanos: i64) -> String {
     let since = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
     humantime::format_rfc3339_nanos(SystemTime::UNIX_EPOCH + since).to_string()
 }
 
-/// One member's clock, from its start on; clones agree.
+/// The clock of one member, created when the member starts. Clones show the same time.
 #[derive(Clone, Debug)]
 pub struct Clock {
-    start: Start,
+    start: ClockSource,
 }
 
 #[derive(Clone, Debug)]
-enum Start {
+enum ClockSource {
     System(Instant),
     #[cfg(simulated)]
     Simulated {
@@ -28,38 +28,42 @@ enum Start {
 }
 
 impl Clock {
-    /// The machine's clock; in a simulation, exact virtual time. The member starts now.
+    /// Returns a clock that reads the operating system's time. In a simulation, it reads the virtual time instead,
+    /// without any offset or drift. The monotonic time of the returned clock starts at zero.
     pub fn system() -> Clock {
         Clock {
-            start: Start::System(Instant::now()),
+            start: ClockSource::System(Instant::now()),
         }
     }
 
-    /// A member's own clock, wrong as its handle says. The member starts now; the handle survives restarts.
+    /// Returns the clock that a simulated member uses from one start until it stops. The returned clock takes its
+    /// offset and drift from `clock`, and its monotonic time starts at zero. The simulation keeps `clock` when the
+    /// member restarts.
     #[cfg(simulated)]
     pub fn simulated(clock: SimClock) -> Clock {
         let start = clock.elapsed();
         Clock {
-            start: Start::Simulated { clock, start },
+            start: ClockSource::Simulated { clock, start },
         }
     }
 
-    /// Time since the member started. Never goes back.
+    /// Returns the monotonic time since the member started.
     pub fn mono(&self) -> Duration {
         match &self.start {
-            Start::System(start) => start.elapsed(),
+            ClockSource::System(start) => start.elapsed(),
             #[cfg(simulated)]
-            Start::Simulated { clock, start } => clock.elapsed().saturating_sub(*start),
+            ClockSource::Simulated { clock, start } => clock.elapsed().saturating_sub(*start),
         }
     }
 
-    /// The time of day in whole seconds since 1970, 0 before.
+    /// Returns the wall-clock time in whole seconds since the Unix epoch, or 0 if the clock is set before 1970.
     pub fn unix_seconds(&self) -> u64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| since.as_secs())
     }
 
-    /// The time of day in nanoseconds since 1970, 0 before and for ever the same after 2262.
+    /// Returns the wall-clock time in nanoseconds since the Unix epoch. The result is 0 if the clock is set before
+    /// 1970, and saturates in the year 2262.
     pub fn unix_nanos(&self) -> i64 {
         let since = self.wall().duration_since(SystemTime::UNIX_EPOCH);
         since.map_or(0, |since| {
@@ -67,12 +71,13 @@ impl Clock {
         })
     }
 
-    /// The time of day, which may jump either way: for what leaves the process (tokens, certificates), never for measuring.
+    /// Returns the wall-clock time, which may jump in either direction. Use it for timestamps that leave the process
+    /// (tokens, certificates), never to measure durations.
     pub fn wall(&self) -> SystemTime {
         match &self.start {
-            Start::System(_) => SystemTime::now(),
+            ClockSource::System(_) => SystemTime::now(),
             #[cfg(simulated)]
-            Start::Simulated { clock, .. } => clock.wall(),
+            ClockSource::Simulated { clock, .. } => clock.wall(),
         }
     }
 }

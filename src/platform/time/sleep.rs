@@ -1,36 +1,38 @@
-//! A sleep that is polled often.
+//! A sleep future that is cheap to poll repeatedly.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Tokio's sleep with one timer for its deadline. The simulated one starts another timer each time it is polled, and connections
-/// and the event loop poll theirs with every message.
-pub(crate) struct Sleep {
+/// A wrapper for tokio's `sleep` that registers only one timer, however often it is polled before its deadline. The
+/// `sleep` of the simulated tokio registers a new timer on every poll. That is costly, because connections and the
+/// event loop poll their sleeps each time they handle a message.
+pub(crate) struct SingleTimerSleep {
     inner: Pin<Box<tokio::time::Sleep>>,
-    /// The task that a simulated timer will wake at the deadline.
+    /// The waker of the task that is waiting for this sleep, if a simulated timer has already been registered for that
+    /// waker.
     waiting: Option<Waker>,
 }
 
-impl Sleep {
-    /// Ends after `duration`.
-    pub(crate) fn new(duration: Duration) -> Sleep {
+impl SingleTimerSleep {
+    /// Creates a sleep that completes after `duration`.
+    pub(crate) fn new(duration: Duration) -> SingleTimerSleep {
         let inner = Box::pin(tokio::time::sleep(duration));
-        Sleep {
+        SingleTimerSleep {
             inner,
             waiting: None,
         }
     }
 
-    /// Ends at `deadline` instead.
+    /// Moves the completion time to `deadline`.
     pub(crate) fn reset(&mut self, deadline: Instant) {
         self.waiting = None;
         self.inner.as_mut().reset(deadline);
     }
 }
 
-impl Future for Sleep {
+impl Future for SingleTimerSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {

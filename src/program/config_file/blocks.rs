@@ -1,15 +1,17 @@
-//! Keys that stand below another one, and the flags that they are.
+//! Nested blocks of the configuration file, and the flags that their keys map to.
 
-/// A key with others below it.
-pub(super) struct Block {
+/// A top-level key of the configuration file that contains nested keys, such as `peer-transport-security`.
+pub(super) struct NestedConfigBlock {
     key: &'static str,
-    /// Each key below it, with its flag.
+    /// The keys that may appear inside this block of the configuration file. Each element is a pair of a YAML key and
+    /// the name of the flag that the key sets.
     flags: &'static [(&'static str, &'static str)],
 }
 
-/// What another block has as well is looked for in the first one.
-const BLOCKS: [Block; 4] = [
-    Block {
+/// All blocks of the configuration file that contain nested keys, such as `peer-transport-security`. Some flags can be
+/// set in two blocks. For such a flag, error messages name the block that comes first in this list.
+const BLOCKS: [NestedConfigBlock; 4] = [
+    NestedConfigBlock {
         key: "peer-transport-security",
         flags: &[
             ("cert-file", "peer-cert-file"),
@@ -29,7 +31,7 @@ const BLOCKS: [Block; 4] = [
             ),
         ],
     },
-    Block {
+    NestedConfigBlock {
         key: "client-transport-security",
         flags: &[
             ("cert-file", "cert-file"),
@@ -41,7 +43,7 @@ const BLOCKS: [Block; 4] = [
             ("auto-tls", "auto-tls"),
             ("ca-file", "ca-file"),
             ("crl-file", "client-crl-file"),
-            // Etcd has no flags for these two.
+            // etcd has no flags for these two keys.
             ("allowed-cn", "client-cert-allowed-hostname"),
             ("allowed-hostname", "client-cert-allowed-hostname"),
             (
@@ -50,14 +52,14 @@ const BLOCKS: [Block; 4] = [
             ),
         ],
     },
-    Block {
+    NestedConfigBlock {
         key: "socket-options",
         flags: &[
             ("reuse-port", "socket-reuse-port"),
             ("reuse-address", "socket-reuse-address"),
         ],
     },
-    Block {
+    NestedConfigBlock {
         key: "discovery-config",
         flags: &[
             ("endpoints", "discovery-endpoints"),
@@ -66,22 +68,26 @@ const BLOCKS: [Block; 4] = [
     },
 ];
 
-/// The block that begins with `key`.
-pub(super) fn find(key: &str) -> Option<&'static Block> {
+/// Returns the block with the top-level key `key`.
+pub(super) fn find(key: &str) -> Option<&'static NestedConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
-/// The block below which the flag `name` must stand, as etcd reads it nowhere else.
-pub(super) fn home(name: &str) -> Option<&'static str> {
-    let has_it = |block: &&Block| block.flags.iter().any(|(_, flag)| *flag == name);
-    BLOCKS.iter().find(has_it).map(|block| block.key)
+/// Returns the name of the YAML block, such as `peer-transport-security`, inside which the flag `name` must be set in a
+/// configuration file. Returns `None` if the flag belongs at the top level of the file. etcd does not read a flag from
+/// the top level if the flag belongs in a block.
+pub(super) fn containing_block(name: &str) -> Option<&'static str> {
+    let contains_flag =
+        |block: &&NestedConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
+    BLOCKS.iter().find(contains_flag).map(|block| block.key)
 }
 
-impl Block {
-    /// The flag that `key` is here; guides also give the flag's own name.
+impl NestedConfigBlock {
+    /// Returns the name of the flag that the YAML `key` sets when it appears inside this block. The full name of the
+    /// flag is also accepted as `key`, because some etcd guides use that form.
     pub(super) fn flag(&self, key: &str) -> Option<&'static str> {
-        let is_meant = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
-        let known = self.flags.iter().find(is_meant);
+        let is_match = |(known, flag): &&(&str, &str)| *known == key || *flag == key;
+        let known = self.flags.iter().find(is_match);
         known.map(|(_, flag)| *flag)
     }
 }

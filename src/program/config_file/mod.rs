@@ -1,4 +1,4 @@
-//! `--config-file`: etcd's YAML, whose keys are the names of flags. Certificates have blocks of their own.
+//! Reads `--config-file`, etcd's YAML configuration. Its keys are flag names, and TLS settings are in nested blocks.
 
 mod blocks;
 #[cfg(test)]
@@ -6,76 +6,80 @@ mod tests;
 mod text;
 mod yaml;
 
-use crate::args::given::{Given, Source};
-use crate::args::table::{self, Flag, Value};
+use crate::args::input::{FlagValueSource, GivenFlagValue};
+use crate::args::table::{self, FlagDefinition, FlagValueType};
 use std::path::Path;
-use yaml::{Content, Entry, Place};
+use yaml::{YamlEntry, YamlLocation, YamlValue};
 
-/// What the file at `path` says.
+/// Reads the flag values from the configuration file at `path`.
 ///
 /// # Errors
-/// What is wrong, with line and column where there are some.
-pub(crate) fn read(path: &Path) -> Result<Vec<Given>, String> {
+/// Returns a message that describes the problem, with line and column if they are known.
+pub(crate) fn read(path: &Path) -> Result<Vec<GivenFlagValue>, String> {
     let text = text::read(path)?;
-    let file = File(path.display().to_string().escape_debug().to_string());
-    let entries = yaml::entries(&text).map_err(|(place, reason)| file.error(place, &reason))?;
+    let file = ConfigFilePath(path.display().to_string().escape_debug().to_string());
+    let entries =
+        yaml::entries(&text).map_err(|(location, reason)| file.error(location, &reason))?;
     let mut given = Vec::new();
     for entry in &entries {
-        match (&entry.content, blocks::find(&entry.key)) {
-            (Content::Nothing, Some(_)) => {}
-            (Content::Entries(inner), Some(block)) => {
+        match (&entry.value, blocks::find(&entry.key)) {
+            (YamlValue::Null, Some(_)) => {}
+            (YamlValue::Mapping(inner), Some(block)) => {
                 for entry in inner {
-                    given.extend(file.given(entry, block.flag(&entry.key))?);
+                    given.extend(file.flag_input(entry, block.flag(&entry.key))?);
                 }
             }
             (_, Some(_)) => {
-                let reason = format!("keys must stand below '{}'", entry.key);
-                return Err(file.error(entry.place, &reason));
+                let reason = format!("'{}' must contain nested keys", entry.key);
+                return Err(file.error(entry.location, &reason));
             }
-            (_, None) => given.extend(file.given(entry, file.flag(entry)?)?),
+            (_, None) => given.extend(file.flag_input(entry, file.top_level_flag(entry)?)?),
         }
     }
-    given.extend(advertised(&given));
+    given.extend(default_advertise_urls(&given));
     Ok(given)
 }
 
-/// Where clients are told to connect if the file does not say so: etcd asks for that on the command line alone.
-fn advertised(given: &[Given]) -> Option<Given> {
+/// Returns a default value for `advertise-client-urls` if the configuration file sets `listen-client-urls` but does not
+/// set `advertise-client-urls`. Returns `None` otherwise. This follows etcd, which accepts that combination in a
+/// configuration file although it rejects it on the command line.
+fn default_advertise_urls(given: &[GivenFlagValue]) -> Option<GivenFlagValue> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
-    let (listened, name) = (find("listen-client-urls")?, "advertise-client-urls");
+    let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
     if find(name).is_some() {
         return None;
     }
-    Some(Given {
+    Some(GivenFlagValue {
         flag: table::find(name)?,
         name: name.to_owned(),
         value: "http://localhost:2379".into(),
-        source: listened.source.clone(),
+        source: listen_urls.source.clone(),
     })
 }
 
-/// What errors name.
-struct File(String);
+/// Path of the configuration file, escaped for use in error messages.
+struct ConfigFilePath(String);
 
-impl File {
-    fn error(&self, place: Place, reason: &str) -> String {
-        format!("{reason} ({})", self.source(place))
+impl ConfigFilePath {
+    fn error(&self, location: YamlLocation, reason: &str) -> String {
+        format!("{reason} ({})", self.source(location))
     }
 
-    fn source(&self, Place { line, column }: Place) -> Source {
+    fn source(&self, YamlLocation { line, column }: YamlLocation) -> FlagValueSource {
         let path = self.0.clone();
-        Source::File { path, line, column }
+        FlagValueSource::File { path, line, column }
     }
 
-    /// The flag that a key is which stands below no other.
-    fn flag<'e>(&self, entry: &'e Entry) -> Result<Option<&'e str>, String> {
-        if let Some(block) = blocks::home(&entry.key) {
-            let reason = format!("'{}' belongs below '{block}'", entry.key);
-            return Err(self.error(entry.place, &reason));
+    /// Returns the flag name for a top-level YAML key, or `None` if that flag is not allowed in a configuration file.
+    /// Fails for a key that must be nested in a block such as `peer-transport-security`.
+    fn top_level_flag<'e>(&self, entry: &'e YamlEntry) -> Result<Option<&'e str>, String> {
+        if let Some(block) = blocks::containing_block(&entry.key) {
+            let reason = format!("'{}' must be nested under '{block}'", entry.key);
+            return Err(self.error(entry.location, &reason));
         }
         Ok(match entry.key.as_str() {
             "config-file" | "version" => None,
-            // Etcd spells the key otherwise than the flag.
+            // etcd spells this key differently from its flag.
             "experimental-snapshot-catch-up-entries" => {
                 Some("experimental-snapshot-catchup-entries")
             }
@@ -83,38 +87,45 @@ impl File {
         })
     }
 
-    /// The value of `entry`, if it has one, for the flag `name`.
-    fn given(&self, entry: &Entry, name: Option<&str>) -> Result<Option<Given>, String> {
+    /// Converts the YAML key-value pair `entry` to a value for the flag `name`. Returns `None` if the YAML value is
+    /// empty or null.
+    fn flag_input(
+        &self,
+        entry: &YamlEntry,
+        name: Option<&str>,
+    ) -> Result<Option<GivenFlagValue>, String> {
         let key = entry.key.escape_debug();
         let Some((name, flag)) = name.and_then(|name| Some((name, table::find(name)?))) else {
-            return Err(self.error(entry.place, &format!("unknown key '{key}'")));
+            return Err(self.error(entry.location, &format!("unknown key '{key}'")));
         };
-        let value = match &entry.content {
-            Content::Nothing => return Ok(None),
-            Content::Text(text) => spelled(flag, text),
-            Content::Texts(texts) if matches!(flag.value, Value::List | Value::Urls) => {
+        let value = match &entry.value {
+            YamlValue::Null => return Ok(None),
+            YamlValue::Scalar(text) => to_flag_syntax(flag, text),
+            YamlValue::List(texts)
+                if matches!(flag.value, FlagValueType::List | FlagValueType::Urls) =>
+            {
                 texts.join(",")
             }
-            Content::Texts(_) | Content::Entries(_) => {
-                return Err(self.error(entry.content_place, &format!("'{key}' takes one value")));
+            YamlValue::List(_) | YamlValue::Mapping(_) => {
+                return Err(self.error(entry.value_location, &format!("'{key}' takes one value")));
             }
         };
-        Ok(Some(Given {
+        Ok(Some(GivenFlagValue {
             flag,
             name: name.to_owned(),
             value: value.into(),
-            source: self.source(entry.content_place),
+            source: self.source(entry.value_location),
         }))
     }
 }
 
-/// `text` as it would be typed.
-fn spelled(flag: &Flag, text: &str) -> String {
+/// Converts `text`, the value of `flag` in the YAML file, to the syntax that the same value has on the command line.
+fn to_flag_syntax(flag: &FlagDefinition, text: &str) -> String {
     match (flag.value, text.to_lowercase().as_str()) {
-        (Value::Switch, "yes" | "on") => "true".to_owned(),
-        (Value::Switch, "no" | "off") => "false".to_owned(),
-        // Go counts nanoseconds.
-        (Value::Time, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
+        (FlagValueType::Bool, "yes" | "on") => "true".to_owned(),
+        (FlagValueType::Bool, "no" | "off") => "false".to_owned(),
+        // As in Go, a duration without a unit is in nanoseconds.
+        (FlagValueType::Duration, number) if number.bytes().all(|byte| byte.is_ascii_digit()) => {
             format!("{number}ns")
         }
         _ => text.to_owned(),

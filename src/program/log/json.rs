@@ -1,4 +1,4 @@
-//! Log lines as objects, with the names that etcd's have, so that what reads the one reads the other.
+//! JSON log format with etcd's field names, so that tools for etcd's logs can read it.
 
 use serde_json::{Map, Value};
 use std::fmt;
@@ -9,10 +9,10 @@ use tracing_subscriber::fmt::time::FormatTime as _;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// `{"level":"info","ts":"…","caller":"…","msg":"…"}`, and what else there is to say.
-pub(super) struct Json;
+/// Formats a log event as `{"level":"info","ts":"…","caller":"…","msg":"…"}`, followed by its other fields.
+pub(super) struct JsonLogFormat;
 
-impl<S, N> FormatEvent<S, N> for Json
+impl<S, N> FormatEvent<S, N> for JsonLogFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -23,7 +23,7 @@ where
         mut line: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let mut fields = Fields(Map::new());
+        let mut fields = JsonFields(Map::new());
         event.record(&mut fields);
         let mut now = String::new();
         tracing_subscriber::fmt::time().format_time(&mut Writer::new(&mut now))?;
@@ -48,10 +48,10 @@ where
     }
 }
 
-/// What an event says.
-struct Fields(Map<String, Value>);
+/// Collects the fields of a log event as JSON values.
+struct JsonFields(Map<String, Value>);
 
-impl Visit for Fields {
+impl Visit for JsonFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.0
             .insert(field.name().to_owned(), format!("{value:?}").into());

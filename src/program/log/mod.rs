@@ -1,21 +1,22 @@
-//! The log: what this server says, in the form and at the places that flags ask for.
+//! Sets up logging with the levels, format and outputs that the flags select.
 
 mod json;
 mod outputs;
 
-use crate::args::log::{Log, LogFormat, LogLevel, SERVER};
-use json::Json;
-use outputs::Outputs;
+use crate::args::log::{LogFormat, LogLevel, LogSettings, SERVER_TARGET};
+use json::JsonLogFormat;
+use outputs::LogSinks;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{Layer as _, fmt};
 
-/// Begins to log. Libraries are held to warnings: some trace what passes through them, and that includes passwords.
+/// Installs the global logger. Third-party libraries may log only warnings and errors. At more verbose levels, some of
+/// them would log the data that they handle, including passwords.
 ///
 /// # Errors
-/// Which file cannot be written, and why.
-pub(super) fn start(log: &Log) -> Result<(), String> {
+/// Returns a message that names the log file that cannot be opened.
+pub(super) fn start(log: &LogSettings) -> Result<(), String> {
     let level = filter(log.level);
     let own = log
         .targets
@@ -23,14 +24,14 @@ pub(super) fn start(log: &Log) -> Result<(), String> {
         .map(|(target, level)| (*target, filter(*level)));
     let targets = Targets::new()
         .with_default(level.min(LevelFilter::WARN))
-        .with_target(SERVER, level)
+        .with_target(SERVER_TARGET, level)
         .with_targets(own);
     let lines = fmt::layer()
-        .with_writer(Outputs::open(&log.outputs)?)
+        .with_writer(LogSinks::open(&log.outputs)?)
         .with_ansi(false);
     let lines = match log.format {
         LogFormat::Console => lines.boxed(),
-        LogFormat::Json => lines.event_format(Json).boxed(),
+        LogFormat::Json => lines.event_format(JsonLogFormat).boxed(),
     };
     tracing_subscriber::registry()
         .with(lines)

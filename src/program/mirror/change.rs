@@ -1,62 +1,63 @@
-//! Changes of keys, and how many of them go into one transaction.
+//! Key changes to replicate, and their batching into transactions.
 
 use bytes::Bytes;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use pb::request_op::Request;
 use std::collections::BTreeSet;
 
-/// Keys and values in one transaction, bytes: a good part below what servers take by default, 1.5 MiB.
+/// Maximum total size of the keys and values in one transaction that the mirror writes, in bytes. It is well below 1.5
+/// MiB, the default limit on the size of a request.
 const BYTES_MAX: usize = 1 << 20;
 
-/// What becomes of one key.
+/// A put or delete of one key, to be applied to the destination.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Change {
+pub(super) enum KeyChange {
     Put(mvccpb::KeyValue),
     Delete(Bytes),
 }
 
-impl Change {
+impl KeyChange {
     pub(super) fn key(&self) -> &Bytes {
         match self {
-            Change::Put(kv) => &kv.key,
-            Change::Delete(key) => key,
+            KeyChange::Put(kv) => &kv.key,
+            KeyChange::Delete(key) => key,
         }
     }
 
-    /// The key as it is from now on, if it is there.
+    /// Returns the new key-value pair of a put, or `None` for a delete.
     pub(super) fn written(&self) -> Option<&mvccpb::KeyValue> {
         match self {
-            Change::Put(kv) => Some(kv),
-            Change::Delete(_) => None,
+            KeyChange::Put(kv) => Some(kv),
+            KeyChange::Delete(_) => None,
         }
     }
 
-    /// The lease that the key hangs on; 0 for none.
+    /// Returns the lease that the key is attached to, or 0 if there is none.
     pub(super) fn lease(&self) -> i64 {
         match self {
-            Change::Put(kv) => kv.lease,
-            Change::Delete(_) => 0,
+            KeyChange::Put(kv) => kv.lease,
+            KeyChange::Delete(_) => 0,
         }
     }
 
     fn bytes(&self) -> usize {
         let value = match self {
-            Change::Put(kv) => kv.value.len(),
-            Change::Delete(_) => 0,
+            KeyChange::Put(kv) => kv.value.len(),
+            KeyChange::Delete(_) => 0,
         };
         self.key().len() + value
     }
 
-    /// The same as a part of a transaction.
-    pub(super) fn operation(self) -> pb::RequestOp {
+    /// Converts the change to an operation of a transaction.
+    pub(super) fn into_request_op(self) -> pb::RequestOp {
         let request = match self {
-            Change::Put(kv) => Request::RequestPut(pb::PutRequest {
+            KeyChange::Put(kv) => Request::RequestPut(pb::PutRequest {
                 key: kv.key,
                 value: kv.value,
                 lease: kv.lease,
                 ..Default::default()
             }),
-            Change::Delete(key) => Request::RequestDeleteRange(pb::DeleteRangeRequest {
+            KeyChange::Delete(key) => Request::RequestDeleteRange(pb::DeleteRangeRequest {
                 key,
                 ..Default::default()
             }),
@@ -67,18 +68,20 @@ impl Change {
     }
 }
 
-/// What goes into the next transaction, which can change a key once only.
-pub(super) struct Batch {
-    changes: Vec<Change>,
+/// The key changes that the mirror collects for its next transaction on the destination cluster. A batch holds at most
+/// one change per key, because a transaction may change each key only once.
+pub(super) struct KeyChangeBatch {
+    changes: Vec<KeyChange>,
     keys: BTreeSet<Bytes>,
     bytes: usize,
     changes_max: usize,
 }
 
-impl Batch {
-    /// `max_txn_ops` counts the position, too.
-    pub(super) fn new(max_txn_ops: usize) -> Batch {
-        Batch {
+impl KeyChangeBatch {
+    /// Creates an empty batch for a transaction that may have at most `max_txn_ops` operations. The batch accepts one
+    /// change fewer than that, because one operation is needed to update the key that stores the mirror's progress.
+    pub(super) fn new(max_txn_ops: usize) -> KeyChangeBatch {
+        KeyChangeBatch {
             changes: Vec::new(),
             keys: BTreeSet::new(),
             bytes: 0,
@@ -86,21 +89,22 @@ impl Batch {
         }
     }
 
-    /// Whether `changes` fit in, all of them. One alone always does: what the source has taken, the target may take as well.
-    pub(super) fn has_room(&self, changes: &[Change]) -> bool {
-        let bytes: usize = changes.iter().map(Change::bytes).sum();
-        let many = self.changes.len() + changes.len();
-        let fit = many <= self.changes_max && self.bytes + bytes <= BYTES_MAX;
+    /// Returns whether all of `changes` fit into the batch. As an exception, a single change of any size fits into an
+    /// empty batch. The source cluster has accepted that change, so the destination cluster may well accept it too.
+    pub(super) fn has_room(&self, changes: &[KeyChange]) -> bool {
+        let bytes: usize = changes.iter().map(KeyChange::bytes).sum();
+        let count = self.changes.len() + changes.len();
+        let fit = count <= self.changes_max && self.bytes + bytes <= BYTES_MAX;
         let new = changes
             .iter()
             .all(|change| !self.keys.contains(change.key()));
-        many == 1 || (fit && new)
+        count == 1 || (fit && new)
     }
 
-    pub(super) fn add(&mut self, changes: Vec<Change>) {
+    pub(super) fn add(&mut self, changes: Vec<KeyChange>) {
         self.keys
             .extend(changes.iter().map(|change| change.key().clone()));
-        self.bytes += changes.iter().map(Change::bytes).sum::<usize>();
+        self.bytes += changes.iter().map(KeyChange::bytes).sum::<usize>();
         self.changes.extend(changes);
     }
 
@@ -108,8 +112,8 @@ impl Batch {
         self.changes.is_empty()
     }
 
-    /// Empties it.
-    pub(super) fn take(&mut self) -> Vec<Change> {
+    /// Removes and returns all changes of the batch.
+    pub(super) fn take(&mut self) -> Vec<KeyChange> {
         self.keys.clear();
         self.bytes = 0;
         std::mem::take(&mut self.changes)
@@ -120,12 +124,12 @@ impl Batch {
 mod tests {
     use super::*;
 
-    fn delete(key: &'static str) -> Change {
-        Change::Delete(key.into())
+    fn delete(key: &'static str) -> KeyChange {
+        KeyChange::Delete(key.into())
     }
 
-    fn put(value: usize) -> Change {
-        Change::Put(mvccpb::KeyValue {
+    fn put(value: usize) -> KeyChange {
+        KeyChange::Put(mvccpb::KeyValue {
             key: "large".into(),
             value: vec![0; value].into(),
             ..Default::default()
@@ -133,9 +137,12 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_small_and_changes_a_key_once() {
-        let mut batch = Batch::new(3);
-        assert!(batch.has_room(&[put(2 * BYTES_MAX)]), "alone it has to do");
+    fn mirror_batch_rejects_duplicate_keys_and_changes_beyond_its_limits() {
+        let mut batch = KeyChangeBatch::new(3);
+        assert!(
+            batch.has_room(&[put(2 * BYTES_MAX)]),
+            "an oversized change fits into an empty batch"
+        );
         batch.add(vec![delete("a")]);
         assert!(batch.has_room(&[delete("b")]));
         assert!(!batch.has_room(&[delete("a")]));

@@ -1,102 +1,120 @@
-//! Leases of copied keys. A key hangs on a lease of the same id in the target, and the copy renews that for as long as the key hangs on it
-//! in the source. After the switch, clients go on renewing theirs; what nobody renews ends by itself, as it would have in the source.
+//! Leases of mirrored keys. Each key is attached to a lease with the same id in the destination. The mirror renews that
+//! lease for as long as the key is attached to it in the source. After clients have switched over to the destination,
+//! they renew their own leases, and the remaining leases expire as they would have in the source.
 
-use super::change::Change;
-use super::remote::Remote;
-use super::trouble::Trouble;
+use super::change::KeyChange;
+use super::error::MirrorError;
+use super::remote::ClusterClient;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Time to live of a lease that has ended in the source before its key was copied: the key's end is on its way.
-const ENDED_TTL: i64 = 60;
+/// TTL in seconds that the mirror gives to a lease in the destination cluster if the lease no longer exists in the
+/// source cluster. The exact value matters little. The source has deleted the lease's keys, and the mirror will soon
+/// copy those deletions.
+const FALLBACK_TTL: i64 = 60;
 
-/// A lease is renewed as often in its time to live.
-const RENEWALS: u32 = 3;
+/// Number of times that the mirror renews a lease during one TTL period of that lease.
+const RENEWALS_PER_TTL: u32 = 3;
 
-/// The leases that this copy keeps.
+/// The leases that the mirror keeps alive in the destination cluster, together with the keys that are attached to each
+/// lease.
 #[derive(Default)]
-pub(super) struct Leases {
-    /// Which lease a key hangs on.
+pub(super) struct MirroredLeases {
+    /// Lease id of each key that has a lease.
     keys: BTreeMap<Bytes, i64>,
-    kept: BTreeMap<i64, Lease>,
-    /// Whether every key that hangs on one is known.
+    by_id: BTreeMap<i64, MirroredLease>,
+    /// Whether the map `keys` is complete, that is, whether it lists every mirrored key that has a lease. This is false
+    /// until the mirror has scanned all keys of the source cluster.
     pub(super) complete: bool,
 }
 
 #[derive(Default)]
-struct Lease {
+struct MirroredLease {
     keys: BTreeSet<Bytes>,
-    /// When it is renewed next; `None` if it is not known whether the target has it.
+    /// Time at which the mirror must next renew the lease. It is `None` if the mirror does not know that the lease
+    /// exists in the destination cluster.
     due: Option<Instant>,
 }
 
-fn due(ttl: i64) -> Option<Instant> {
+fn next_renewal(ttl: i64) -> Option<Instant> {
     let ttl = Duration::from_secs(ttl.unsigned_abs());
-    Some(Instant::now() + ttl / RENEWALS)
+    Some(Instant::now() + ttl / RENEWALS_PER_TTL)
 }
 
-impl Leases {
-    /// Notes what a key hangs on from now on; 0 for nothing.
-    pub(super) fn hangs(&mut self, key: &Bytes, id: i64) {
+impl MirroredLeases {
+    /// Records that `key` is attached to lease `id`, or to no lease if `id` is 0.
+    pub(super) fn attach(&mut self, key: &Bytes, id: i64) {
         let before = match id {
             0 => self.keys.remove(key),
             _ => self.keys.insert(key.clone(), id),
         };
         if let Some(before) = before.filter(|before| *before != id)
-            && let Some(lease) = self.kept.get_mut(&before)
+            && let Some(lease) = self.by_id.get_mut(&before)
         {
             lease.keys.remove(key);
             if lease.keys.is_empty() {
-                self.kept.remove(&before);
+                self.by_id.remove(&before);
             }
         }
         if id != 0 {
-            let lease = self.kept.entry(id).or_default();
+            let lease = self.by_id.entry(id).or_default();
             lease.keys.insert(key.clone());
         }
     }
 
-    /// Gives the target the leases that `changes` need.
+    /// Grants every lease that a key in `changes` is attached to. The leases are granted in the destination cluster
+    /// `to`, with the TTL that they have in the source cluster `from`.
     pub(super) async fn grant(
         &mut self,
-        from: &Remote,
-        to: &Remote,
-        changes: &[Change],
-    ) -> Result<(), Trouble> {
-        let ids: BTreeSet<i64> = changes.iter().map(Change::lease).collect();
+        from: &ClusterClient,
+        to: &ClusterClient,
+        changes: &[KeyChange],
+    ) -> Result<(), MirrorError> {
+        let ids: BTreeSet<i64> = changes.iter().map(KeyChange::lease).collect();
         for id in ids.into_iter().filter(|id| *id != 0) {
-            if self.kept.get(&id).is_some_and(|lease| lease.due.is_some()) {
+            if self.by_id.get(&id).is_some_and(|lease| lease.due.is_some()) {
                 continue;
             }
-            let ttl = from.granted(id).await?.unwrap_or(ENDED_TTL);
+            let ttl = from.granted_ttl(id).await?.unwrap_or(FALLBACK_TTL);
             let new = to.grant(id, ttl).await?;
-            // Nobody knows how much time one has left that was there.
-            let due = if new { due(ttl) } else { Some(Instant::now()) };
-            self.kept.entry(id).or_default().due = due;
+            // The remaining TTL of an existing lease is unknown, so it is renewed immediately.
+            let due = if new {
+                next_renewal(ttl)
+            } else {
+                Some(Instant::now())
+            };
+            self.by_id.entry(id).or_default().due = due;
         }
         Ok(())
     }
 
-    /// Renews what is due, or everything. Gives the keys of leases that have ended in the target, and forgets these.
-    pub(super) async fn renew(&mut self, to: &Remote, all: bool) -> Result<Vec<Bytes>, Trouble> {
-        // One that was granted for a change which never came.
-        self.kept.retain(|_, lease| !lease.keys.is_empty());
+    /// Renews the leases in the destination cluster `to` that are due for renewal. If `all` is set, renews every lease.
+    ///
+    /// A lease may turn out to have expired in the destination already. Such a lease is recorded as missing there.
+    /// Returns the keys that were attached to the expired leases.
+    pub(super) async fn renew(
+        &mut self,
+        to: &ClusterClient,
+        all: bool,
+    ) -> Result<Vec<Bytes>, MirrorError> {
+        // Drop leases that were granted for a change that was never applied.
+        self.by_id.retain(|_, lease| !lease.keys.is_empty());
         let now = Instant::now();
-        let is_due = |lease: &Lease| all || lease.due.is_none_or(|due| due <= now);
-        let ids = self.kept.iter().filter(|(_, lease)| is_due(lease));
+        let is_due = |lease: &MirroredLease| all || lease.due.is_none_or(|due| due <= now);
+        let ids = self.by_id.iter().filter(|(_, lease)| is_due(lease));
         let ids: Vec<i64> = ids.map(|(id, _)| *id).collect();
         if ids.is_empty() {
             return Ok(Vec::new());
         }
         let mut ended = Vec::new();
         for (id, ttl) in to.renew(ids).await? {
-            let Some(lease) = self.kept.get_mut(&id) else {
+            let Some(lease) = self.by_id.get_mut(&id) else {
                 continue;
             };
             if ttl > 0 {
-                lease.due = due(ttl);
+                lease.due = next_renewal(ttl);
             } else {
                 lease.due = None;
                 ended.extend(lease.keys.iter().cloned());
@@ -111,17 +129,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_kept_for_as_long_as_a_key_hangs_on_it() {
-        let mut leases = Leases::default();
+    fn mirror_tracks_a_lease_only_while_a_key_is_attached_to_it() {
+        let mut leases = MirroredLeases::default();
         let (a, b) = (Bytes::from("a"), Bytes::from("b"));
-        leases.hangs(&a, 7);
-        leases.hangs(&b, 7);
-        leases.hangs(&a, 8);
-        assert_eq!(leases.kept.keys().collect::<Vec<_>>(), [&7, &8]);
-        leases.hangs(&b, 0);
-        leases.hangs(&b, 0);
-        assert_eq!(leases.kept.keys().collect::<Vec<_>>(), [&8]);
-        leases.hangs(&a, 8);
-        assert_eq!(leases.kept[&8].keys, BTreeSet::from([a]));
+        leases.attach(&a, 7);
+        leases.attach(&b, 7);
+        leases.attach(&a, 8);
+        assert_eq!(leases.by_id.keys().collect::<Vec<_>>(), [&7, &8]);
+        leases.attach(&b, 0);
+        leases.attach(&b, 0);
+        assert_eq!(leases.by_id.keys().collect::<Vec<_>>(), [&8]);
+        leases.attach(&a, 8);
+        assert_eq!(leases.by_id[&8].keys, BTreeSet::from([a]));
     }
 }

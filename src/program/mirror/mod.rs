@@ -1,9 +1,12 @@
-//! `gatehouse mirror`: one cluster's keys in another one, and every change after them.
+//! `gatehouse mirror`: copies the keys of one cluster to another and then replicates every change.
 //!
-//! An attempt ([`session`]) compares all keys or goes on from the position that the target holds, and follows a watch of the source from
-//! there. It ends at the first trouble. Nothing that an attempt knows is needed by the next one, which may be another process's.
+//! The mirror runs in attempts ([`session`]). An attempt starts by comparing all keys, or by resuming from the position
+//! (the last copied source revision) that is stored in the destination. It then follows a watch on the source until the
+//! first error. The next attempt needs no state from the previous one, so it may run in another process.
 
 mod change;
+mod destination;
+mod error;
 mod follow;
 mod leases;
 mod pages;
@@ -11,35 +14,35 @@ mod position;
 mod progress;
 mod remote;
 mod session;
-mod target;
-mod trouble;
 
-use super::answer::say;
 use super::error::ProgramError;
+use super::output::print_line;
 use super::signals;
-use crate::args::commands::mirror::{Mirror, MirrorArgs};
-use crate::args::usage::wrong;
-use leases::Leases;
-use progress::Progress;
-use remote::Remote;
-use session::Session;
+use crate::args::commands::mirror::{MirrorArgs, MirrorSettings};
+use crate::args::usage::usage_error;
+use destination::MirrorDestination;
+use error::MirrorError;
+use leases::MirroredLeases;
+use progress::ProgressReporter;
+use remote::ClusterClient;
+use session::MirrorSession;
 use std::time::Duration;
-use target::Target;
 use tokio::sync::watch;
 use tokio::time::sleep;
-use trouble::Trouble;
 
-/// Time between the first two attempts, which doubles with each that comes to nothing.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Initial backoff before the mirror retries after an error. It doubles after each attempt that makes no progress.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Most that it doubles.
-const DOUBLINGS_MAX: u32 = 6;
+/// Maximum number of times that the mirror doubles its delay between retries.
+const BACKOFF_DOUBLINGS_MAX: u32 = 6;
 
-/// Copies until it is told to stop, or cannot go on.
+/// Runs the mirror until it receives a stop signal or hits a permanent error.
 pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
-    let settings = args.settings().unwrap_or_else(|error| wrong(error).exit());
-    let remote = |reached, has_stream| {
-        Remote::new(reached, has_stream).unwrap_or_else(|error| wrong(error).exit())
+    let settings = args
+        .settings()
+        .unwrap_or_else(|error| usage_error(error).exit());
+    let remote = |connection, has_stream| {
+        ClusterClient::new(connection, has_stream).unwrap_or_else(|error| usage_error(error).exit())
     };
     let clusters = [remote(&settings.from, true), remote(&settings.to, false)];
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -49,57 +52,63 @@ pub(super) fn run(args: MirrorArgs) -> Result<(), ProgramError> {
     runtime.block_on(async {
         let (stop, mut stopped) = watch::channel(false);
         signals::listen(stop).map_err(ProgramError::Runtime)?;
-        let mut progress = Progress::new();
+        let mut progress = ProgressReporter::new();
         let copied = tokio::select! {
             biased;
             _ = stopped.changed() => Ok(()),
-            trouble = copy(&settings, clusters, &mut progress) => Err(trouble),
+            reason = run_with_retries(&settings, clusters, &mut progress) => Err(reason),
         };
-        progress.end();
+        progress.finish();
         copied.map_err(ProgramError::Mirror)?;
-        say(format_args!("stopped; {}", progress.line()))
+        print_line(format_args!("stopped; {}", progress.line()))
     })
 }
 
-/// One attempt after the other. Gives the reason why there is no use in another one.
-async fn copy(settings: &Mirror, clusters: [Remote; 2], progress: &mut Progress) -> String {
+/// Runs the mirror and retries with exponential backoff after each transient error. Returns the message of the first
+/// permanent error.
+async fn run_with_retries(
+    settings: &MirrorSettings,
+    clusters: [ClusterClient; 2],
+    progress: &mut ProgressReporter,
+) -> String {
     let [mut from, mut to] = clusters;
-    let mut leases = Leases::default();
+    let mut leases = MirroredLeases::default();
     let mut failures = 0;
     loop {
-        let ended = attempt(settings, [&mut from, &mut to], &mut leases, progress).await;
-        if progress.has_moved() {
+        let result = attempt(settings, [&mut from, &mut to], &mut leases, progress).await;
+        if progress.take_progressed() {
             failures = 0;
         }
-        match ended {
-            Err(Trouble::Lasting(reason)) => return reason,
-            // An old token, or a leader that has changed: the next attempt settles it.
-            Err(Trouble::Passing(reason)) if failures > 0 => progress.waits(reason),
+        match result {
+            Err(MirrorError::Permanent(reason)) => return reason,
+            // The first failure is not reported, because the next attempt usually fixes an expired token or a leader
+            // change.
+            Err(MirrorError::Transient(reason)) if failures > 0 => progress.report_retry(reason),
             _ => {}
         }
-        sleep(PAUSE * 2_u32.pow(failures.min(DOUBLINGS_MAX))).await;
+        sleep(INITIAL_BACKOFF * 2_u32.pow(failures.min(BACKOFF_DOUBLINGS_MAX))).await;
         failures += 1;
-        from.turn();
-        to.turn();
+        from.switch_member();
+        to.switch_member();
     }
 }
 
 async fn attempt(
-    settings: &Mirror,
-    [from, to]: [&mut Remote; 2],
-    leases: &mut Leases,
-    progress: &mut Progress,
-) -> Result<(), Trouble> {
-    from.open().await?;
-    to.open().await?;
+    settings: &MirrorSettings,
+    [from, to]: [&mut ClusterClient; 2],
+    leases: &mut MirroredLeases,
+    progress: &mut ProgressReporter,
+) -> Result<(), MirrorError> {
+    from.log_in().await?;
+    to.log_in().await?;
     let (from, to) = (&*from, &*to);
-    let (first, end) = position::range(&settings.prefix);
-    let mut session = Session {
+    let (first, end) = position::prefix_range(&settings.prefix);
+    let mut session = MirrorSession {
         from,
         to,
         settings,
         range: (first.into(), end.into()),
-        target: Target::open(to, &settings.position, &settings.prefix).await?,
+        target: MirrorDestination::open(to, &settings.position_key, &settings.prefix).await?,
         leases,
         progress,
     };

@@ -1,75 +1,83 @@
-//! Many keys, a page at a time.
+//! Paginated reads of a key range.
 
-use super::position::is_position;
-use super::remote::Remote;
-use super::trouble::Trouble;
+use super::error::MirrorError;
+use super::position::is_position_key;
+use super::remote::ClusterClient;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use std::collections::VecDeque;
 
-/// Keys of the first page.
-const FIRST: i64 = 256;
+/// Number of keys in the first page.
+const FIRST_PAGE_KEYS: i64 = 256;
 
-/// Keys of the largest page.
-const KEYS_MAX: i64 = 8192;
+/// Maximum number of keys in a page.
+const PAGE_KEYS_MAX: i64 = 8192;
 
-/// About how many bytes a page has.
+/// Target size of a page, in bytes.
 const PAGE_BYTES: i64 = 2 << 20;
 
-/// The keys of a range in their order.
-pub(super) struct Pages<'a> {
-    remote: &'a Remote,
-    /// The next page; `None` after the last one.
+/// Reads the keys of a range in order, one page at a time.
+pub(super) struct RangePager<'a> {
+    remote: &'a ClusterClient,
+    /// Request for the next page, or `None` after the last page.
     next: Option<pb::RangeRequest>,
     page: VecDeque<mvccpb::KeyValue>,
-    /// The copy's own position, which is passed over as are those of others.
-    except: &'a str,
+    /// The key under which this mirror saves its progress. The pager omits this key from its results. It also omits the
+    /// progress keys of other mirrors.
+    position_key: &'a str,
 }
 
-impl<'a> Pages<'a> {
-    /// Of the range that `first` asks for.
-    pub(super) fn new(remote: &'a Remote, first: pb::RangeRequest, except: &'a str) -> Pages<'a> {
-        let limit = FIRST;
-        Pages {
+impl<'a> RangePager<'a> {
+    /// Creates a pager that reads a key range page by page. `first` is the request for the first page, and it
+    /// determines the key range.
+    pub(super) fn new(
+        remote: &'a ClusterClient,
+        first: pb::RangeRequest,
+        position_key: &'a str,
+    ) -> RangePager<'a> {
+        let limit = FIRST_PAGE_KEYS;
+        RangePager {
             remote,
             next: Some(pb::RangeRequest { limit, ..first }),
             page: VecDeque::new(),
-            except,
+            position_key,
         }
     }
 
-    /// The next key, which [`Pages::pass`] takes away.
-    pub(super) async fn look(&mut self) -> Result<Option<&mvccpb::KeyValue>, Trouble> {
+    /// Returns the next key without consuming it, fetching a page if necessary. [`RangePager::advance`] consumes it.
+    pub(super) async fn peek(&mut self) -> Result<Option<&mvccpb::KeyValue>, MirrorError> {
         while self.page.is_empty() {
             let Some(request) = self.next.take() else {
                 return Ok(None);
             };
-            let answer = self.remote.range(request.clone()).await?;
-            if answer.more
-                && let Some(last) = answer.kvs.last()
+            let response = self.remote.range(request.clone()).await?;
+            if response.more
+                && let Some(last) = response.kvs.last()
             {
                 let mut key = last.key.to_vec();
                 key.push(0);
                 self.next = Some(pb::RangeRequest {
                     key: key.into(),
-                    limit: next_limit(request.limit, &answer.kvs),
+                    limit: next_limit(request.limit, &response.kvs),
                     ..request
                 });
             }
-            self.page = answer.kvs.into();
-            self.page.retain(|kv| !is_position(&kv.key, self.except));
+            self.page = response.kvs.into();
+            self.page
+                .retain(|kv| !is_position_key(&kv.key, self.position_key));
         }
         Ok(self.page.front())
     }
 
-    /// Takes away the key that was looked at.
-    pub(super) fn pass(&mut self) -> Option<mvccpb::KeyValue> {
+    /// Consumes and returns the key that was last peeked.
+    pub(super) fn advance(&mut self) -> Option<mvccpb::KeyValue> {
         self.page.pop_front()
     }
 }
 
-/// How many keys the page after `page` may have.
+/// Returns the maximum number of keys to request for the next page. `page` is the previous page, which was requested
+/// with `limit`. The limit is scaled up or down so that the next page has about `PAGE_BYTES` bytes.
 fn next_limit(limit: i64, page: &[mvccpb::KeyValue]) -> i64 {
     let bytes: usize = page.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
     let bytes = i64::try_from(bytes).unwrap_or(i64::MAX).max(1);
-    (limit.saturating_mul(PAGE_BYTES) / bytes).clamp(1, KEYS_MAX)
+    (limit.saturating_mul(PAGE_BYTES) / bytes).clamp(1, PAGE_KEYS_MAX)
 }

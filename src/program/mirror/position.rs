@@ -1,58 +1,70 @@
-//! How far a copy is. The target knows it: whatever transaction brings changes moves the position as well, and only if nobody has moved
-//! it meanwhile. So each change arrives once, however often connections break and programs are killed.
+//! The position of a mirror: the source revision up to which changes have been copied.
+//!
+//! The position is stored in the destination. Every transaction that applies changes also updates it, on condition that
+//! no other writer has updated it since. Each change is therefore applied exactly once, despite broken connections and
+//! killed processes.
 
-use crate::args::commands::mirror::POSITION;
+use crate::args::commands::mirror::POSITION_KEY_PREFIX;
 use gatehouse::pb::{etcdserverpb as pb, mvccpb};
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// How far a copy is.
+/// Replication progress of a mirror, as stored in the destination cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Position {
-    /// Id of the cluster that the keys are from.
+pub(super) struct MirrorPosition {
+    /// Id of the source cluster, from which the mirror copies.
     pub(super) cluster: u64,
-    /// Everything up to this revision of the source is there.
+    /// The revision of the source cluster up to which the mirror has copied all changes. If `unfinished` is set, the
+    /// copy up to this revision is only partly complete.
     pub(super) revision: i64,
-    /// Unless this is set: then the first copy, or a change too large for one transaction, has not come to its end.
+    /// Whether the mirror has written only part of a change to the destination cluster. Two kinds of change need
+    /// several transactions and so can be unfinished: the initial copy of all keys, and a very large revision of the
+    /// source cluster.
     pub(super) unfinished: bool,
-    /// [`marks`] of what the revision has written, 0 if that is not known. A source that was restored from a backup counts on from an
-    /// earlier revision, and passes this one with something else.
-    pub(super) marks: u64,
+    /// Hash of the keys that the source cluster wrote at `revision`, or 0 if the hash is unknown.
+    /// `revision_fingerprint` computes it.
+    ///
+    /// The mirror uses the hash to detect that the source was restored from a backup. Such a source can reach the same
+    /// revision number again, but with different writes.
+    pub(super) fingerprint: u64,
 }
 
-/// What tells the keys that one revision has written from others, in whatever order they come.
-pub(super) fn marks<'k>(written: impl IntoIterator<Item = &'k mvccpb::KeyValue>) -> u64 {
-    written.into_iter().fold(0, |marks, kv| {
+/// Computes a hash of the keys that were written in one revision. The hash does not depend on the order of the keys.
+pub(super) fn revision_fingerprint<'k>(
+    written: impl IntoIterator<Item = &'k mvccpb::KeyValue>,
+) -> u64 {
+    written.into_iter().fold(0, |hash, kv| {
         let numbers = [kv.create_revision, kv.version, kv.lease].map(i64::to_be_bytes);
-        marks ^ xxh3_64_with_seed(numbers.as_flattened(), xxh3_64(&kv.key))
+        hash ^ xxh3_64_with_seed(numbers.as_flattened(), xxh3_64(&kv.key))
     })
 }
 
-impl Position {
-    /// As the target stores it, for people to read.
-    pub(super) fn written(self, prefix: &str) -> String {
+impl MirrorPosition {
+    /// Encodes the mirror's progress as human-readable JSON. The mirror saves this JSON in the destination cluster.
+    pub(super) fn to_json(self, prefix: &str) -> String {
         json!({
             "from": format!("{:x}", self.cluster),
             "prefix": prefix,
             "revision": self.revision,
             "unfinished": self.unfinished,
-            "marks": format!("{:x}", self.marks),
+            "marks": format!("{:x}", self.fingerprint),
         })
         .to_string()
     }
 
-    /// What was [`Position::written`] for the same prefix.
-    pub(super) fn read(value: &[u8], prefix: &str) -> Option<Position> {
+    /// Decodes the output of [`MirrorPosition::to_json`]. Returns `None` if the value is invalid, or if it was written
+    /// by a mirror of a key prefix other than `prefix`.
+    pub(super) fn from_json(value: &[u8], prefix: &str) -> Option<MirrorPosition> {
         let value: Value = serde_json::from_slice(value).ok()?;
         if value["prefix"] != prefix {
             return None;
         }
-        Some(Position {
+        Some(MirrorPosition {
             cluster: u64::from_str_radix(value["from"].as_str()?, 16).ok()?,
             revision: value["revision"].as_i64()?,
             unfinished: value["unfinished"].as_bool()?,
-            // Earlier releases did not write it.
-            marks: match &value["marks"] {
+            // Positions written by earlier releases lack this field.
+            fingerprint: match &value["marks"] {
                 Value::String(marks) => u64::from_str_radix(marks, 16).ok()?,
                 _ => 0,
             },
@@ -60,16 +72,19 @@ impl Position {
     }
 }
 
-/// Whether a key holds the position of a copy, this one's being `own`: it says something of the cluster where it stands.
-pub(super) fn is_position(key: &[u8], own: &str) -> bool {
-    key == own.as_bytes() || key.starts_with(POSITION.as_bytes())
+/// Whether `key` is a bookkeeping key in which a mirror saves its progress. That may be this mirror, whose key is
+/// `own`, or any other mirror. Progress keys are never copied, because they are meaningful only in the cluster that
+/// holds them.
+pub(super) fn is_position_key(key: &[u8], own: &str) -> bool {
+    key == own.as_bytes() || key.starts_with(POSITION_KEY_PREFIX.as_bytes())
 }
 
-/// The keys that begin with `prefix`, and all of them if it is empty.
-pub(super) fn range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
+/// Returns the start and exclusive end of the range of all keys that begin with `prefix`. An empty prefix selects all
+/// keys.
+pub(super) fn prefix_range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     let everything = (vec![0], vec![0]);
     let mut end = prefix.as_bytes().to_vec();
-    // No text ends in 0xff.
+    // UTF-8 never contains the byte 0xff, so the increment cannot overflow.
     match end.last_mut() {
         None => everything,
         Some(last) => {
@@ -79,13 +94,15 @@ pub(super) fn range(prefix: &str) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-/// What a transaction has to find: that the position is where it was, at revision `moved` of the target; 0 if there was none.
-pub(super) fn unmoved(key: &str, moved: i64) -> pb::Compare {
+/// Returns a transaction condition that detects whether another writer has changed the mirror's saved progress. The
+/// progress is saved under `key` in the destination cluster. The condition holds if `key` still has the given
+/// `mod_revision`. A `mod_revision` of 0 means that the key must not exist.
+pub(super) fn position_unchanged(key: &str, mod_revision: i64) -> pb::Compare {
     pb::Compare {
         result: pb::compare::CompareResult::Equal.into(),
         target: pb::compare::CompareTarget::Mod.into(),
         key: key.to_owned().into(),
-        target_union: Some(pb::compare::TargetUnion::ModRevision(moved)),
+        target_union: Some(pb::compare::TargetUnion::ModRevision(mod_revision)),
         ..Default::default()
     }
 }
@@ -95,24 +112,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_is_read_as_it_was_written() {
-        let position = Position {
+    fn mirror_position_round_trips_through_json() {
+        let position = MirrorPosition {
             cluster: u64::MAX,
             revision: 7,
             unfinished: true,
-            marks: u64::MAX,
+            fingerprint: u64::MAX,
         };
-        let written = position.written("/a\"/");
-        assert_eq!(Position::read(written.as_bytes(), "/a\"/"), Some(position));
-        assert_eq!(Position::read(written.as_bytes(), "/b/"), None);
-        assert_eq!(Position::read(b"1", ""), None);
+        let written = position.to_json("/a\"/");
+        assert_eq!(
+            MirrorPosition::from_json(written.as_bytes(), "/a\"/"),
+            Some(position)
+        );
+        assert_eq!(MirrorPosition::from_json(written.as_bytes(), "/b/"), None);
+        assert_eq!(MirrorPosition::from_json(b"1", ""), None);
         let earlier = br#"{"from":"7","prefix":"","revision":9,"unfinished":false}"#;
-        assert_eq!(Position::read(earlier, "").map(|read| read.marks), Some(0));
+        assert_eq!(
+            MirrorPosition::from_json(earlier, "").map(|read| read.fingerprint),
+            Some(0)
+        );
     }
 
     #[test]
-    fn a_prefix_is_a_range() {
-        assert_eq!(range(""), (vec![0], vec![0]));
-        assert_eq!(range("/a/"), (b"/a/".to_vec(), b"/a0".to_vec()));
+    fn prefix_converts_to_key_range() {
+        assert_eq!(prefix_range(""), (vec![0], vec![0]));
+        assert_eq!(prefix_range("/a/"), (b"/a/".to_vec(), b"/a0".to_vec()));
     }
 }

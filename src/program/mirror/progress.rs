@@ -1,107 +1,110 @@
-//! What whoever waits for a copy sees: a line that changes on a terminal, and a line now and then in a log.
+//! Progress output of the mirror: a continuously updated line on a terminal, and periodic lines otherwise.
 
 use std::io::{IsTerminal as _, Write as _, stderr};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often a log hears how far the copy is.
-const LOGGED_EVERY: Duration = Duration::from_mins(1);
+/// Interval between progress lines when standard error is not a terminal.
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
-/// How far the copy is.
+/// Current phase of a mirror, with its progress in that phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
-    /// Nothing is known yet.
+pub(super) enum MirrorPhase {
+    /// The mirror is still connecting to the clusters.
     Connecting,
-    /// Keys of the first copy that have been compared.
+    /// The initial full copy is running. Holds the number of keys compared so far between source and destination.
     Copying(u64),
-    /// Revisions of the source that the target has not seen.
-    Behind(i64),
+    /// The mirror is copying new changes as they happen. The field is the number of revisions by which the mirror lags
+    /// behind the source cluster.
+    Following(i64),
 }
 
-/// Tells how far the copy is.
-pub(super) struct Progress {
+/// Prints the progress of a `gatehouse mirror` run to standard error.
+pub(super) struct ProgressReporter {
     is_terminal: bool,
-    stage: Stage,
-    /// Changes that the target got.
+    phase: MirrorPhase,
+    /// Number of changes applied to the destination.
     changes: u64,
     logged: Option<Instant>,
-    /// Whether anything was reached since somebody asked.
-    moved: bool,
-    /// The last trouble that was told.
-    trouble: Option<String>,
+    /// Whether the mirror has made progress since the retry loop last checked.
+    has_progressed: bool,
+    /// The error that was last printed. It is kept so that the same error is not printed twice in a row.
+    last_error: Option<String>,
 }
 
-impl Progress {
-    pub(super) fn new() -> Progress {
-        Progress {
+impl ProgressReporter {
+    pub(super) fn new() -> ProgressReporter {
+        ProgressReporter {
             is_terminal: stderr().is_terminal(),
-            stage: Stage::Connecting,
+            phase: MirrorPhase::Connecting,
             changes: 0,
             logged: None,
-            moved: false,
-            trouble: None,
+            has_progressed: false,
+            last_error: None,
         }
     }
 
-    /// Counts what the target got.
-    pub(super) fn brought(&mut self, changes: usize) {
+    /// Adds to the number of changes applied to the destination.
+    pub(super) fn add_changes(&mut self, changes: usize) {
         self.changes += changes as u64;
     }
 
-    /// Tells how far the copy is.
-    pub(super) fn reached(&mut self, stage: Stage) {
-        let is_new = std::mem::discriminant(&stage) != std::mem::discriminant(&self.stage);
-        self.stage = stage;
-        self.moved = true;
-        self.trouble = None;
+    /// Records the mirror's current phase. Also prints a progress line if it is time for the next one.
+    pub(super) fn report(&mut self, phase: MirrorPhase) {
+        let is_new = std::mem::discriminant(&phase) != std::mem::discriminant(&self.phase);
+        self.phase = phase;
+        self.has_progressed = true;
+        self.last_error = None;
         if self.is_terminal {
             self.write(&format!("\r{}\x1b[K", self.line()));
         } else if is_new
             || self
                 .logged
-                .is_none_or(|last| last.elapsed() >= LOGGED_EVERY)
+                .is_none_or(|last| last.elapsed() >= LOG_INTERVAL)
         {
             self.logged = Some(Instant::now());
             self.write(&format!("{}\n", self.line()));
         }
     }
 
-    /// Whether anything was reached since this was last asked.
-    pub(super) fn has_moved(&mut self) -> bool {
-        std::mem::take(&mut self.moved)
+    /// Returns whether the mirror has made progress since the last call of this method, and resets that flag.
+    pub(super) fn take_progressed(&mut self) -> bool {
+        std::mem::take(&mut self.has_progressed)
     }
 
-    /// Tells why nothing moves, once for each reason.
-    pub(super) fn waits(&mut self, trouble: String) {
-        if self.trouble.as_ref() != Some(&trouble) {
+    /// Prints the error that causes a retry, unless it is the same as the previous one.
+    pub(super) fn report_retry(&mut self, error: String) {
+        if self.last_error.as_ref() != Some(&error) {
             let begin = if self.is_terminal { "\r\x1b[K" } else { "" };
-            self.write(&format!("{begin}{trouble}; trying again\n"));
-            self.trouble = Some(trouble);
+            self.write(&format!("{begin}{error}; trying again\n"));
+            self.last_error = Some(error);
         }
     }
 
-    /// How far the copy is, in words.
+    /// Formats the current progress as one line.
     pub(super) fn line(&self) -> String {
         let changes = self.changes;
-        match self.stage {
-            Stage::Connecting => "connecting".to_owned(),
-            Stage::Copying(keys) => format!("copying: {keys} keys compared, {changes} changed"),
-            Stage::Behind(revisions) => {
+        match self.phase {
+            MirrorPhase::Connecting => "connecting".to_owned(),
+            MirrorPhase::Copying(keys) => {
+                format!("copying: {keys} keys compared, {changes} keys changed in the destination")
+            }
+            MirrorPhase::Following(revisions) => {
                 format!("following: {revisions} revisions behind, {changes} changes copied")
             }
         }
     }
 
-    /// Leaves the line on the terminal.
-    pub(super) fn end(&self) {
+    /// Prints a newline to end the progress line, if standard error is a terminal.
+    pub(super) fn finish(&self) {
         if self.is_terminal {
             self.write("\n");
         }
     }
 
-    #[expect(clippy::unused_self, reason = "who writes has to know how")]
+    #[expect(clippy::unused_self, reason = "all output goes through the reporter")]
     fn write(&self, text: &str) {
-        // Whoever closed it does not want to know.
+        // A closed standard error must not stop the mirror.
         let _ = stderr().write_all(text.as_bytes());
     }
 }

@@ -1,121 +1,134 @@
-//! One attempt: from two connections to the first trouble.
+//! One attempt to mirror keys from the source to the destination. It starts with connections to both clusters and runs
+//! until the first error.
 
-use super::change::{Batch, Change};
-use super::leases::Leases;
-use super::pages::Pages;
-use super::position::{Position, is_position, marks};
-use super::progress::{Progress, Stage};
-use super::remote::Remote;
-use super::target::{Target, one};
-use super::trouble::Trouble;
-use crate::args::commands::mirror::Mirror;
+use super::change::{KeyChange, KeyChangeBatch};
+use super::destination::{MirrorDestination, single_key_request};
+use super::error::MirrorError;
+use super::leases::MirroredLeases;
+use super::pages::RangePager;
+use super::position::{MirrorPosition, is_position_key, revision_fingerprint};
+use super::progress::{MirrorPhase, ProgressReporter};
+use super::remote::ClusterClient;
+use crate::args::commands::mirror::MirrorSettings;
 use bytes::Bytes;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// What an attempt works with.
-pub(super) struct Session<'a> {
-    pub(super) from: &'a Remote,
-    pub(super) to: &'a Remote,
-    pub(super) settings: &'a Mirror,
-    /// The keys that are copied: the first, and the first behind them.
+/// The state of one attempt to mirror keys from a source cluster to a destination cluster. It holds a client for each
+/// cluster, the settings, the replication progress and the mirrored leases.
+pub(super) struct MirrorSession<'a> {
+    pub(super) from: &'a ClusterClient,
+    pub(super) to: &'a ClusterClient,
+    pub(super) settings: &'a MirrorSettings,
+    /// Start and exclusive end of the key range that is copied.
     pub(super) range: (Bytes, Bytes),
-    pub(super) target: Target<'a>,
-    pub(super) leases: &'a mut Leases,
-    pub(super) progress: &'a mut Progress,
+    pub(super) target: MirrorDestination<'a>,
+    pub(super) leases: &'a mut MirroredLeases,
+    pub(super) progress: &'a mut ProgressReporter,
 }
 
-impl Session<'_> {
-    /// Goes on where the last attempt has ended, or begins.
-    pub(super) async fn run(&mut self) -> Result<(), Trouble> {
-        let mut position = self.begin().await?;
+impl MirrorSession<'_> {
+    /// Brings the destination up to date, either by resuming from its stored position or with a full copy. Then copies
+    /// the source's new changes until an error occurs.
+    pub(super) async fn run(&mut self) -> Result<(), MirrorError> {
+        let mut position = self.resume_position().await?;
         loop {
             let copied = match position {
                 Some(position) => self.resume(position).await,
-                None => self.copy().await,
+                None => self.copy_all_keys().await,
             };
             let followed = match copied {
                 Ok(position) => self.follow(position).await,
-                Err(trouble) => Err(trouble),
+                Err(error) => Err(error),
             };
             match followed {
-                // What differs is found by comparing everything.
-                Err(Trouble::Compacted) => position = None,
+                // The missed changes are compacted, so compare all keys to find the differences.
+                Err(MirrorError::Compacted) => position = None,
                 ended => return ended,
             }
         }
     }
 
-    /// How far the copy is that the target has, if it can be gone on with.
-    async fn begin(&mut self) -> Result<Option<Position>, Trouble> {
-        let (cluster, newest) = self.newest().await?;
+    /// Decides where mirroring starts. Returns the position that is saved in the destination cluster, if the mirror can
+    /// resume from there. Returns `None` if all keys must be copied. Fails if such a full copy would replace existing
+    /// data and `--overwrite` was not given.
+    async fn resume_position(&mut self) -> Result<Option<MirrorPosition>, MirrorError> {
+        let (cluster, newest) = self.source_id_and_revision().await?;
         let Some(position) = self.target.position() else {
             if !self.settings.overwrite {
-                self.expect_nothing().await?;
+                self.check_destination_empty().await?;
             }
             return Ok(None);
         };
-        let is_of_this = position.cluster == cluster
+        let is_same_source = position.cluster == cluster
             && position.revision <= newest
-            && self.has_passed(position).await?;
-        let was_reversed = is_of_this && self.was_reversed(position).await?;
-        if is_of_this && !was_reversed {
+            && self.source_matches_fingerprint(position).await?;
+        let was_reversed = is_same_source && self.was_reversed(position).await?;
+        if is_same_source && !was_reversed {
             return Ok((!position.unfinished).then_some(position));
         }
         if self.settings.overwrite {
             return Ok(None);
         }
         let text = if was_reversed {
-            "its keys have been copied to --from since, and may have changed here after that; --overwrite makes them equal to those of --from"
+            "the destination's keys have since been mirrored back to --from, and clients may have changed them in \
+             the destination afterwards; use --overwrite to make the destination's keys equal to the keys in --from"
         } else {
-            "the copy there is of another cluster, or of an earlier state of this one; --overwrite begins anew"
+            "the destination holds a copy of another cluster, or of a different history of the source (as after a \
+             restore from a backup); use --overwrite to start again"
         };
-        Err(Trouble::Lasting(self.to.says(text)))
+        Err(MirrorError::Permanent(self.to.with_endpoint(text)))
     }
 
-    /// Whether the revision of `position` has written in the source what the copy has seen of it.
-    async fn has_passed(&self, position: Position) -> Result<bool, Trouble> {
-        if position.marks == 0 {
+    /// Whether the source cluster still has the history that the mirror copied. The function hashes the keys that the
+    /// source wrote at `position.revision`, and compares the result with the hash saved in `position`. The two differ
+    /// if the source was restored from a backup and has accepted different writes since.
+    async fn source_matches_fingerprint(
+        &self,
+        position: MirrorPosition,
+    ) -> Result<bool, MirrorError> {
+        if position.fingerprint == 0 {
             return Ok(true);
         }
-        match self.marks_of(position.revision).await {
-            Ok(marks) => Ok(marks == position.marks),
-            // What comes after it may still be there.
-            Err(Trouble::Compacted) => Ok(true),
-            Err(trouble) => Err(trouble),
+        match self.source_fingerprint(position.revision).await {
+            Ok(marks) => Ok(marks == position.fingerprint),
+            // The revision is compacted and cannot be compared, but later changes may still be available.
+            Err(MirrorError::Compacted) => Ok(true),
+            Err(error) => Err(error),
         }
     }
 
-    /// [`marks`] of a revision of the source.
-    async fn marks_of(&self, revision: i64) -> Result<u64, Trouble> {
+    /// Computes a hash of the keys that the source cluster wrote at `revision`, using `revision_fingerprint`.
+    async fn source_fingerprint(&self, revision: i64) -> Result<u64, MirrorError> {
         let written = pb::RangeRequest {
             min_mod_revision: revision,
             max_mod_revision: revision,
-            ..self.all(revision, true)
+            ..self.range_request(revision, true)
         };
         let mut written = self.from.range(written).await?.kvs;
-        written.retain(|kv| !is_position(&kv.key, &self.settings.position));
-        Ok(marks(&written))
+        written.retain(|kv| !is_position_key(&kv.key, &self.settings.position_key));
+        Ok(revision_fingerprint(&written))
     }
 
-    /// Whether the source got its keys from the target after `position`.
-    async fn was_reversed(&self, position: Position) -> Result<bool, Trouble> {
-        let key = one(&self.settings.position);
+    /// Whether the direction of mirroring has been reversed since `position` was saved. This is true if another mirror
+    /// has since copied keys from this mirror's destination cluster to its source cluster.
+    async fn was_reversed(&self, position: MirrorPosition) -> Result<bool, MirrorError> {
+        let key = single_key_request(&self.settings.position_key);
         let found = match self.from.range(key.clone()).await {
             Ok(found) => found.kvs.into_iter().next(),
-            // Whoever may not read it can have copied nothing there.
-            Err(Trouble::Lasting(_)) => None,
-            Err(trouble) => return Err(trouble),
+            // A user that may not read the position key cannot have mirrored anything to the source.
+            Err(MirrorError::Permanent(_)) => None,
+            Err(error) => return Err(error),
         };
-        let Some(theirs) = found.filter(|kv| kv.mod_revision > position.revision) else {
+        let Some(source_position) = found.filter(|kv| kv.mod_revision > position.revision) else {
             return Ok(false);
         };
         let target = self.to.range(key).await?.header.unwrap_or_default();
-        let copied = Position::read(&theirs.value, &self.settings.prefix);
+        let copied = MirrorPosition::from_json(&source_position.value, &self.settings.prefix);
         Ok(copied.is_some_and(|copied| copied.cluster == target.cluster_id))
     }
 
-    /// The source's id and revision.
-    pub(super) async fn newest(&self) -> Result<(u64, i64), Trouble> {
+    /// Returns the source's cluster id and current revision.
+    pub(super) async fn source_id_and_revision(&self) -> Result<(u64, i64), MirrorError> {
         let any = pb::RangeRequest {
             key: self.range.0.clone(),
             count_only: true,
@@ -125,20 +138,25 @@ impl Session<'_> {
         Ok((header.cluster_id, header.revision))
     }
 
-    /// Claims that the target has no such keys, which a copy would replace.
-    async fn expect_nothing(&self) -> Result<(), Trouble> {
-        let mut there = Pages::new(self.to, self.all(0, true), &self.settings.position);
-        match there.look().await? {
+    /// Returns an error if the destination already has keys in the mirrored range, which a copy would overwrite.
+    async fn check_destination_empty(&self) -> Result<(), MirrorError> {
+        let mut existing = RangePager::new(
+            self.to,
+            self.range_request(0, true),
+            &self.settings.position_key,
+        );
+        match existing.peek().await? {
             None => Ok(()),
             Some(_) => {
-                let text = "there are such keys already; --overwrite makes them equal, and deletes those that --from has not";
-                Err(Trouble::Lasting(self.to.says(text)))
+                let text = "keys with this prefix already exist; use --overwrite to replace them, which also deletes every \
+                 key with this prefix that does not exist in --from";
+                Err(MirrorError::Permanent(self.to.with_endpoint(text)))
             }
         }
     }
 
-    /// Everything that is copied, at a revision; 0 for the newest.
-    fn all(&self, revision: i64, keys_only: bool) -> pb::RangeRequest {
+    /// Builds a request for the whole mirrored range at `revision`, where 0 means the latest revision.
+    fn range_request(&self, revision: i64, keys_only: bool) -> pb::RangeRequest {
         let (key, range_end) = self.range.clone();
         pb::RangeRequest {
             key,
@@ -149,86 +167,109 @@ impl Session<'_> {
         }
     }
 
-    /// Compares all keys, and makes them equal to the source's at one revision.
-    async fn copy(&mut self) -> Result<Position, Trouble> {
-        let (cluster, revision) = self.newest().await?;
-        let mut position = Position {
+    /// Compares all keys of the source and destination clusters, and changes the destination where they differ.
+    /// Afterwards the destination equals the source as the source was at one revision.
+    async fn copy_all_keys(&mut self) -> Result<MirrorPosition, MirrorError> {
+        let (cluster, revision) = self.source_id_and_revision().await?;
+        let mut position = MirrorPosition {
             cluster,
             revision,
             unfinished: true,
-            marks: self.marks_of(revision).await?,
+            fingerprint: self.source_fingerprint(revision).await?,
         };
         let is_new = self.target.position().is_none();
-        self.bring(Vec::new(), position).await?;
-        if let Err(trouble) = self.target.is_not(self.from).await {
+        self.apply_changes(Vec::new(), position).await?;
+        if let Err(error) = self.target.check_distinct_from(self.from).await {
             if is_new {
-                self.target.forget().await?;
+                self.target.delete_position().await?;
             }
-            return Err(trouble);
+            return Err(error);
         }
-        let except = &self.settings.position;
-        let mut theirs = Pages::new(self.from, self.all(revision, false), except);
-        let mut ours = Pages::new(self.to, self.all(0, false), except);
-        let mut batch = Batch::new(self.settings.max_txn_ops);
+        let position_key = &self.settings.position_key;
+        let mut source_keys =
+            RangePager::new(self.from, self.range_request(revision, false), position_key);
+        let mut destination_keys =
+            RangePager::new(self.to, self.range_request(0, false), position_key);
+        let mut batch = KeyChangeBatch::new(self.settings.max_txn_ops);
         let mut compared = 0;
         loop {
-            let change = match (theirs.look().await?, ours.look().await?) {
+            let change = match (source_keys.peek().await?, destination_keys.peek().await?) {
                 (None, None) => break,
-                (Some(their), Some(our)) if their.key == our.key => {
-                    self.leases.hangs(&their.key, their.lease);
-                    let is_equal = (&their.value, their.lease) == (&our.value, our.lease);
-                    ours.pass();
-                    theirs.pass().filter(|_| !is_equal).map(Change::Put)
+                (Some(source_kv), Some(destination_kv)) if source_kv.key == destination_kv.key => {
+                    self.leases.attach(&source_kv.key, source_kv.lease);
+                    let is_equal = (&source_kv.value, source_kv.lease)
+                        == (&destination_kv.value, destination_kv.lease);
+                    destination_keys.advance();
+                    source_keys
+                        .advance()
+                        .filter(|_| !is_equal)
+                        .map(KeyChange::Put)
                 }
-                (Some(their), our) if our.is_none_or(|our| their.key < our.key) => {
-                    theirs.pass().map(Change::Put)
+                (Some(source_kv), destination_kv)
+                    if destination_kv
+                        .is_none_or(|destination_kv| source_kv.key < destination_kv.key) =>
+                {
+                    source_keys.advance().map(KeyChange::Put)
                 }
-                _ => ours.pass().map(|kv| Change::Delete(kv.key)),
+                _ => destination_keys
+                    .advance()
+                    .map(|kv| KeyChange::Delete(kv.key)),
             };
             compared += 1;
             if let Some(change) = change {
                 let change = vec![change];
                 if !batch.has_room(&change) {
-                    self.bring(batch.take(), position).await?;
+                    self.apply_changes(batch.take(), position).await?;
                 }
                 batch.add(change);
             }
             if compared % 1000 == 0 {
-                self.progress.reached(Stage::Copying(compared));
-                self.keep_leases(position).await?;
+                self.progress.report(MirrorPhase::Copying(compared));
+                self.renew_due_leases(position).await?;
             }
         }
         position.unfinished = false;
-        self.bring(batch.take(), position).await?;
-        self.progress.reached(Stage::Copying(compared));
+        self.apply_changes(batch.take(), position).await?;
+        self.progress.report(MirrorPhase::Copying(compared));
         self.leases.complete = true;
         self.resume(position).await
     }
 
-    /// Brings back what has ended in the target while nobody renewed it.
-    async fn resume(&mut self, position: Position) -> Result<Position, Trouble> {
+    /// Prepares to continue mirroring from the saved `position`. First renews all mirrored leases in the destination
+    /// cluster. Some leases may have expired there while the mirror was not running, which deleted their keys. This
+    /// function writes those keys to the destination again.
+    async fn resume(&mut self, position: MirrorPosition) -> Result<MirrorPosition, MirrorError> {
         if !self.leases.complete {
-            let all = self.all(position.revision, true);
-            let mut keys = Pages::new(self.from, all, &self.settings.position);
-            while let Some(kv) = keys.look().await? {
-                self.leases.hangs(&kv.key, kv.lease);
-                keys.pass();
+            let all = self.range_request(position.revision, true);
+            let mut keys = RangePager::new(self.from, all, &self.settings.position_key);
+            while let Some(kv) = keys.peek().await? {
+                self.leases.attach(&kv.key, kv.lease);
+                keys.advance();
             }
             self.leases.complete = true;
         }
-        let ended = self.leases.renew(self.to, true).await?;
-        self.bring_back(ended, position).await?;
+        let expired_keys = self.leases.renew(self.to, true).await?;
+        self.restore_keys(expired_keys, position).await?;
         Ok(position)
     }
 
-    /// Renews leases that are due.
-    pub(super) async fn keep_leases(&mut self, position: Position) -> Result<(), Trouble> {
-        let ended = self.leases.renew(self.to, false).await?;
-        self.bring_back(ended, position).await
+    /// Renews those leases in the destination cluster that are due for renewal. If a lease has already expired there,
+    /// its keys were deleted with it. This function then writes those keys to the destination again.
+    pub(super) async fn renew_due_leases(
+        &mut self,
+        position: MirrorPosition,
+    ) -> Result<(), MirrorError> {
+        let expired_keys = self.leases.renew(self.to, false).await?;
+        self.restore_keys(expired_keys, position).await
     }
 
-    /// Writes keys anew as they were in the source at `position`.
-    async fn bring_back(&mut self, keys: Vec<Bytes>, position: Position) -> Result<(), Trouble> {
+    /// Writes `keys` to the destination cluster again. Each key gets the value that it had in the source cluster at the
+    /// revision in `position`.
+    async fn restore_keys(
+        &mut self,
+        keys: Vec<Bytes>,
+        position: MirrorPosition,
+    ) -> Result<(), MirrorError> {
         for key in keys {
             let range = pb::RangeRequest {
                 key,
@@ -236,26 +277,28 @@ impl Session<'_> {
                 ..Default::default()
             };
             let found = self.from.range(range).await?.kvs;
-            let changes = found.into_iter().map(Change::Put).collect();
-            self.bring(changes, position).await?;
+            let changes = found.into_iter().map(KeyChange::Put).collect();
+            self.apply_changes(changes, position).await?;
         }
         Ok(())
     }
 
-    /// Brings changes to the target, and what they hang on.
-    pub(super) async fn bring(
+    /// Writes `changes` to the destination cluster, and saves `position` there as the mirror's new progress. If a
+    /// changed key is attached to a lease, that lease is first granted in the destination.
+    pub(super) async fn apply_changes(
         &mut self,
-        changes: Vec<Change>,
-        position: Position,
-    ) -> Result<(), Trouble> {
+        changes: Vec<KeyChange>,
+        position: MirrorPosition,
+    ) -> Result<(), MirrorError> {
         self.leases.grant(self.from, self.to, &changes).await?;
-        // Before it is known whether they arrive: what arrives late must live on as well.
+        // Track the leases before the write, because a write with an unknown outcome may still be applied and its keys
+        // must stay alive.
         for change in &changes {
-            self.leases.hangs(change.key(), change.lease());
+            self.leases.attach(change.key(), change.lease());
         }
-        let many = changes.len();
+        let count = changes.len();
         self.target.write(changes, position).await?;
-        self.progress.brought(many);
+        self.progress.add_changes(count);
         Ok(())
     }
 }

@@ -1,143 +1,162 @@
-//! Every decision about who may do what, in the order that clients see: auth off, no identity, dead credential, stale
-//! auth revision (data under a signed token only), permission. Decides from replicated state and the entry alone.
+//! All authorisation checks. Their order determines which error a client sees. It is: whether auth is disabled, whether
+//! the caller is anonymous, whether the credential is invalid, whether the auth revision is stale (only for key-value
+//! requests with a JWT), and finally the permission itself. The result depends only on the replicated state and the log
+//! entry.
 
 use super::super::command::{
-    Caller, Compare, Credential, DeleteRange, Identity, Put, Range, RawRange, Txn, TxnOp,
+    Caller, CallerIdentity, Compare, Credential, DeleteRange, Put, Range, RawRange, Txn, TxnOp,
 };
-use super::super::lease::Leases;
+use super::super::lease::LeaseTable;
 use super::super::name::{RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
+use super::permission_cache::UserPermissions;
 use super::range_set::RangeSet;
-use super::rights::UserRights;
 use crate::planted::{Bug, planted};
 
-/// What a caller may do to keys.
+/// The keys that a caller may read and write.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::state) enum Access<'a> {
-    /// Everything.
+pub(in crate::state) enum KeyAccess<'a> {
+    /// The caller may access all keys.
     Unrestricted,
-    /// What its roles allow.
-    Limited(&'a UserRights),
-    /// Nothing: its certificate names no user.
+    /// The caller may access the keys that its roles allow.
+    Limited(&'a UserPermissions),
+    /// The caller may access no keys, because the common name (CN) of its certificate is not a known user.
     Nothing,
 }
 
-/// Whose authority a request has.
-enum Subject<'a> {
-    /// Nobody's is needed.
+/// The party whose permissions are checked for a request. This is either an authenticated user, or a caller that needs
+/// no check.
+enum PermissionCheckSubject<'a> {
+    /// No check is needed: auth is disabled, or the request comes from a member and not from a client.
     Unchecked,
-    /// A user's, whose credential is alive.
+    /// A user with a valid credential.
     User(&'a UserName),
 }
 
 impl AuthStore {
-    /// Lets any caller with a live credential pass.
+    /// Checks that the caller has a valid credential.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller and [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential.
     pub(in crate::state) fn check_identity(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.subject(caller).map(|_| ())
     }
 
-    /// Lets callers pass whose user holds role `root`.
+    /// Checks that the caller has the role `root`.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::UserNotFound`],
-    /// [`ApplyError::PermissionDenied`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential, [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::PermissionDenied`] if the user
+    /// lacks the role.
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            Subject::Unchecked => Ok(()),
-            Subject::User(user) => self.check_root(user),
+            PermissionCheckSubject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user) => self.check_root(user),
         }
     }
 
-    /// Lets admins pass, and the user `name` itself.
+    /// Checks that the caller is an admin or the user `name`.
     ///
     /// # Errors
-    /// As [`AuthStore::check_admin`].
+    /// Returns the same errors as [`AuthStore::check_admin`].
     pub(super) fn check_admin_or_self(
         &self,
         caller: &Caller,
         name: &UserName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            Subject::User(user) if user != name => self.check_root(user),
-            Subject::User(_) | Subject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user) if user != name => self.check_root(user),
+            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
         }
     }
 
-    /// Lets admins pass, and who holds `role`.
+    /// Checks that the caller is an admin or holds `role`.
     ///
     /// # Errors
-    /// As [`AuthStore::check_admin`].
+    /// Returns the same errors as [`AuthStore::check_admin`].
     pub(super) fn check_admin_or_holder(
         &self,
         caller: &Caller,
         role: &RoleName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            Subject::User(user) if !self.rights.holds(user, role) => self.check_root(user),
-            Subject::User(_) | Subject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user) if !self.permissions.holds(user, role) => {
+                self.check_root(user)
+            }
+            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
         }
     }
 
-    /// What the caller of a data request may touch. A signed token's auth revision is compared before anything else is
-    /// known of the user, and for `root` too, as etcd's `isOpPermitted` does for every caller.
+    /// Returns the keys that the caller of a key-value request may access. A JWT with a stale auth revision is rejected
+    /// before any permission is considered, even if its user is `root`. etcd's `isOpPermitted` makes its checks in the
+    /// same order.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`], [`ApplyError::AuthOldRevision`].
-    pub(in crate::state) fn access(&self, caller: &Caller) -> Result<Access<'_>, ApplyError> {
-        let Subject::User(user) = self.subject(caller)? else {
-            return Ok(Access::Unrestricted);
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential, and [`ApplyError::AuthOldRevision`] for a JWT with a stale auth revision.
+    pub(in crate::state) fn access(&self, caller: &Caller) -> Result<KeyAccess<'_>, ApplyError> {
+        let PermissionCheckSubject::User(user) = self.subject(caller)? else {
+            return Ok(KeyAccess::Unrestricted);
         };
-        if bound_revision(caller).is_some_and(|revision| revision < self.revision) {
+        if claimed_revision(caller).is_some_and(|revision| revision < self.revision) {
             return Err(ApplyError::AuthOldRevision);
         }
         Ok(self.access_of(user))
     }
 
-    /// What the caller of a request that has lasted for a while may still touch. How long its token lives does not matter,
-    /// nor does an auth revision that was new enough once; what ends a credential does.
+    /// Returns the keys that the caller of a long-running request, such as a watch, may still access.
+    ///
+    /// Such a request may continue after its token has expired. It may also continue after auth changes that do not
+    /// concern its user. It may not continue after a change that invalidates the user's credentials, such as a new
+    /// password.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::PermissionDenied`] for a user that is gone, [`ApplyError::InvalidAuthToken`].
-    pub(in crate::state) fn lasting_access(
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::PermissionDenied`] if the user has been
+    /// deleted, and [`ApplyError::InvalidAuthToken`] if the user's credentials have been invalidated.
+    pub(in crate::state) fn long_running_access(
         &self,
         caller: &Caller,
-    ) -> Result<Access<'_>, ApplyError> {
+    ) -> Result<KeyAccess<'_>, ApplyError> {
         if !self.enabled {
-            return Ok(Access::Unrestricted);
+            return Ok(KeyAccess::Unrestricted);
         }
         let (name, credential) = match &caller.identity {
-            Identity::Internal => return Ok(Access::Unrestricted),
-            Identity::Anonymous => return Err(ApplyError::UserEmpty),
-            Identity::User(name, credential) => (name, credential),
+            CallerIdentity::Internal => return Ok(KeyAccess::Unrestricted),
+            CallerIdentity::Anonymous => return Err(ApplyError::UserEmpty),
+            CallerIdentity::User(name, credential) => (name, credential),
         };
         let user = self.users.get(name).ok_or(ApplyError::PermissionDenied)?;
         let epoch = self.epoch(user);
-        let outlived = match credential {
+        let epoch_changed = match credential {
             Credential::SimpleToken(_, resolved) => *resolved != epoch,
             Credential::Jwt(claim) => *claim < epoch,
             Credential::Certificate => false,
         };
-        if outlived {
+        if epoch_changed {
             return Err(ApplyError::InvalidAuthToken);
         }
         Ok(self.access_of(name))
     }
 
-    /// Whoever made a request that has lasted for a while, as somebody who asks now. A token may have ended by its own time, or
-    /// claim an auth revision that was new enough once: then it is this state that vouches for the user, as a signed token
-    /// would, until something changes.
+    /// Checks that the caller of a long-running request is still authenticated. Returns a `Caller` to use for the
+    /// further operations of that request.
+    ///
+    /// The original token may have expired, or its auth revision may be stale. In that case, the returned caller is
+    /// treated as if it had presented a JWT with the current auth revision. That substitute credential stays valid
+    /// until the next auth change.
     ///
     /// # Errors
-    /// Those of [`AuthStore::lasting_access`].
-    pub(in crate::state) fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
-        self.lasting_access(caller)?;
+    /// Returns the errors of [`AuthStore::long_running_access`].
+    pub(in crate::state) fn revalidate_caller(
+        &self,
+        caller: &Caller,
+    ) -> Result<Caller, ApplyError> {
+        self.long_running_access(caller)?;
         let mut caller = caller.clone();
         if self.access(&caller).is_err()
-            && let Identity::User(_, credential) = &mut caller.identity
+            && let CallerIdentity::User(_, credential) = &mut caller.identity
         {
             *credential = Credential::Jwt(self.revision);
             caller.auth_revision = self.revision;
@@ -145,44 +164,51 @@ impl AuthStore {
         Ok(caller)
     }
 
-    /// Whether a live credential's owner may do everything, as `root`, or as anybody while auth is off.
+    /// Returns whether the caller may access all keys, because it has the role `root` or auth is disabled.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`].
+    /// Returns [`ApplyError::UserEmpty`] for an anonymous caller and [`ApplyError::InvalidAuthToken`] for an invalid
+    /// credential.
     pub(in crate::state) fn is_unrestricted(&self, caller: &Caller) -> Result<bool, ApplyError> {
         Ok(match self.subject(caller)? {
-            Subject::Unchecked => true,
-            Subject::User(user) => matches!(self.access_of(user), Access::Unrestricted),
+            PermissionCheckSubject::Unchecked => true,
+            PermissionCheckSubject::User(user) => {
+                matches!(self.access_of(user), KeyAccess::Unrestricted)
+            }
         })
     }
 
-    /// What a user may do to keys, whatever it asks with.
-    fn access_of(&self, user: &UserName) -> Access<'_> {
-        match self.rights.of(user) {
-            Some(rights) if rights.root => Access::Unrestricted,
-            Some(rights) => Access::Limited(rights),
-            None => Access::Nothing,
+    /// Returns the keys that `user` may access, without checking any credential.
+    fn access_of(&self, user: &UserName) -> KeyAccess<'_> {
+        match self.permissions.of(user) {
+            Some(rights) if rights.root => KeyAccess::Unrestricted,
+            Some(rights) => KeyAccess::Limited(rights),
+            None => KeyAccess::Nothing,
         }
     }
 
-    fn subject<'a>(&self, caller: &'a Caller) -> Result<Subject<'a>, ApplyError> {
+    fn subject<'a>(&self, caller: &'a Caller) -> Result<PermissionCheckSubject<'a>, ApplyError> {
         if !self.enabled {
-            return Ok(Subject::Unchecked);
+            return Ok(PermissionCheckSubject::Unchecked);
         }
         match &caller.identity {
-            Identity::Internal => Ok(Subject::Unchecked),
-            Identity::Anonymous => Err(ApplyError::UserEmpty),
-            Identity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
-            Identity::User(name, credential) if self.is_alive(name, credential) => {
-                Ok(Subject::User(name))
+            CallerIdentity::Internal => Ok(PermissionCheckSubject::Unchecked),
+            CallerIdentity::Anonymous => Err(ApplyError::UserEmpty),
+            CallerIdentity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
+            CallerIdentity::User(name, credential)
+                if self.is_credential_valid(name, credential) =>
+            {
+                Ok(PermissionCheckSubject::User(name))
             }
-            Identity::User(..) => Err(ApplyError::InvalidAuthToken),
+            CallerIdentity::User(..) => Err(ApplyError::InvalidAuthToken),
         }
     }
 
-    /// Whether the credential still speaks for the user. Certificates are ended by those who issue them, so here they
-    /// live even without a user; what such a caller may do is another question.
-    fn is_alive(&self, name: &UserName, credential: &Credential) -> bool {
+    /// Whether `credential` is still valid for the user `name`. Permissions are checked separately.
+    ///
+    /// A client certificate always counts as valid, even if the user does not exist. The reason is that only the
+    /// certificate's issuer can revoke it.
+    fn is_credential_valid(&self, name: &UserName, credential: &Credential) -> bool {
         if planted(Bug::AuthRevisionIgnoredA) {
             return true;
         }
@@ -200,7 +226,7 @@ impl AuthStore {
     }
 
     fn check_root(&self, user: &UserName) -> Result<(), ApplyError> {
-        match self.rights.of(user) {
+        match self.permissions.of(user) {
             Some(rights) if rights.root => Ok(()),
             Some(_) => Err(ApplyError::PermissionDenied),
             None => Err(ApplyError::UserNotFound),
@@ -208,37 +234,44 @@ impl AuthStore {
     }
 }
 
-/// The auth revision that must still be the newest one for the caller's data requests. Only a signed token has one: it
-/// says it itself, wherever it is verified. Whether a simple token still speaks for its user is known here, and so is what
-/// that user may do, so that what others have changed since the token was looked up is no reason to refuse anything.
-fn bound_revision(caller: &Caller) -> Option<u64> {
+/// Returns the auth revision that is written in the caller's JWT. Key-value requests with that JWT are rejected once
+/// the cluster's auth revision has moved past it.
+///
+/// Returns `None` for every other kind of credential, because only a JWT carries a revision that is the same on every
+/// member.
+///
+/// A simple token needs no such revision. The replicated state records both whether the token is valid and what its
+/// user may do. An unrelated auth change is therefore no reason to reject a request with a simple token.
+fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
-        Identity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
-        Identity::User(_, Credential::Jwt(claim)) => Some(claim.min(caller.auth_revision)),
-        Identity::User(..) if planted(Bug::StaleStampRefused) => Some(caller.auth_revision),
-        Identity::User(..) | Identity::Anonymous | Identity::Internal => None,
+        CallerIdentity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
+        CallerIdentity::User(_, Credential::Jwt(claim)) => Some(claim.min(caller.auth_revision)),
+        CallerIdentity::User(..) if planted(Bug::StaleStampRefused) => Some(caller.auth_revision),
+        CallerIdentity::User(..) | CallerIdentity::Anonymous | CallerIdentity::Internal => None,
     }
 }
 
-/// [`ApplyError::PermissionDenied`] is the only refusal here.
-impl Access<'_> {
-    /// May read `range`.
+/// Permission checks on keys. They fail only with [`ApplyError::PermissionDenied`].
+impl KeyAccess<'_> {
+    /// Checks that the caller may read `range`.
     pub(in crate::state) fn read(&self, range: &RawRange) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.read)
     }
 
-    /// May write `range`.
+    /// Checks that the caller may write `range`.
     pub(in crate::state) fn write(&self, range: &RawRange) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.write)
     }
 
-    /// May carry out `put`: write the key, write every key that is attached to its lease, and read the key if its previous
-    /// value is asked for.
-    pub(in crate::state) fn put(&self, put: &Put, leases: &Leases) -> Result<(), ApplyError> {
+    /// Checks that the caller may execute `put`. The caller needs write permission on the key. If the put names a
+    /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
+    /// the previous value, the caller also needs read permission on the key.
+    pub(in crate::state) fn put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
         let key = RawRange::single(&put.key);
         self.write(&key)?;
-        // Whoever attaches a key to a lease decides when the others go: with its next renewal, or without it.
-        if put.lease != 0 && !matches!(self, Access::Unrestricted) {
+        // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
+        // or not.
+        if put.lease != 0 && !matches!(self, KeyAccess::Unrestricted) {
             let mut attached = leases.keys(put.lease);
             attached.try_for_each(|key| self.write(&RawRange::single(key)))?;
         }
@@ -250,7 +283,8 @@ impl Access<'_> {
         }
     }
 
-    /// May carry out `delete`: write the range, and read it if what was deleted is asked for.
+    /// Checks that the caller may execute `delete`. The caller needs write permission on the range. If the request asks
+    /// for the deleted key-value pairs, the caller also needs read permission on the range.
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
         self.write(&delete.range)?;
         if delete.prev_kv && planted(Bug::PrevKvUnguardedB) {
@@ -262,9 +296,10 @@ impl Access<'_> {
         }
     }
 
-    /// May carry out `txn`: all that it compares and all that *either* branch does, nested transactions included. Which
-    /// branch runs tells something about the keys, so it is not even decided before.
-    pub(in crate::state) fn txn(&self, txn: &Txn, leases: &Leases) -> Result<(), ApplyError> {
+    /// Checks that the caller has the permissions for all of `txn`: its comparisons and *both* branches, including
+    /// nested transactions. Checking only the branch that would run would reveal the result of the comparisons to an
+    /// unauthorised caller.
+    pub(in crate::state) fn txn(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
         self.compares(&txn.compares)?;
         self.branch(&txn.success, leases)?;
         self.branch(&txn.failure, leases)
@@ -279,7 +314,7 @@ impl Access<'_> {
             })
     }
 
-    fn branch(&self, ops: &[TxnOp], leases: &Leases) -> Result<(), ApplyError> {
+    fn branch(&self, ops: &[TxnOp], leases: &LeaseTable) -> Result<(), ApplyError> {
         ops.iter().try_for_each(|op| match op {
             TxnOp::Range(Range { range, .. }) => self.read(range),
             TxnOp::Put(put) => self.put(put, leases),
@@ -288,7 +323,7 @@ impl Access<'_> {
         })
     }
 
-    fn nested(&self, txn: &Txn, leases: &Leases) -> Result<(), ApplyError> {
+    fn nested(&self, txn: &Txn, leases: &LeaseTable) -> Result<(), ApplyError> {
         if planted(Bug::NestedTxnUncheckedA) {
             Ok(())
         } else if planted(Bug::NestedTxnUncheckedB) {
@@ -305,12 +340,12 @@ impl Access<'_> {
     fn covers(
         &self,
         range: &RawRange,
-        set: impl Fn(&UserRights) -> &RangeSet,
+        set: impl Fn(&UserPermissions) -> &RangeSet,
     ) -> Result<(), ApplyError> {
         match self {
-            Access::Unrestricted => Ok(()),
-            Access::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
-            Access::Limited(_) | Access::Nothing => Err(ApplyError::PermissionDenied),
+            KeyAccess::Unrestricted => Ok(()),
+            KeyAccess::Limited(rights) if set(rights).covers(&range.interval()) => Ok(()),
+            KeyAccess::Limited(_) | KeyAccess::Nothing => Err(ApplyError::PermissionDenied),
         }
     }
 }
@@ -325,9 +360,12 @@ mod tests {
         prefix_hash: [1; 32],
     };
 
-    /// A state in which `alice`, of epoch 5, has a token that says it was issued under `epoch`. Entries drop tokens
-    /// when the epoch moves, so the two differ only in an image that something went wrong with.
-    fn with_token_of(epoch: u64) -> State {
+    /// Returns a state with a user `alice` who has one token. Her credential epoch is 5, which means that her
+    /// credentials are valid from auth revision 5. Her token records the credential epoch `epoch`.
+    ///
+    /// Outside tests, the two epochs can differ only if the data is corrupt, because a user's tokens are revoked
+    /// whenever the user's epoch changes.
+    fn state_with_token_epoch(epoch: u64) -> State {
         let alice = UserRecord {
             created_revision: 3,
             password_revision: 5,
@@ -340,31 +378,34 @@ mod tests {
             refresh_count: 0,
             refresh_index: 1,
         };
-        State::restore(Image {
-            meta: Meta {
+        State::restore(StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
                 auth_revision: 5,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: BTreeMap::from([(user, alice)]),
             tokens: BTreeMap::from([(KEY, token)]),
-            ..Image::default()
+            ..StateImage::default()
         })
     }
 
     #[track_caller]
-    fn check(issued_epoch: u64, resolved_epoch: u64, alive: Result<(), ApplyError>) {
+    fn check(issued_epoch: u64, resolved_epoch: u64, expected: Result<(), ApplyError>) {
         let credential = Credential::SimpleToken(KEY, resolved_epoch);
-        let identity = Identity::User("alice".into(), credential);
+        let identity = CallerIdentity::User("alice".into(), credential);
         let caller = Caller {
             identity,
             auth_revision: 5,
         };
-        assert_eq!(with_token_of(issued_epoch).check_identity(&caller), alive);
+        assert_eq!(
+            state_with_token_epoch(issued_epoch).check_identity(&caller),
+            expected
+        );
     }
 
     #[test]
-    fn a_token_needs_the_epoch_of_its_issue_its_use_and_its_user_to_agree() {
+    fn password_change_invalidates_earlier_tokens() {
         check(5, 5, Ok(()));
         check(3, 3, Err(ApplyError::InvalidAuthToken));
         check(3, 5, Err(ApplyError::InvalidAuthToken));

@@ -1,17 +1,17 @@
-//! Logins: what the edge needs to compare a password, and what the log does with the outcome. No password and no token
-//! text comes here.
+//! The state machine's part of a login: it provides the password hash to check against, and applies the `Authenticate`
+//! log entry. It never sees a plaintext password or token.
 
 use super::super::LoginRecord;
 use super::super::command::{Authenticate, TokenKey, TokenKind};
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
-use super::super::outcome::{ApplyError, Response, Write};
+use super::super::outcome::{ApplyError, ApplyResponse, StoreWrite};
 use super::super::record::TokenRecord;
 use super::AuthStore;
 use crate::planted::{Bug, planted};
 
 impl AuthStore {
-    /// What a login needs to know of a user; `None` if there is none.
+    /// Returns the data needed to check a login of `user`, including the password hash, or `None` for an unknown user.
     pub(in crate::state) fn login_record(&self, user: &UserName) -> Option<LoginRecord> {
         self.users.get(user).map(|record| LoginRecord {
             password: record.password.clone(),
@@ -20,17 +20,21 @@ impl AuthStore {
         })
     }
 
-    /// Issues a token, if the password that was compared is still the user's. The epoch says so: it moves with every
-    /// password change, and with the user's deletion and creation under the same name.
+    /// Applies a login whose password has already been verified, and issues a token.
+    ///
+    /// The user's credentials may have been invalidated since the password was verified. This happens if the password
+    /// was changed, or if the user was deleted and created again. In that case no token is issued, and the response
+    /// says that the login must be retried.
     ///
     /// # Errors
-    /// [`ApplyError::AuthNotEnabled`], [`ApplyError::AuthFailed`], [`ApplyError::TooManyTokens`].
+    /// Returns [`ApplyError::AuthNotEnabled`] if auth is disabled, [`ApplyError::AuthFailed`] if the user is unknown or
+    /// has no password, and [`ApplyError::TooManyTokens`] at the token limit.
     pub(in crate::state) fn authenticate(
         &mut self,
         index: u64,
         login: Authenticate,
-        effects: &mut Effects,
-    ) -> Result<Response, ApplyError> {
+        effects: &mut ApplyEffects,
+    ) -> Result<ApplyResponse, ApplyError> {
         let Authenticate {
             user: name,
             epoch: compared_epoch,
@@ -47,13 +51,13 @@ impl AuthStore {
         }
         let epoch = self.epoch(user);
         if compared_epoch != epoch && !planted(Bug::AuthnChangepwToctouA) {
-            return Ok(Response::AuthenticateAgain);
+            return Ok(ApplyResponse::AuthenticateAgain);
         }
         match kind {
-            // Signed where it is asked for, from what the epoch just confirmed; nothing is kept.
-            TokenKind::Jwt => Ok(Response::Admitted(self.revision)),
+            // The member that received the login signs the JWT. Nothing is stored.
+            TokenKind::Jwt => Ok(ApplyResponse::Admitted(self.revision)),
             TokenKind::Simple => {
-                self.make_room(&name, limits, effects)?;
+                self.enforce_token_limits(&name, limits, effects)?;
                 let key = TokenKey { index, prefix_hash };
                 let record = TokenRecord {
                     user: name,
@@ -62,8 +66,8 @@ impl AuthStore {
                     refresh_index: index,
                 };
                 self.tokens.insert(key, record.clone());
-                effects.writes.push(Write::Token(key, Some(record)));
-                Ok(Response::Authenticated(key))
+                effects.writes.push(StoreWrite::Token(key, Some(record)));
+                Ok(ApplyResponse::Authenticated(key))
             }
         }
     }
@@ -73,22 +77,23 @@ impl AuthStore {
 #[cfg(test)]
 mod tests {
     use crate::planted::{Bug, plant};
-    use crate::state::tests::folded_store::{FoldedStore, apply_as_cluster};
+    use crate::state::tests::memory_store::{MemoryStore, apply_as_cluster};
     use crate::state::*;
 
-    fn apply(state: &mut State, op: Op) -> Response {
+    fn apply(state: &mut State, op: Op) -> ApplyResponse {
         apply_as_cluster(state, op).unwrap()
     }
 
-    /// A login whose password was compared before it was changed.
-    fn late_login() -> (State, Response) {
+    /// Applies a login for a user whose password was changed after the login's password check. Returns the resulting
+    /// state and response.
+    fn login_racing_password_change() -> (State, ApplyResponse) {
         let hash = |text: &'static str| PasswordHash(text.into());
         let root = UserAdd {
             name: ROOT.into(),
             password: hash("old"),
             no_password: false,
         };
-        let mut state = State::restore(Image::default());
+        let mut state = State::restore(StateImage::default());
         apply(&mut state, Op::UserAdd(root));
         apply(&mut state, Op::UserGrantRole(ROOT.into(), ROOT.into()));
         apply(&mut state, Op::AuthEnable);
@@ -107,27 +112,27 @@ mod tests {
     }
 
     #[test]
-    fn a_password_that_changed_after_the_comparison_gives_no_token() {
-        let (state, response) = late_login();
-        assert_eq!(response, Response::AuthenticateAgain);
+    fn login_issues_no_token_if_password_changed_after_it_was_verified() {
+        let (state, response) = login_racing_password_change();
+        assert_eq!(response, ApplyResponse::AuthenticateAgain);
         assert!(state.image().tokens.is_empty());
     }
 
     #[test]
-    fn a_user_without_password_cannot_log_in_whatever_hash_is_stored() {
+    fn passwordless_user_cannot_log_in_even_if_a_password_hash_is_stored() {
         let password = PasswordHash("left over".into());
         let user = UserRecord {
             password,
             no_password: true,
             ..UserRecord::default()
         };
-        let mut state = State::restore(Image {
-            meta: Meta {
+        let mut state = State::restore(StateImage {
+            meta: StateMeta {
                 auth_enabled: true,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             users: [("alice".into(), user)].into(),
-            ..Image::default()
+            ..StateImage::default()
         });
         let (user, kind) = ("alice".into(), TokenKind::Simple);
         let login = Authenticate {
@@ -144,22 +149,22 @@ mod tests {
             op,
         };
         let applied = state
-            .apply(1, 1, Some(command), &FoldedStore::default())
+            .apply(1, 1, Some(command), &MemoryStore::default())
             .unwrap();
         assert_eq!(applied.result, Err(ApplyError::AuthFailed));
     }
 
     #[test]
-    fn the_planted_bug_gives_one_that_works() {
+    fn login_with_the_old_password_succeeds_when_the_bug_is_planted() {
         plant(Some(Bug::AuthnChangepwToctouA));
-        let (state, response) = late_login();
+        let (state, response) = login_racing_password_change();
         plant(None);
-        let Response::Authenticated(key) = response else {
+        let ApplyResponse::Authenticated(key) = response else {
             panic!("no token in {response:?}")
         };
         let epoch = state.token(&key).unwrap().epoch;
         let credential = Credential::SimpleToken(key, epoch);
-        let identity = Identity::User(ROOT.into(), credential);
+        let identity = CallerIdentity::User(ROOT.into(), credential);
         let caller = Caller {
             identity,
             auth_revision: state.auth_revision(),

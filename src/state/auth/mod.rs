@@ -1,58 +1,60 @@
-//! The auth store: users, roles, tokens, the flag, and the revisions that say when they changed. Everything derived from
-//! the records (who may read and write what, which tokens a user has) is built by the same functions at every change
-//! and at [`AuthStore::restore`]. Who may ask for a change is decided in `authorize`, before anything here runs.
+//! The auth store: users, roles, tokens, the enabled flag and the auth revision. The per-user indexes of permissions
+//! and tokens are derived data. The same functions build them on every change and in [`AuthStore::restore`], so both
+//! give the same result. The module `authorize` checks that the caller may make a change before any code here runs.
 
 mod authorize;
+mod enable_disable;
 mod login;
+mod permission_cache;
 mod queries;
 mod range_set;
-mod rights;
 mod role;
 mod roles;
-mod switch;
-mod token_life;
+mod token_lifecycle;
 mod token_table;
 mod users;
 
-pub(super) use authorize::Access;
+pub(super) use authorize::KeyAccess;
 #[cfg(test)]
 pub(super) use role::permissions_of;
-pub(crate) use role::{role_row, whole_roles};
+pub(crate) use role::{merge_role_rows, role_row};
 
 use super::command::{Permission, TokenKey};
 use super::digest;
-use super::effects::Effects;
+use super::effects::ApplyEffects;
 use super::name::{RoleName, UserName};
-use super::outcome::{Event, Write};
-use super::record::{Meta, TokenRecord, UserRecord};
+use super::outcome::{StateEvent, StoreWrite};
+use super::record::{StateMeta, TokenRecord, UserRecord};
 use crate::planted::{Bug, planted};
 use imbl::OrdMap;
-use rights::Rights;
+use permission_cache::PermissionCache;
 use role::Role;
 use std::collections::BTreeMap;
 use token_table::TokenTable;
 
-/// The auth part of the replicated state. Clones share structure.
+/// The auth part of the replicated state: users, roles and tokens. Cloning it is cheap, because clones share their
+/// data.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct AuthStore {
     enabled: bool,
-    /// Etcd's auth revision. Never falls.
+    /// The auth revision that clients see, as in etcd. It never decreases.
     revision: u64,
-    /// Counts every auth change, enables included.
+    /// Internal counter of auth changes. It increases whenever the auth revision does, and also on AuthEnable.
     generation: u64,
-    /// Lower bound of every user's epoch.
+    /// Lowest auth revision from which any credential can be valid. Credentials from an earlier auth revision are
+    /// invalid for all users. Disabling auth raises this value, and so does restoring a backup.
     epoch_floor: u64,
     users: OrdMap<UserName, UserRecord>,
     roles: OrdMap<RoleName, Role>,
     tokens: TokenTable,
-    /// Derived from users and roles.
-    rights: Rights,
+    /// Permission cache, derived from users and roles.
+    permissions: PermissionCache,
 }
 
 impl AuthStore {
-    /// Builds the store from what is stored, with every derived structure.
+    /// Builds the auth store, including all derived structures, from stored records.
     pub(super) fn restore(
-        meta: &Meta,
+        meta: &StateMeta,
         users: BTreeMap<UserName, UserRecord>,
         roles: BTreeMap<RoleName, Vec<Permission>>,
         tokens: BTreeMap<TokenKey, TokenRecord>,
@@ -63,31 +65,35 @@ impl AuthStore {
             generation: meta.generation,
             epoch_floor: meta.epoch_floor,
             users: users.into_iter().collect(),
-            roles: role::roles(roles),
+            roles: role::roles_from_rows(roles),
             tokens: TokenTable::restore(if planted(Bug::TokenTableVolatile) {
                 BTreeMap::new()
             } else {
                 tokens
             }),
-            rights: Rights::default(),
+            permissions: PermissionCache::default(),
         };
         for (name, user) in &store.users {
-            store.rights.set_user(name, None, Some(user), &store.roles);
+            store
+                .permissions
+                .set_user(name, None, Some(user), &store.roles);
         }
         store
     }
 
-    /// For a planted bug, see [`super::State::keep_rights_of`].
-    pub(super) fn keep_rights_of(&mut self, before: &AuthStore) {
-        self.rights.keep(&before.rights);
+    /// Implements a planted bug: restores outdated permissions. `before` is an earlier copy of the auth store. Each
+    /// user who also exists in `before` gets the cached permissions that the user had there.
+    pub(super) fn planted_keep_stale_permissions(&mut self, before: &AuthStore) {
+        self.permissions.planted_keep_stale(&before.permissions);
     }
 
-    /// For a planted bug, see [`super::State::forget_rights`].
-    pub(super) fn forget_rights(&mut self) {
-        self.rights.forget();
+    /// Implements a planted bug: clears the cached key permissions of every user. Users with the role `root` keep full
+    /// access.
+    pub(super) fn planted_clear_permissions(&mut self) {
+        self.permissions.planted_clear();
     }
 
-    /// The users as they are stored.
+    /// Returns the users in their stored form.
     pub(super) fn users(&self) -> BTreeMap<UserName, UserRecord> {
         self.users
             .iter()
@@ -95,14 +101,14 @@ impl AuthStore {
             .collect()
     }
 
-    /// The roles as they are stored, by row.
+    /// Returns the roles as the database rows that store them, by row name. A large role takes several rows.
     pub(super) fn roles(&self) -> BTreeMap<RoleName, Vec<Permission>> {
         let rows = self.roles.iter().flat_map(|(name, role)| role.rows(name));
         rows.filter_map(|(row, permissions)| Some((row, permissions?)))
             .collect()
     }
 
-    /// The tokens as they are stored.
+    /// Returns the simple tokens in their stored form.
     pub(super) fn tokens(&self) -> BTreeMap<TokenKey, TokenRecord> {
         self.tokens
             .iter()
@@ -110,16 +116,16 @@ impl AuthStore {
             .collect()
     }
 
-    /// Fills in the auth part of `meta`.
-    pub(super) fn describe(&self, meta: &mut Meta) {
+    /// Fills in the auth fields of `meta`.
+    pub(super) fn fill_meta(&self, meta: &mut StateMeta) {
         meta.auth_enabled = self.enabled;
         meta.auth_revision = self.revision;
         meta.generation = self.generation;
         meta.epoch_floor = self.epoch_floor;
     }
 
-    /// The hash of everything here, `meta` being the description of the same state.
-    pub(super) fn hash(&self, meta: &Meta) -> u64 {
+    /// Returns the hash of the auth store. `meta` must be the metadata of the state that this auth store is part of.
+    pub(super) fn hash(&self, meta: &StateMeta) -> u64 {
         let roles = self
             .roles
             .iter()
@@ -127,39 +133,43 @@ impl AuthStore {
         digest::of_auth(meta, self.users.iter(), roles, self.tokens.iter())
     }
 
-    /// A live token.
+    /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
     pub(super) fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.tokens.get(key)
     }
 
-    /// The auth revision from which on a credential of `user` counts.
+    /// Returns the credential epoch of `user`, which is the auth revision from which the user's credentials are valid.
+    /// The epoch is the highest of three auth revisions: the one of the user's creation, the one of the user's last
+    /// password change, and `epoch_floor`.
     fn epoch(&self, user: &UserRecord) -> u64 {
         user.created_revision
             .max(user.password_revision)
             .max(self.epoch_floor)
     }
 
-    /// Takes note of a change that clients can tell by the auth revision; gives the revision after it.
-    fn revise(&mut self, effects: &mut Effects) -> u64 {
+    /// Increments the auth revision to record a change of the auth store. Returns the new auth revision.
+    fn bump_revision(&mut self, effects: &mut ApplyEffects) -> u64 {
         self.revision += 1;
-        self.change(effects);
+        self.bump_generation(effects);
         self.revision
     }
 
-    /// Takes note of a change.
-    fn change(&mut self, effects: &mut Effects) {
+    /// Records that the auth store has changed, without changing the auth revision. Increments `generation`, an
+    /// internal counter of auth changes, and emits an `AuthChanged` event for watchers.
+    fn bump_generation(&mut self, effects: &mut ApplyEffects) {
         self.generation += 1;
-        effects.events.push(Event::AuthChanged);
+        effects.events.push(StateEvent::AuthChanged);
     }
 
-    /// Stores a user or its removal, with the rights that follow.
-    fn set_user(&mut self, name: UserName, user: Option<UserRecord>, effects: &mut Effects) {
+    /// Stores the record of the user `name`, or deletes the user if `user` is `None`. Also updates the permission
+    /// cache.
+    fn set_user(&mut self, name: UserName, user: Option<UserRecord>, effects: &mut ApplyEffects) {
         let before = match &user {
             Some(user) => self.users.insert(name.clone(), user.clone()),
             None => self.users.remove(&name),
         };
-        self.rights
+        self.permissions
             .set_user(&name, before.as_ref(), user.as_ref(), &self.roles);
-        effects.writes.push(Write::User(name, user));
+        effects.writes.push(StoreWrite::User(name, user));
     }
 }

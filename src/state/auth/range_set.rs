@@ -1,34 +1,36 @@
-//! A set of keys as sorted, disjoint intervals that do not even touch: the union of what a user was granted. Because
-//! neighbours are merged when they are inserted, one lookup answers whether a request is covered, also across grants of
-//! different roles. There is no removal: a revoked range may still be granted elsewhere, so the set is built again.
+//! A set of keys stored as sorted, disjoint, non-adjacent intervals, used for the union of a user's permissions.
+//! Insertion merges neighbours, so a single lookup tells whether a request is covered, even by grants of different
+//! roles. There is no removal: another grant may still cover a revoked range, so the set is rebuilt instead.
 
 use crate::planted::{Bug, planted};
-use crate::state::key_range::{KeyRange, UpperBound};
+use crate::state::key_range::{KeyRange, KeyUpperBound};
 use bytes::Bytes;
 use imbl::OrdMap;
 
-/// A union of key intervals. Clones share structure.
+/// A set of keys, stored as a union of key intervals. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RangeSet {
-    /// Start → end. No two intervals overlap or touch.
-    intervals: OrdMap<Start, UpperBound>,
+    /// Maps the start of each interval to its end. No two intervals overlap or are adjacent.
+    intervals: OrdMap<IntervalStartKey, KeyUpperBound>,
 }
 
-/// An interval's first key, with its beginning beside it: most comparisons need no more, and a search among thousands of
-/// intervals would otherwise wait for memory at each step.
+/// The first key of an interval. A copy of the key's first bytes is stored directly in this struct, and those bytes are
+/// usually enough to compare two keys. A search through thousands of intervals thus avoids a CPU cache miss at each
+/// step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Start {
-    /// The first bytes, filled up with zeros: where two of these differ, the keys differ alike.
+struct IntervalStartKey {
+    /// The first 16 bytes of the key, read as one number. A shorter key is padded with zero bytes. If two keys have
+    /// different numbers, comparing the numbers gives the order of the keys.
     head: u128,
     key: Bytes,
 }
 
-impl Start {
-    fn new(key: &Bytes) -> Start {
+impl IntervalStartKey {
+    fn new(key: &Bytes) -> IntervalStartKey {
         let mut head = [0; size_of::<u128>()];
         let len = key.len().min(head.len());
         head[..len].copy_from_slice(&key[..len]);
-        Start {
+        IntervalStartKey {
             head: u128::from_be_bytes(head),
             key: key.clone(),
         }
@@ -36,13 +38,15 @@ impl Start {
 }
 
 impl RangeSet {
-    /// Adds the keys of `range`. Logarithmic, amortised: an interval that is swallowed was inserted once.
+    /// Adds the keys of `range` to the set, and merges the intervals that `range` overlaps or adjoins. This takes
+    /// amortised logarithmic time. One call may merge many intervals, but each inserted interval can disappear in a
+    /// merge only once.
     pub(super) fn insert(&mut self, range: KeyRange) {
         if range.is_empty() {
             return;
         }
         let KeyRange { start, mut end } = range;
-        let mut start = Start::new(&start);
+        let mut start = IntervalStartKey::new(&start);
         if let Some((before, before_end)) = self.intervals.get_prev(&start)
             && before_end.reaches(&start.key)
         {
@@ -61,37 +65,40 @@ impl RangeSet {
         self.intervals.insert(start, end);
     }
 
-    /// Whether every key of `range` belongs to the set. Of a range without keys its start must belong to it, as in etcd: programs
-    /// that compute their ranges ask for some that hold nothing.
+    /// Whether the set contains every key of `range`. An empty range is covered only if the set contains its start key,
+    /// as in etcd. This case matters because clients that compute their ranges sometimes request empty ones.
     pub(super) fn covers(&self, range: &KeyRange) -> bool {
         if range.is_empty() {
             return self.covers(&KeyRange::single(&range.start));
         }
         if planted(Bug::RangeMergeEdgesB) {
-            return self.covers_ends(range);
+            return self.planted_covers_ends(range);
         }
-        // An interval that holds the start must also hold the rest, since the next one is separated by a gap; and an
-        // interval that ends before the start also ends before the range does.
+        // Only the last interval that starts at or before the range can cover it, because a gap separates it from the
+        // next one. If that interval ends before the range starts, it also fails the comparison of the ends.
         self.intervals
-            .get_prev(&Start::new(&range.start))
+            .get_prev(&IntervalStartKey::new(&range.start))
             .is_some_and(|(_, end)| *end >= range.end)
     }
 }
 
-/// What planted bugs ask.
+/// Helpers that only planted bugs use.
 impl RangeSet {
-    /// Whether an interval of the set overlaps `range`, or meets it without a key in between.
-    pub(super) fn touches(&self, range: &KeyRange) -> bool {
-        let start = Start::new(&range.start);
+    /// Used only by a planted bug. Returns whether any interval of the set overlaps `range` or is adjacent to it.
+    pub(super) fn planted_touches(&self, range: &KeyRange) -> bool {
+        let start = IntervalStartKey::new(&range.start);
         let before = self.intervals.get_prev(&start);
         let after = self.intervals.get_next(&start);
         before.is_some_and(|(_, end)| end.reaches(&range.start))
             || after.is_some_and(|(start, _)| range.end.reaches(&start.key))
     }
 
-    /// Whether the first keys of `range` and the last ones belong to the set, whatever lies between.
-    fn covers_ends(&self, range: &KeyRange) -> bool {
-        let starts = self.intervals.get_prev(&Start::new(&range.start));
+    /// Implements a planted bug: checks only that the set contains the start and the end of `range`. A gap between the
+    /// two is wrongly ignored.
+    fn planted_covers_ends(&self, range: &KeyRange) -> bool {
+        let starts = self
+            .intervals
+            .get_prev(&IntervalStartKey::new(&range.start));
         let mut ends = self.intervals.iter();
         starts.is_some_and(|(_, end)| end.is_above(&range.start))
             && ends.any(|(start, end)| range.end.is_above(&start.key) && *end >= range.end)
@@ -102,7 +109,7 @@ impl RangeSet {
 mod tests {
     use super::*;
     use crate::state::RawRange;
-    use crate::state::tests::alphabet::{names, probes, raw_ranges};
+    use crate::state::tests::small_keys::{range_contains, raw_ranges, sample_keys};
     use proptest::prelude::*;
 
     fn set_of(grants: &[RawRange]) -> RangeSet {
@@ -116,11 +123,14 @@ mod tests {
     fn assert_canonical(set: &RangeSet) {
         let intervals: Vec<_> = set.intervals.iter().collect();
         for (start, end) in &intervals {
-            assert!(end.is_above(&start.key), "an empty interval in {set:?}");
+            assert!(end.is_above(&start.key), "empty interval in {set:?}");
         }
         for pair in intervals.windows(2) {
             let next = &pair[1].0.key;
-            assert!(!pair[0].1.reaches(next), "neighbours touch in {set:?}");
+            assert!(
+                !pair[0].1.reaches(next),
+                "adjacent intervals were not merged in {set:?}"
+            );
         }
     }
 
@@ -128,26 +138,26 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(256))]
 
         #[test]
-        fn covers_is_the_conjunction_over_all_keys(
+        fn range_is_covered_only_when_grants_include_all_its_keys(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
         ) {
             let set = set_of(&grants);
             assert_canonical(&set);
-            let probes = probes();
+            let probes = sample_keys();
             let granted: Vec<bool> =
-                probes.iter().map(|key| grants.iter().any(|grant| names(grant, key))).collect();
+                probes.iter().map(|key| grants.iter().any(|grant| range_contains(grant, key))).collect();
             for query in raw_ranges() {
-                let mut inside = probes.iter().zip(&granted).filter(|(key, _)| names(&query, key)).peekable();
+                let mut inside = probes.iter().zip(&granted).filter(|(key, _)| range_contains(&query, key)).peekable();
                 let expected = match inside.peek() {
                     Some(_) => inside.all(|(_, granted)| *granted),
-                    None => grants.iter().any(|grant| names(grant, &query.key)),
+                    None => grants.iter().any(|grant| range_contains(grant, &query.key)),
                 };
                 prop_assert_eq!(set.covers(&query.interval()), expected, "{:?} in {:?}", query, set);
             }
         }
 
         #[test]
-        fn the_order_of_grants_does_not_matter(
+        fn permission_range_set_is_independent_of_grant_order(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..8),
         ) {
             let mut reversed = grants.clone();
@@ -171,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn boundaries() {
+    fn range_set_handles_keys_at_interval_boundaries_correctly() {
         check(&[("a", "c")], ("a", ""), true);
         check(&[("a", "c")], ("c", ""), false);
         check(&[("a", "c")], ("b", "c"), true);

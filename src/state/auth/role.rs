@@ -1,5 +1,6 @@
-//! A role's permissions, and the rows in which they are stored. Most roles fit into one. A role with thousands of permissions would
-//! be written as a whole with each new one, and so has a row for each of many pages besides, of which a change writes one.
+//! A role's permissions and the database rows in which they are stored. Most roles fit into one row. The permissions of
+//! a large role are split into groups, called pages, with one row each. A change then rewrites one page instead of
+//! thousands of permissions.
 
 use super::super::command::{Permission, PermissionKind, RawRange};
 use super::super::name::RoleName;
@@ -7,50 +8,59 @@ use imbl::OrdMap;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Permissions that stand in one row. Tests cross the limit all the time.
+/// Maximum number of permissions that a role stores in a single database row. A larger role is split over several rows.
+/// In tests the limit is tiny, so that the roles in tests often exceed it.
 const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
 
-/// Permissions by range, so that one stands there once, whatever the number of grants; sorted by key, then end.
+/// The permissions of a role: a map from each key range to the access (read, write or both) that the role has to it.
+/// The ranges are sorted by start key and then by range end. A range appears only once, even if it was granted several
+/// times.
 type Permissions = OrdMap<RawRange, PermissionKind>;
 
-/// A row by name, as it has to be stored; without permissions: it is to be removed.
-pub(super) type Row = (RoleName, Option<Vec<Permission>>);
+/// A write to one of the database rows that store a role. The first field is the name of the row. The second field
+/// holds the permissions to store in the row, or `None` to delete the row.
+pub(super) type RoleRowWrite = (RoleName, Option<Vec<Permission>>);
 
-/// A role.
+/// A role's permissions, and how they are split over database rows if the role is large.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Role {
     permissions: Permissions,
-    /// The same in pages, if they do not stand in one row.
+    /// A second copy of the role's permissions, grouped by page number. A page is one of the database rows over which a
+    /// large role spreads its permissions. The map is empty if the role fits into one row.
     pages: OrdMap<u8, Permissions>,
 }
 
 impl Role {
-    /// Every range with its kind, in order.
+    /// Iterates over the role's ranges and permission kinds in sorted order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&RawRange, &PermissionKind)> {
         self.permissions.iter()
     }
 
-    /// Whether it has a permission on just this range.
+    /// Whether the role has a permission on exactly this range.
     pub(super) fn has(&self, range: &RawRange) -> bool {
         self.permissions.contains_key(range)
     }
 
-    /// Every permission, in order.
+    /// Returns all permissions of the role in sorted order.
     pub(super) fn permissions(&self) -> Vec<Permission> {
-        listed(&self.permissions)
+        to_permission_list(&self.permissions)
     }
 
-    /// Gives the range this kind of permission, or none. Gives the kind that it had, and what is to be stored of the role `name`.
+    /// Sets this role's permission on `range` to `kind`, or removes the permission if `kind` is `None`. `name` is the
+    /// name of this role.
+    ///
+    /// Returns the kind of permission that the role had on `range` before, and the database writes that store the
+    /// change.
     pub(super) fn set(
         &mut self,
         name: &RoleName,
         range: &RawRange,
         kind: Option<PermissionKind>,
-    ) -> (Option<PermissionKind>, Vec<Row>) {
+    ) -> (Option<PermissionKind>, Vec<RoleRowWrite>) {
         let before = set(&mut self.permissions, range, kind);
         let writes = if self.permissions.len() <= ONE_ROW_MAX {
             let gone = std::mem::take(&mut self.pages);
-            let gone = gone.keys().map(|page| (row(name, *page), None));
+            let gone = gone.keys().map(|page| (page_row_name(name, *page), None));
             gone.chain(self.first_row(name)).collect()
         } else if self.pages.is_empty() {
             for (range, kind) in &self.permissions {
@@ -62,32 +72,36 @@ impl Role {
             let number = page_of(range);
             let page = self.pages.entry(number).or_default();
             set(page, range, kind);
-            let stored = (!page.is_empty()).then(|| listed(page));
+            let stored = (!page.is_empty()).then(|| to_permission_list(page));
             if stored.is_none() {
                 self.pages.remove(&number);
             }
-            vec![(row(name, number), stored)]
+            vec![(page_row_name(name, number), stored)]
         };
         (before, writes)
     }
 
-    /// Every row of the role `name`.
-    pub(super) fn rows(&self, name: &RoleName) -> impl Iterator<Item = Row> {
+    /// Returns all database rows that store this role, whose name is `name`.
+    pub(super) fn rows(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> {
         let page = |(page, permissions): (&u8, &Permissions)| {
-            (row(name, *page), Some(listed(permissions)))
+            (
+                page_row_name(name, *page),
+                Some(to_permission_list(permissions)),
+            )
         };
         self.first_row(name).chain(self.pages.iter().map(page))
     }
 
-    /// What removes every row of the role `name`.
-    pub(super) fn removal(&self, name: &RoleName) -> impl Iterator<Item = Row> {
-        let pages = self.pages.keys().map(|page| row(name, *page));
+    /// Returns the writes that delete all database rows of the role `name`.
+    pub(super) fn removal(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> {
+        let pages = self.pages.keys().map(|page| page_row_name(name, *page));
         let rows = std::iter::once(role_row(name)).chain(pages);
         rows.map(|row| (row, None))
     }
 
-    /// The row that each role has: everything, or nothing if that is in pages.
-    fn first_row(&self, name: &RoleName) -> impl Iterator<Item = Row> + use<> {
+    /// Returns the write that stores the role's main database row. For a small role, the main row holds all
+    /// permissions. For a large role, the main row is empty, and extra rows hold the permissions.
+    fn first_row(&self, name: &RoleName) -> impl Iterator<Item = RoleRowWrite> + use<> {
         let permissions = if self.pages.is_empty() {
             self.permissions()
         } else {
@@ -97,20 +111,22 @@ impl Role {
     }
 }
 
-/// The permissions of a role, from however many rows.
+/// Returns the permissions of the role `name`, collected from all database rows of that role.
 #[cfg(test)]
 pub(in crate::state) fn permissions_of(
     rows: &BTreeMap<RoleName, Vec<Permission>>,
     name: &RoleName,
 ) -> Option<Vec<Permission>> {
-    roles(rows.clone()).get(name).map(Role::permissions)
+    roles_from_rows(rows.clone())
+        .get(name)
+        .map(Role::permissions)
 }
 
-/// The roles that these rows hold.
-pub(super) fn roles(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdMap<RoleName, Role> {
+/// Builds the roles from their stored rows.
+pub(super) fn roles_from_rows(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdMap<RoleName, Role> {
     let mut roles: OrdMap<RoleName, Role> = OrdMap::new();
     for (row, permissions) in rows {
-        let (name, page) = parse(&row);
+        let (name, page) = parse_row_name(&row);
         let role = roles.entry(name).or_default();
         let permissions = permissions.into_iter();
         let permissions: Permissions = permissions.map(|one| (one.range, one.kind)).collect();
@@ -135,7 +151,7 @@ fn set(
     }
 }
 
-fn listed(permissions: &Permissions) -> Vec<Permission> {
+fn to_permission_list(permissions: &Permissions) -> Vec<Permission> {
     let permission = |(range, kind): (&RawRange, &PermissionKind)| Permission {
         kind: *kind,
         range: range.clone(),
@@ -143,37 +159,46 @@ fn listed(permissions: &Permissions) -> Vec<Permission> {
     permissions.iter().map(permission).collect()
 }
 
-/// Depends on the range alone, so that a change concerns one page.
+/// Returns the number of the page that stores the permission on `range`. A page is one of the database rows over which
+/// a large role spreads its permissions. The page number depends only on the range, so granting or revoking one
+/// permission rewrites only one page.
 fn page_of(range: &RawRange) -> u8 {
     xxh3_64(&range.key).to_le_bytes()[0]
 }
 
-/// Each role with all its permissions, from however many rows.
-pub(crate) fn whole_roles(
+/// Merges stored rows into a map from each role to all of its permissions.
+pub(crate) fn merge_role_rows(
     rows: BTreeMap<RoleName, Vec<Permission>>,
 ) -> BTreeMap<RoleName, Vec<Permission>> {
-    let roles = roles(rows).into_iter();
+    let roles = roles_from_rows(rows).into_iter();
     roles
         .map(|(name, role)| (name, role.permissions()))
         .collect()
 }
 
-/// The name of a role's first row, in which all its permissions may stand: its own, with each zero byte doubled.
+/// Returns the name of a role's main database row. This is the role name with each zero byte doubled.
+///
+/// A large role has extra rows, whose names use a single zero byte as a separator. The doubling ensures that the name
+/// of a main row never equals the name of such an extra row.
 pub(crate) fn role_row(name: &RoleName) -> RoleName {
     name.as_str().replace('\0', "\0\0").into()
 }
 
-/// The name of a page's row: that of the first one, a single zero byte, and the page's number in two digits.
-fn row(name: &RoleName, page: u8) -> RoleName {
+/// Returns the name of one extra database row of a large role. A large role spreads its permissions over several rows,
+/// which are called pages. The name of a page has three parts: the name of the role's main row, a single zero byte, and
+/// the page number as two hex digits.
+fn page_row_name(name: &RoleName, page: u8) -> RoleName {
     format!("{}\0{page:02x}", role_row(name)).into()
 }
 
-/// The role that a row belongs to, and its page if it is not the first.
-fn parse(row: &RoleName) -> (RoleName, Option<u8>) {
+/// Parses the name of one of a role's database rows. Returns the name of the role and the row's page number. Only the
+/// extra rows of a large role have page numbers, so the page number is `None` for the role's main row.
+fn parse_row_name(row: &RoleName) -> (RoleName, Option<u8>) {
     let text = row.as_str();
     let page = text.len().checked_sub(3).and_then(|at| {
         let (name, page) = (text.get(..at)?, text.get(at..)?.strip_prefix('\0')?);
-        // An odd number of zero bytes: the last one is no part of the name.
+        // The separator is present only if the run of zero bytes has odd length, because zero bytes in the name are
+        // doubled.
         let zeros = name.bytes().rev().take_while(|byte| *byte == 0).count();
         let number = u8::from_str_radix(page, 16).ok()?;
         (zeros % 2 == 0).then_some((name, number))
@@ -190,8 +215,8 @@ mod tests {
         RawRange::single(&key.to_owned().into())
     }
 
-    /// Carries out what is to be stored.
-    fn store(rows: &mut BTreeMap<RoleName, Vec<Permission>>, writes: Vec<Row>) {
+    /// Applies `writes` to the stored `rows`.
+    fn store(rows: &mut BTreeMap<RoleName, Vec<Permission>>, writes: Vec<RoleRowWrite>) {
         for (name, row) in writes {
             match row {
                 Some(row) => rows.insert(name, row),
@@ -201,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_is_what_its_rows_hold_however_many_there_are() {
+    fn role_of_any_size_round_trips_through_its_database_rows() {
         let name = RoleName::from("role");
         let (mut role, mut rows) = (Role::default(), BTreeMap::new());
         let kind = PermissionKind::Read;
@@ -211,7 +236,7 @@ mod tests {
         for (count, (key, kind)) in (1..).zip(grants.chain(revokes)) {
             let (before, writes) = role.set(&name, &range(key), kind);
             assert_eq!(before.is_none(), kind.is_some());
-            // Beyond one row a change writes one, except where the pages begin and end.
+            // A change writes one row, except when the role is split into pages or merged back.
             let edges = [ONE_ROW_MAX + 1, 80 - ONE_ROW_MAX];
             assert!(
                 writes.len() == 1 || edges.contains(&count),
@@ -219,7 +244,7 @@ mod tests {
             );
             store(&mut rows, writes);
             assert_eq!(
-                roles(rows.clone()),
+                roles_from_rows(rows.clone()),
                 OrdMap::unit(name.clone(), role.clone())
             );
         }
@@ -227,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_a_row_says_whose_it_is() {
+    fn role_row_name_decodes_to_its_role_and_page_number() {
         let names = [
             "",
             "a",
@@ -242,10 +267,13 @@ mod tests {
         let mut rows = Vec::new();
         for name in names.map(RoleName::from) {
             rows.push(role_row(&name));
-            assert_eq!(parse(&role_row(&name)), (name.clone(), None));
+            assert_eq!(parse_row_name(&role_row(&name)), (name.clone(), None));
             for page in [0, 5, 255] {
-                rows.push(row(&name, page));
-                assert_eq!(parse(&row(&name, page)), (name.clone(), Some(page)));
+                rows.push(page_row_name(&name, page));
+                assert_eq!(
+                    parse_row_name(&page_row_name(&name, page)),
+                    (name.clone(), Some(page))
+                );
             }
         }
         let count = rows.len();

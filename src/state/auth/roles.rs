@@ -1,11 +1,12 @@
-//! Changes to roles. Validation and its order are etcd's (`server/auth/store.go`); whoever asks has passed the gate.
+//! Changes to roles. The validations and their order follow etcd (`server/auth/store.go`). The caller has already been
+//! authorised.
 
 use super::super::command::{Permission, PermissionKind, RawRange};
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName};
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::AuthStore;
-use super::role::{Role, Row};
+use super::role::{Role, RoleRowWrite};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
@@ -13,11 +14,11 @@ impl AuthStore {
     /// Creates a role without permissions.
     ///
     /// # Errors
-    /// [`ApplyError::RoleEmpty`], [`ApplyError::RoleAlreadyExist`].
+    /// Returns [`ApplyError::RoleEmpty`] for an empty name and [`ApplyError::RoleAlreadyExist`] if the role exists.
     pub(in crate::state) fn role_add(
         &mut self,
         name: RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if name.as_str().is_empty() {
             return Err(ApplyError::RoleEmpty);
@@ -25,133 +26,137 @@ impl AuthStore {
         if self.roles.contains_key(&name) {
             return Err(ApplyError::RoleAlreadyExist);
         }
-        self.revise(effects);
+        self.bump_revision(effects);
         let role = Role::default();
-        store(role.rows(&name), effects);
+        write_rows(role.rows(&name), effects);
         self.roles.insert(name, role);
         Ok(())
     }
 
-    /// Deletes a role and takes it from every user.
+    /// Deletes a role and revokes it from every user.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthMgmt`] for `root` while auth is on, [`ApplyError::RoleNotFound`].
+    /// Returns [`ApplyError::InvalidAuthMgmt`] for `root` while auth is enabled, and [`ApplyError::RoleNotFound`] for
+    /// an unknown role.
     pub(in crate::state) fn role_delete(
         &mut self,
         name: RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if self.enabled && name.as_str() == ROOT {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         let role = self.roles.remove(&name).ok_or(ApplyError::RoleNotFound)?;
-        self.revise(effects);
-        for holder in self.rights.holders(&name) {
+        self.bump_revision(effects);
+        for holder in self.permissions.holders(&name) {
             let mut user = self
                 .users
                 .get(&holder)
-                .expect("only users hold roles")
+                .expect("every role holder is an existing user")
                 .clone();
             if !planted(Bug::RoleDeleteKeepsMembership) {
                 user.roles.remove(&name);
             }
             if planted(Bug::RoleDeleteKeepsCache) {
-                self.rights.forget_holder(&holder, &name);
+                self.permissions.remove_holder(&holder, &name);
                 self.users.insert(holder.clone(), user.clone());
-                effects.writes.push(Write::User(holder, Some(user)));
+                effects.writes.push(StoreWrite::User(holder, Some(user)));
             } else {
                 self.set_user(holder, Some(user), effects);
             }
         }
-        store(role.removal(&name), effects);
+        write_rows(role.removal(&name), effects);
         Ok(())
     }
 
-    /// Adds a permission to a role. A range that the role has already takes the new kind; the auth revision grows even
-    /// if the kind is the old one.
+    /// Grants a permission to a role. If the role already has a permission on the same range, the new kind of access
+    /// (read, write or both) replaces the old one. The auth revision is incremented even if the kind is unchanged.
     ///
     /// # Errors
-    /// [`ApplyError::PermissionNotGiven`], [`ApplyError::InvalidAuthMgmt`] for a range that holds no key,
-    /// [`ApplyError::RoleNotFound`].
+    /// Returns [`ApplyError::PermissionNotGiven`] if `permission` is `None`, [`ApplyError::InvalidAuthMgmt`] for an
+    /// empty range, and [`ApplyError::RoleNotFound`] for an unknown role.
     pub(in crate::state) fn role_grant_permission(
         &mut self,
         name: RoleName,
         permission: Option<Permission>,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let Permission { kind, range } = permission.ok_or(ApplyError::PermissionNotGiven)?;
-        if range.granted().is_none() {
+        if range.granted_interval().is_none() {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         self.role(&name)?;
-        self.revise(effects);
-        let range = detached(&range);
+        self.bump_revision(effects);
+        let range = deep_copy(&range);
         let before = self.set_permission(&name, &range, Some(kind), effects);
         match before {
-            // Only a kind that changes can take something away.
+            // Only a change of kind can reduce access, so only that case needs a rebuild.
             Some(before) if before != kind => self.rebuild_holders(&name),
-            Some(_) | None => self.rights.grant(&name, &range, kind),
+            Some(_) | None => self.permissions.grant(&name, &range, kind),
         }
         Ok(())
     }
 
-    /// Takes the permission on exactly this key and range end from a role, whatever its kind.
+    /// Revokes a permission from a role. The permission must have exactly the key and the range end of `range`. It is
+    /// revoked no matter whether it allows reading, writing or both.
     ///
     /// # Errors
-    /// [`ApplyError::RoleNotFound`], [`ApplyError::PermissionNotGranted`].
+    /// Returns [`ApplyError::RoleNotFound`] for an unknown role and [`ApplyError::PermissionNotGranted`] if the role
+    /// has no such permission.
     pub(in crate::state) fn role_revoke_permission(
         &mut self,
         name: RoleName,
         range: &RawRange,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if !self.role(&name)?.has(range) {
             return Err(ApplyError::PermissionNotGranted);
         }
-        self.revise(effects);
+        self.bump_revision(effects);
         self.set_permission(&name, range, None, effects);
         self.rebuild_holders(&name);
         Ok(())
     }
 
-    /// An existing role.
+    /// Looks up a role, or fails with `RoleNotFound`.
     pub(super) fn role(&self, name: &RoleName) -> Result<&Role, ApplyError> {
         self.roles.get(name).ok_or(ApplyError::RoleNotFound)
     }
 
-    /// Gives a range of an existing role this kind of permission, or none; gives the kind that it had.
+    /// Sets the permission of an existing role on `range` to `kind`, or removes the permission if `kind` is `None`.
+    /// Returns the kind of access that the role had on that range before.
     fn set_permission(
         &mut self,
         name: &RoleName,
         range: &RawRange,
         kind: Option<PermissionKind>,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Option<PermissionKind> {
         let role = self.roles.get_mut(name).expect("the role exists");
         let (before, rows) = role.set(name, range, kind);
-        store(rows, effects);
+        write_rows(rows, effects);
         before
     }
 
-    /// Builds the rights of everybody who holds `role` anew, after the role lost something.
+    /// Rebuilds the cached permissions of every holder of `role`, after the role has lost a permission.
     fn rebuild_holders(&mut self, role: &RoleName) {
-        for holder in self.rights.holders(role) {
+        for holder in self.permissions.holders(role) {
             let user = self.users.get(&holder);
-            assert!(user.is_some(), "only users hold roles");
-            self.rights.set_user(&holder, user, user, &self.roles);
+            assert!(user.is_some(), "every role holder is an existing user");
+            self.permissions.set_user(&holder, user, user, &self.roles);
         }
     }
 }
 
-/// Says what is to be stored.
-fn store(rows: impl IntoIterator<Item = Row>, effects: &mut Effects) {
+/// Adds a store write to `effects` for each of the given database rows of a role.
+fn write_rows(rows: impl IntoIterator<Item = RoleRowWrite>, effects: &mut ApplyEffects) {
     let writes = rows.into_iter();
-    let writes = writes.map(|(name, permissions)| Write::Role(name, permissions));
+    let writes = writes.map(|(name, permissions)| StoreWrite::Role(name, permissions));
     effects.writes.extend(writes);
 }
 
-/// A copy that does not keep the message alive whose slice the range is.
-fn detached(range: &RawRange) -> RawRange {
+/// Copies the bytes of `range`, so that it no longer keeps the buffer of the whole request alive.
+fn deep_copy(range: &RawRange) -> RawRange {
     RawRange {
         key: Bytes::copy_from_slice(&range.key),
         range_end: Bytes::copy_from_slice(&range.range_end),

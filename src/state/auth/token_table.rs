@@ -1,6 +1,6 @@
-//! Live simple tokens: by key, by user, and in the order in which they were last refreshed. It knows no time: what dies
-//! does so by a log entry. But log order is the order of time on every member, so whoever knows when it applied an index
-//! also knows how long the tokens before it have not been refreshed.
+//! The table of live simple tokens, indexed by token id, by user and by last refresh. It has no clock: tokens expire
+//! only through log entries. Time is represented by log indices instead. If a member remembers when it applied an
+//! index, it knows that all tokens last refreshed before that index have been idle at least since then.
 
 use super::super::command::TokenKey;
 use super::super::name::UserName;
@@ -8,17 +8,19 @@ use super::super::record::TokenRecord;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
-/// A token's place in the order of refreshing: the log index of its last report of use, or of its login.
-type Place = (u64, TokenKey);
+/// Sort key that orders tokens by their last use. The first field is the log index of the token's last refresh, or of
+/// its login if it has never been refreshed. The second field is the token's id.
+type RefreshOrderKey = (u64, TokenKey);
 
-/// The tokens. Clones share structure.
+/// The table of all live simple tokens. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TokenTable {
     by_key: OrdMap<TokenKey, TokenRecord>,
-    /// Derived from `by_key`: the longest unused first.
-    by_refresh: OrdSet<Place>,
-    /// Derived from `by_key`: the longest unused first; no entry for a user without tokens.
-    by_user: OrdMap<UserName, OrdSet<Place>>,
+    /// All tokens, least recently refreshed first. Derived from `by_key`.
+    by_refresh: OrdSet<RefreshOrderKey>,
+    /// Each user's tokens, least recently refreshed first. Derived from `by_key`. A user without tokens is absent from
+    /// the map.
+    by_user: OrdMap<UserName, OrdSet<RefreshOrderKey>>,
 }
 
 impl TokenTable {
@@ -31,57 +33,63 @@ impl TokenTable {
         table
     }
 
-    /// Every token, in the order of logins.
+    /// Iterates over all tokens in login order.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&TokenKey, &TokenRecord)> {
         self.by_key.iter()
     }
 
-    /// Every token, the longest unused first.
+    /// Iterates over all tokens, least recently refreshed first.
     pub(super) fn by_refresh(&self) -> impl Iterator<Item = (&TokenKey, &TokenRecord)> {
         self.by_refresh.iter().map(|(_, key)| {
             let record = self.by_key.get(key);
-            (key, record.expect("only live tokens have a place"))
+            (
+                key,
+                record.expect("every token in `by_refresh` is in `by_key`"),
+            )
         })
     }
 
-    /// A live token.
+    /// Returns the record of a token, if the token is live.
     pub(super) fn get(&self, key: &TokenKey) -> Option<&TokenRecord> {
         self.by_key.get(key)
     }
 
-    /// How many tokens live.
-    pub(super) fn live(&self) -> u64 {
+    /// Returns the number of live tokens.
+    pub(super) fn live_count(&self) -> u64 {
         self.by_key.len() as u64
     }
 
-    /// How many of them are the user's.
+    /// Returns the number of live tokens of `user`.
     pub(super) fn held_by(&self, user: &UserName) -> u64 {
         self.by_user.get(user).map_or(0, |held| held.len() as u64)
     }
 
-    /// The user's token that has been unused for longest.
+    /// Returns the least recently refreshed token of `user`.
     pub(super) fn longest_unused_of(&self, user: &UserName) -> Option<TokenKey> {
         Some(self.by_user.get(user)?.get_min()?.1)
     }
 
-    /// The user's token that was refreshed last.
-    pub(super) fn newest_of(&self, user: &UserName) -> Option<TokenKey> {
+    /// Implements a planted bug: returns the most recently refreshed token of `user`. The bug evicts this token when it
+    /// should evict the least recently refreshed one.
+    pub(super) fn planted_newest_of(&self, user: &UserName) -> Option<TokenKey> {
         Some(self.by_user.get(user)?.get_max()?.1)
     }
 
-    /// Adds a token, whose key is new since it holds the login's log index.
+    /// Adds a token under the id `key`. The id must be new, which is guaranteed because it contains the log index of
+    /// the login.
     pub(super) fn insert(&mut self, key: TokenKey, record: TokenRecord) {
-        let place = (record.refresh_index, key);
-        self.by_refresh.insert(place);
+        let order_key = (record.refresh_index, key);
+        self.by_refresh.insert(order_key);
         self.by_user
             .entry(record.user.clone())
             .or_default()
-            .insert(place);
+            .insert(order_key);
         let replaced = self.by_key.insert(key, record);
-        assert!(replaced.is_none(), "one log entry makes one token");
+        assert!(replaced.is_none(), "a log entry issues at most one token");
     }
 
-    /// Counts a use of a live token, reported at log index `index`; gives what is now known of it.
+    /// Records a refresh of a token at log index `index`. Returns the updated record, or `None` if the token does not
+    /// exist.
     pub(super) fn refresh(&mut self, key: &TokenKey, index: u64) -> Option<&TokenRecord> {
         let mut record = self.remove(key)?;
         record.refresh_count += 1;
@@ -90,37 +98,44 @@ impl TokenTable {
         self.by_key.get(key)
     }
 
-    /// Drops a token; gives what was known of it.
+    /// Removes a token and returns its record.
     pub(super) fn remove(&mut self, key: &TokenKey) -> Option<TokenRecord> {
         let record = self.by_key.remove(key)?;
-        let place = (record.refresh_index, *key);
-        self.by_refresh.remove(&place);
+        let order_key = (record.refresh_index, *key);
+        self.by_refresh.remove(&order_key);
         let held = self
             .by_user
             .get_mut(&record.user)
-            .expect("a token is known under its user's name");
-        held.remove(&place);
+            .expect("every token is indexed in `by_user`");
+        held.remove(&order_key);
         if held.is_empty() {
             self.by_user.remove(&record.user);
         }
         Some(record)
     }
 
-    /// Drops the tokens of `user`; gives their keys, the longest unused first.
+    /// Removes all tokens of `user` and returns their ids, least recently refreshed first.
     pub(super) fn remove_user(&mut self, user: &UserName) -> Vec<TokenKey> {
-        let places: Vec<Place> = self.by_user.remove(user).into_iter().flatten().collect();
-        for place in &places {
-            self.by_refresh.remove(place);
-            self.by_key.remove(&place.1);
+        let order_keys: Vec<RefreshOrderKey> =
+            self.by_user.remove(user).into_iter().flatten().collect();
+        for order_key in &order_keys {
+            self.by_refresh.remove(order_key);
+            self.by_key.remove(&order_key.1);
         }
-        places.into_iter().map(|(_, key)| key).collect()
+        order_keys.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Moves the tokens of `user` to another epoch; gives them as they are now.
-    pub(super) fn rebind(&mut self, user: &UserName, epoch: u64) -> Vec<(TokenKey, TokenRecord)> {
-        let places = self.by_user.get(user).into_iter().flatten();
+    /// Implements a planted bug: keeps the tokens of `user` valid when they should be revoked. A token is valid only
+    /// while its stored `epoch` matches the user's, so this function writes the user's new `epoch` into each token.
+    /// Returns the updated token records.
+    pub(super) fn planted_move_to_epoch(
+        &mut self,
+        user: &UserName,
+        epoch: u64,
+    ) -> Vec<(TokenKey, TokenRecord)> {
+        let order_keys = self.by_user.get(user).into_iter().flatten();
         let mut rebound = Vec::new();
-        for (_, key) in places {
+        for (_, key) in order_keys {
             if let Some(record) = self.by_key.get_mut(key) {
                 record.epoch = epoch;
                 rebound.push((*key, record.clone()));
@@ -129,7 +144,7 @@ impl TokenTable {
         rebound
     }
 
-    /// Drops every token; gives their keys, in the order of logins.
+    /// Removes all tokens and returns their ids in login order.
     pub(super) fn clear(&mut self) -> Vec<TokenKey> {
         self.by_user.clear();
         self.by_refresh.clear();

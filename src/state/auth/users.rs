@@ -1,9 +1,10 @@
-//! Changes to users. Validation and its order are etcd's (`server/auth/store.go`); whoever asks has passed the gate.
+//! Changes to users. The validations and their order follow etcd (`server/auth/store.go`). The caller has already been
+//! authorised.
 
 use super::super::command::UserAdd;
-use super::super::effects::Effects;
+use super::super::effects::ApplyEffects;
 use super::super::name::{ROOT, RoleName, UserName};
-use super::super::outcome::{ApplyError, Write};
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::super::password::PasswordHash;
 use super::super::record::UserRecord;
 use super::AuthStore;
@@ -13,11 +14,11 @@ impl AuthStore {
     /// Creates a user without roles.
     ///
     /// # Errors
-    /// [`ApplyError::UserEmpty`], [`ApplyError::UserAlreadyExist`].
+    /// Returns [`ApplyError::UserEmpty`] for an empty name and [`ApplyError::UserAlreadyExist`] if the user exists.
     pub(in crate::state) fn user_add(
         &mut self,
         add: UserAdd,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let UserAdd {
             name,
@@ -37,11 +38,11 @@ impl AuthStore {
                 password
             },
             no_password,
-            created_revision: self.revise(effects),
+            created_revision: self.bump_revision(effects),
             ..UserRecord::default()
         };
         if planted(Bug::CredentialChangeKeepsTokensB) {
-            self.keep_tokens(&name, user.created_revision, effects);
+            self.planted_keep_tokens(&name, user.created_revision, effects);
         }
         self.set_user(name, Some(user), effects);
         Ok(())
@@ -50,17 +51,18 @@ impl AuthStore {
     /// Deletes a user and its tokens.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthMgmt`] for `root` while auth is on, [`ApplyError::UserNotFound`].
+    /// Returns [`ApplyError::InvalidAuthMgmt`] for `root` while auth is enabled, and [`ApplyError::UserNotFound`] for
+    /// an unknown user.
     pub(in crate::state) fn user_delete(
         &mut self,
         name: UserName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if self.enabled && name.as_str() == ROOT && !planted(Bug::RootUnprotected) {
             return Err(ApplyError::InvalidAuthMgmt);
         }
         self.user(&name)?;
-        self.revise(effects);
+        self.bump_revision(effects);
         if !planted(Bug::CredentialChangeKeepsTokensB) {
             self.drop_tokens(&name, effects);
         }
@@ -68,24 +70,26 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Replaces a user's password and drops its tokens. A user without password stays so, but its epoch moves: whoever
-    /// asked for the change wants older credentials to end.
+    /// Replaces a user's password and revokes the user's tokens.
+    ///
+    /// A user who was created with `no_password` still has no password afterwards. That user's earlier credentials are
+    /// invalidated all the same, because the client expects a password change to invalidate them.
     ///
     /// # Errors
-    /// [`ApplyError::UserNotFound`].
+    /// Returns [`ApplyError::UserNotFound`] for an unknown user.
     pub(in crate::state) fn user_change_password(
         &mut self,
         name: UserName,
         password: PasswordHash,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let mut user = self.user(&name)?.clone();
         if !user.no_password {
             user.password = password;
         }
-        user.password_revision = self.revise(effects);
+        user.password_revision = self.bump_revision(effects);
         if planted(Bug::CredentialChangeKeepsTokensA) {
-            self.keep_tokens(&name, user.password_revision, effects);
+            self.planted_keep_tokens(&name, user.password_revision, effects);
         } else {
             self.drop_tokens(&name, effects);
         }
@@ -93,37 +97,39 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Gives a role to a user; nothing happens if it has the role. Role `root` needs no record.
+    /// Grants a role to a user, or does nothing if the user already holds it. The role `root` can be granted without
+    /// being created first.
     ///
     /// # Errors
-    /// [`ApplyError::UserNotFound`], [`ApplyError::RoleNotFound`].
+    /// Returns [`ApplyError::UserNotFound`] for an unknown user and [`ApplyError::RoleNotFound`] for an unknown role.
     pub(in crate::state) fn user_grant_role(
         &mut self,
         name: UserName,
         role: RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let mut user = self.user(&name)?.clone();
         if role.as_str() != ROOT && !self.roles.contains_key(&role) {
             return Err(ApplyError::RoleNotFound);
         }
         if user.roles.insert(role) {
-            self.revise(effects);
+            self.bump_revision(effects);
             self.set_user(name, Some(user), effects);
         }
         Ok(())
     }
 
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     ///
     /// # Errors
-    /// [`ApplyError::InvalidAuthMgmt`] for role `root` of user `root` while auth is on, [`ApplyError::UserNotFound`],
-    /// [`ApplyError::RoleNotGranted`].
+    /// Returns [`ApplyError::InvalidAuthMgmt`] on an attempt to revoke the role `root` from the user `root` while auth
+    /// is enabled. Returns [`ApplyError::UserNotFound`] for an unknown user, and [`ApplyError::RoleNotGranted`] if the
+    /// user does not hold the role.
     pub(in crate::state) fn user_revoke_role(
         &mut self,
         name: UserName,
         role: &RoleName,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         let is_last_admin = name.as_str() == ROOT && role.as_str() == ROOT;
         if self.enabled && is_last_admin && !planted(Bug::RootUnprotected) {
@@ -133,28 +139,34 @@ impl AuthStore {
         if !user.roles.remove(role) {
             return Err(ApplyError::RoleNotGranted);
         }
-        self.revise(effects);
+        self.bump_revision(effects);
         self.set_user(name, Some(user), effects);
         Ok(())
     }
 
-    /// An existing user.
+    /// Looks up a user, or fails with `UserNotFound`.
     pub(super) fn user(&self, name: &UserName) -> Result<&UserRecord, ApplyError> {
         self.users.get(name).ok_or(ApplyError::UserNotFound)
     }
 
-    /// What planted bugs do in place of dropping a user's tokens: lets them live on in a new epoch.
-    pub(super) fn keep_tokens(&mut self, name: &UserName, epoch: u64, effects: &mut Effects) {
-        let kept = self.tokens.rebind(name, epoch).into_iter();
+    /// Implements a planted bug: keeps a user's tokens valid when they should be revoked. A token is valid only while
+    /// its stored `epoch` matches the user's, so this function writes the user's new `epoch` into each token.
+    pub(super) fn planted_keep_tokens(
+        &mut self,
+        name: &UserName,
+        epoch: u64,
+        effects: &mut ApplyEffects,
+    ) {
+        let kept = self.tokens.planted_move_to_epoch(name, epoch).into_iter();
         effects
             .writes
-            .extend(kept.map(|(key, record)| Write::Token(key, Some(record))));
+            .extend(kept.map(|(key, record)| StoreWrite::Token(key, Some(record))));
     }
 
-    fn drop_tokens(&mut self, name: &UserName, effects: &mut Effects) {
+    fn drop_tokens(&mut self, name: &UserName, effects: &mut ApplyEffects) {
         let dropped = self.tokens.remove_user(name);
         effects
             .writes
-            .extend(dropped.into_iter().map(|key| Write::Token(key, None)));
+            .extend(dropped.into_iter().map(|key| StoreWrite::Token(key, None)));
     }
 }

@@ -1,23 +1,25 @@
-//! The log entry of a compaction: revisions below one can no longer be read. The versions that this makes obsolete stay in the index
-//! and the store until a [`Sweep`](super::Sweep) removes them.
+//! Applies a compaction log entry, after which older revisions can no longer be read. The obsolete key versions stay in
+//! the index and the store until a background [`CompactionSweep`](super::CompactionSweep) removes them.
 
-use super::super::effects::Effects;
-use super::super::outcome::{ApplyError, Write};
+use super::super::effects::ApplyEffects;
+use super::super::outcome::{ApplyError, StoreWrite};
 use super::super::version::Version;
 use super::index::KvIndex;
 use crate::planted::{Bug, planted};
 
-/// Makes `revision` the oldest that can be read. Revision 0 is below every other, so compacting there takes nothing
-/// away, and works once, as in etcd.
+/// Compacts the key history, so that `revision` becomes the oldest readable revision.
+///
+/// As in etcd, a compaction at revision 0 succeeds if there has been no compaction before, and it removes nothing.
+/// Repeating that compaction fails.
 ///
 /// # Errors
-/// [`ApplyError::Compacted`] if it is not above the oldest already, [`ApplyError::FutureRevision`] if it does not exist
-/// yet.
+/// Returns [`ApplyError::Compacted`] if `revision` is not above the compacted revision, and
+/// [`ApplyError::FutureRevision`] if it does not exist yet.
 pub(in crate::state) fn compact(
     index: &mut KvIndex,
     revision: i64,
     cluster: Version,
-    effects: &mut Effects,
+    effects: &mut ApplyEffects,
 ) -> Result<(), ApplyError> {
     if revision <= index.compact_revision {
         return Err(ApplyError::Compacted);
@@ -29,26 +31,31 @@ pub(in crate::state) fn compact(
         index.compact_revision = revision;
         return Ok(());
     }
-    // Older members remove everything with the entry, and the digest covers what they remove.
-    // A watch may start at `revision`, and must get its deletions. Older members remove them, and all must remove the same.
+    // Members before 0.4 remove all obsolete versions while applying the entry, and the digest covers the removals, so
+    // all members must remove the same ones. A watch may start at `revision` and needs its tombstones, but members
+    // before 0.3 remove those too.
     let last = if cluster >= Version::V0_3 {
         revision - 1
     } else {
         revision
     };
-    let gone = index.forget_before(revision, last);
-    effects.writes.extend(gone.into_iter().map(Write::KvGone));
+    let removed = index.compact_in_one_step(revision, last);
+    effects
+        .writes
+        .extend(removed.into_iter().map(StoreWrite::KvGone));
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::lease::Leases;
+    use crate::state::lease::LeaseTable;
     use crate::state::{KvRecord, KvRevision};
 
-    /// The revisions that are left of a put at 2 and its deletion at 3, after each compaction.
-    fn left(cluster: Version) -> [Vec<i64>; 2] {
+    /// Runs two compactions in a cluster whose cluster version is `cluster`. The history has one key, which was put at
+    /// revision 2 and deleted at revision 3. The first compaction is at revision 3, and the second is at revision 4.
+    /// Returns the revisions that remain after each compaction.
+    fn remaining_revisions(cluster: Version) -> [Vec<i64>; 2] {
         let records = [(2, false), (3, true)].map(|(main, tombstone)| {
             let record = KvRecord {
                 key: "a".into(),
@@ -57,22 +64,22 @@ mod tests {
             };
             (KvRevision { main, sub: 0 }, record)
         });
-        let mut index = KvIndex::restore(4, -1, Leases::default(), records.into());
+        let mut index = KvIndex::restore(4, -1, LeaseTable::default(), records.into());
         [3, 4].map(|revision| {
-            compact(&mut index, revision, cluster, &mut Effects::default()).unwrap();
+            compact(&mut index, revision, cluster, &mut ApplyEffects::default()).unwrap();
             index.records().keys().map(|at| at.main).collect()
         })
     }
 
     #[test]
-    fn a_deletion_at_the_compacted_revision_stays_until_the_next_compaction() {
+    fn tombstone_at_compacted_revision_stays_until_the_next_compaction() {
         for cluster in [Version::V0_3, Version::CURRENT] {
-            assert_eq!(left(cluster), [vec![3], vec![]]);
+            assert_eq!(remaining_revisions(cluster), [vec![3], vec![]]);
         }
     }
 
     #[test]
-    fn a_cluster_with_older_members_removes_what_they_remove() {
-        assert!(left(Version::V0_2)[0].is_empty());
+    fn compaction_in_version_0_2_removes_tombstone_at_the_compacted_revision() {
+        assert!(remaining_revisions(Version::V0_2)[0].is_empty());
     }
 }

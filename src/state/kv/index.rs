@@ -1,117 +1,126 @@
-//! The multi-version key index: which versions a key has and where their values lie. It holds no values, decides
-//! nothing about permissions, and is a pure function of the records that were written.
+//! The multi-version key index, which records the versions of each key and the revisions under which their values are
+//! stored. It holds no values, checks no permissions, and is a pure function of the written records.
 
 use super::super::command::RawRange;
-use super::super::lease::Leases;
+use super::super::lease::LeaseTable;
 use super::super::record::{KvRecord, KvRevision};
-use super::tree::Tree;
-use super::version::{KeyMeta, Latest, Superseded, Version};
+use super::tree::KeyTree;
+use super::version::{KeyVersion, LatestKeyVersion, LiveKeyMetadata, SupersededKeyVersion};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// At which revision to look.
+/// The revision at which a read is evaluated: the latest state or a past revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum ReadAt {
-    /// At everything written so far, this entry's own changes included.
+pub(in crate::state) enum ReadRevision {
+    /// The latest state, including the changes of the log entry that is being applied.
     Newest,
-    /// At the end of this revision.
+    /// The read sees the keys as they were after all changes of this revision.
     Revision(i64),
 }
 
-impl ReadAt {
-    /// The last revision that is seen.
+impl ReadRevision {
+    /// Returns the highest revision that a read at this `ReadRevision` can see. For a read of the latest state, this is
+    /// `i64::MAX`.
     fn last(self) -> i64 {
         match self {
-            ReadAt::Newest => i64::MAX,
-            ReadAt::Revision(revision) => revision,
+            ReadRevision::Newest => i64::MAX,
+            ReadRevision::Revision(revision) => revision,
         }
     }
 }
 
-/// Every version of every key. Clones share structure.
+/// In-memory index of all versions of all keys. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug)]
 pub(in crate::state) struct KvIndex {
-    /// Newest complete revision; 1 for an empty store.
+    /// Latest key-value revision whose changes have all been applied; 1 for an empty store.
     pub(in crate::state) revision: i64,
-    /// Revisions below this one are gone; -1 as long as nothing was compacted.
+    /// Revisions below this one have been compacted. It is -1 before the first compaction.
     pub(in crate::state) compact_revision: i64,
     /// Live leases, with the keys attached to them.
-    pub(in crate::state) leases: Leases,
-    /// The newest version of every key, tombstones too.
-    pub(super) newest: Tree,
-    /// All older ones, by the key's id.
-    pub(super) older: OrdMap<(u64, KvRevision), Superseded>,
-    /// Ids that keys have been given.
-    ids: u64,
-    /// Number of obsolete tombstones that have moved to `older` because their key was created again.
+    pub(in crate::state) leases: LeaseTable,
+    /// The latest version of every key, including tombstones.
+    pub(super) newest: KeyTree,
+    /// All key versions that are no longer the latest version of their key. The map key consists of the key's numeric
+    /// id and the revision of the version.
+    pub(super) older: OrdMap<(u64, KvRevision), SupersededKeyVersion>,
+    /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
+    next_key_id: u64,
+    /// Counts the tombstones that have moved from `newest` to `older` although a compaction had already made them
+    /// obsolete. A tombstone moves when its deleted key is created again.
+    ///
+    /// The background scan that removes compacted versions (the sweep) may already have passed `older` by then. It uses
+    /// this counter to find out whether it must scan `older` a second time.
     pub(super) moved_tombstones: u64,
 }
 
-/// Ids say nothing about the state: they depend on when a member started.
+/// Compares the contents of two key indexes. Each index gives its keys internal numeric ids. The comparison ignores
+/// these ids, because they depend on when the member was started.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
-        let small = |index: &KvIndex| (index.revision, index.compact_revision);
-        small(self) == small(other)
+        let revisions = |index: &KvIndex| (index.revision, index.compact_revision);
+        revisions(self) == revisions(other)
             && self.leases == other.leases
             && self.records() == other.records()
     }
 }
 
 impl KvIndex {
-    /// Builds the index from stored records, whose values are not looked at.
+    /// Builds the index from stored records, ignoring their values.
     pub(in crate::state) fn restore(
         revision: i64,
         compact_revision: i64,
-        leases: Leases,
+        leases: LeaseTable,
         records: BTreeMap<KvRevision, KvRecord>,
     ) -> KvIndex {
         let mut index = KvIndex {
             revision,
             compact_revision,
             leases,
-            newest: Tree::default(),
+            newest: KeyTree::default(),
             older: OrdMap::new(),
-            ids: 0,
+            next_key_id: 0,
             moved_tombstones: 0,
         };
-        // Sorted, the keys fill one leaf after the other. The sort is stable, so the versions of a key stay in order.
+        // Sorted keys let the bulk load fill one leaf after another. The sort is stable, so the versions of a key stay
+        // in order.
         let mut sorted: Vec<_> = records
             .iter()
             .map(|(at, record)| (&record.key[..], at, record))
             .collect();
         sorted.sort_by_key(|(key, ..)| *key);
         let newest = sorted.chunk_by(|a, b| a.0 == b.0).map(|versions| {
-            let id = index.ids;
-            index.ids += 1;
+            let id = index.next_key_id;
+            index.next_key_id += 1;
             for ((_, at, record), (_, next, _)) in versions.iter().zip(&versions[1..]) {
-                let (version, until) = (Version::of(record), next.main);
+                let (version, until) = (KeyVersion::of(record), next.main);
                 index
                     .older
-                    .insert((id, **at), Superseded { version, until });
+                    .insert((id, **at), SupersededKeyVersion { version, until });
             }
             let (key, &at, record) = versions[versions.len() - 1];
-            let version = Version::of(record);
+            let version = KeyVersion::of(record);
             if version.lease != 0 {
                 index
                     .leases
                     .attach(&Bytes::copy_from_slice(key), 0, version.lease);
             }
-            (key, Latest { id, at, version })
+            (key, LatestKeyVersion { id, at, version })
         });
-        index.newest = Tree::from_sorted(newest);
+        index.newest = KeyTree::from_sorted(newest);
         index
     }
 
-    /// How many keys there are.
+    /// Returns the number of live keys.
     pub(in crate::state) fn key_count(&self) -> usize {
-        self.newest.live()
+        self.newest.live_count()
     }
 
-    /// The records in order of revision, without values. Obsolete ones are left out, so that the result does not depend on how far
-    /// this member has come with removing them.
+    /// Returns a record for each key version, in revision order. The records contain no values. Compacted versions are
+    /// omitted, even if this member has not removed them from its index yet. The result is therefore the same on all
+    /// members.
     pub(in crate::state) fn records(&self) -> BTreeMap<KvRevision, KvRecord> {
         let mut records = BTreeMap::new();
         let compacted = self.compact_revision;
@@ -129,12 +138,14 @@ impl KvIndex {
         records
     }
 
-    /// Takes note of one version. Versions arrive in order of revision.
+    /// Adds one version of a key to the index. Versions must be added in revision order.
     pub(in crate::state) fn record(&mut self, at: KvRevision, record: &KvRecord) {
-        let version = Version::of(record);
-        let id = self.ids;
-        let previous = self.newest.insert(&record.key, Latest { id, at, version });
-        if let Some(Latest {
+        let version = KeyVersion::of(record);
+        let id = self.next_key_id;
+        let previous = self
+            .newest
+            .insert(&record.key, LatestKeyVersion { id, at, version });
+        if let Some(LatestKeyVersion {
             id,
             at: old,
             version,
@@ -143,33 +154,44 @@ impl KvIndex {
             let until = at.main;
             self.moved_tombstones +=
                 u64::from(version.tombstone && old.main < self.compact_revision);
-            self.older.insert((id, old), Superseded { version, until });
+            self.older
+                .insert((id, old), SupersededKeyVersion { version, until });
         } else {
-            self.ids += 1;
+            self.next_key_id += 1;
         }
         // A tombstone has no lease.
         let lease_before = previous.map_or(0, |latest| latest.version.lease);
         if lease_before != version.lease {
-            // A key that comes with a request is a slice of the whole message; keeping it would keep the value in memory.
+            // Copy the key: it is a slice of the whole request, so keeping it would keep the value in memory.
             let key = Bytes::copy_from_slice(&record.key);
             self.leases.attach(&key, lease_before, version.lease);
         }
     }
 
-    /// Takes away what nobody can read once revisions below this one are gone: of each key, everything before its last
-    /// version at the revision, and that as well if it is a tombstone. Versions after revision `last` stay. Says what it took,
-    /// in order of revision.
-    pub(in crate::state) fn forget_before(&mut self, revision: i64, last: i64) -> Vec<KvRevision> {
+    /// Compacts the index to `revision` in a single step. Returns the revisions of the removed versions, in ascending
+    /// order.
+    ///
+    /// For each key, consider the version that is current at `revision`. All older versions of the key are removed. The
+    /// current version is removed too if it is a tombstone. As an exception, a version that was written after revision
+    /// `last` is never removed.
+    pub(in crate::state) fn compact_in_one_step(
+        &mut self,
+        revision: i64,
+        last: i64,
+    ) -> Vec<KvRevision> {
         let replaced = revision + i64::from(planted(Bug::CompactionTooFar));
-        let is_gone = |at: &KvRevision, old: &Superseded| {
+        let is_obsolete = |at: &KvRevision, old: &SupersededKeyVersion| {
             at.main <= last && (old.until <= replaced || old.version.tombstone)
         };
-        let older = self.older.iter().filter(|((_, at), old)| is_gone(at, old));
-        let older: Vec<(u64, KvRevision)> = older.map(|(place, _)| *place).collect();
-        for place in &older {
-            self.older.remove(place);
+        let older = self
+            .older
+            .iter()
+            .filter(|((_, at), old)| is_obsolete(at, old));
+        let older: Vec<(u64, KvRevision)> = older.map(|(position, _)| *position).collect();
+        for position in &older {
+            self.older.remove(position);
         }
-        let newest = self.newest.gone_before(last);
+        let newest = self.newest.tombstones_up_to(last);
         for (key, _) in &newest {
             self.newest.remove(key);
         }
@@ -181,18 +203,19 @@ impl KvIndex {
         revisions
     }
 
-    /// The key's live version.
-    pub(in crate::state) fn newest(&self, key: &[u8]) -> Option<KeyMeta> {
+    /// Returns the latest version of `key`, or `None` if the key does not exist.
+    pub(in crate::state) fn newest(&self, key: &[u8]) -> Option<LiveKeyMetadata> {
         let latest = self.newest.get(key)?;
         latest.version.live(latest.at)
     }
 
-    /// Calls `visit` with the keys of `range` that are alive at `read`, in key order, until it breaks off.
+    /// Calls `visit`, in key order, for each key of `range` that exists at the revision `read`. Stops early if `visit`
+    /// returns `Break`.
     pub(in crate::state) fn visit(
         &self,
         range: &RawRange,
-        read: ReadAt,
-        mut visit: impl FnMut(&[u8], KeyMeta) -> ControlFlow<()>,
+        read: ReadRevision,
+        mut visit: impl FnMut(&[u8], LiveKeyMetadata) -> ControlFlow<()>,
     ) {
         if range.is_single() {
             let latest = self.newest.get(&range.key);
@@ -205,25 +228,27 @@ impl KvIndex {
         if interval.is_empty() {
             return;
         }
-        let see = |key: &[u8], latest: &Latest| match self.alive_at(latest, read) {
+        let see = |key: &[u8], latest: &LatestKeyVersion| match self.alive_at(latest, read) {
             Some(meta) => visit(key, meta),
             None => ControlFlow::Continue(()),
         };
         self.newest.visit(&interval, see);
     }
 
-    /// How many keys of `range` are alive at `read`. Looks only at those that have changed since.
-    pub(in crate::state) fn count(&self, range: &RawRange, read: ReadAt) -> usize {
+    /// Counts the keys of `range` that exist at the revision `read`. Subtrees that have not changed since that revision
+    /// are counted without a scan.
+    pub(in crate::state) fn count(&self, range: &RawRange, read: ReadRevision) -> usize {
         let interval = range.interval();
         if interval.is_empty() {
             return 0;
         }
-        let was_alive = |latest: &Latest| self.alive_at(latest, read).is_some();
+        let was_alive = |latest: &LatestKeyVersion| self.alive_at(latest, read).is_some();
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
-    /// The version of a key that `read` sees, if it is a live one.
-    fn alive_at(&self, latest: &Latest, read: ReadAt) -> Option<KeyMeta> {
+    /// Returns the version of one key that a read at the revision `read` sees. Returns `None` if the key did not exist
+    /// at that revision. The key is identified by `latest`, which is its latest version.
+    fn alive_at(&self, latest: &LatestKeyVersion, read: ReadRevision) -> Option<LiveKeyMetadata> {
         let last = read.last();
         if latest.at.main <= last {
             return latest.version.live(latest.at);
@@ -234,7 +259,8 @@ impl KvIndex {
     }
 }
 
-/// Places of a key's older versions up to a revision.
+/// Returns the range of map keys to look up in `KvIndex::older` for one key's history. The range selects the versions
+/// of the key with the numeric id `id` that were written at or before `revision`.
 fn versions_until(id: u64, revision: i64) -> std::ops::RangeInclusive<(u64, KvRevision)> {
     let first = KvRevision {
         main: i64::MIN,

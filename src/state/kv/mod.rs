@@ -1,5 +1,5 @@
-//! Keys and their versions: the index, reads, and what puts, deletions and transactions do to it. Permissions are
-//! decided before anything here runs; only existence, leases and revisions are checked here.
+//! The multi-version key-value state: the index, range reads, puts, deletions and transactions. Permissions are checked
+//! before any code here runs. This module checks only the existence of keys, leases and revisions.
 
 mod compact;
 mod compare;
@@ -17,5 +17,5 @@ mod tests;
 pub(super) use compact::compact;
 pub(super) use index::KvIndex;
 pub(super) use range_read::read_range;
-pub(crate) use sweep::Sweep;
+pub(crate) use sweep::CompactionSweep;
 pub(super) use txn::{delete_range, put, read_txn, revoke_lease, write_txn};

@@ -1,43 +1,48 @@
-//! Range reads, as etcd's `server/etcdserver/txn/range.go` answers them: select, filter, sort, limit, then fetch values.
-//! The count is that of the whole range, whatever is filtered or cut.
+//! Range reads, following etcd's `server/etcdserver/txn/range.go`: select, filter, sort, limit, then fetch values. The
+//! count covers the whole range, regardless of filters and limit.
 
 use super::super::command::{Range, SortOrder, SortTarget};
-use super::super::outcome::{ApplyError, Found, KeyValue};
-use super::super::values::{ReadError, ValueError, Values};
-use super::index::{KvIndex, ReadAt};
-use super::version::KeyMeta;
+use super::super::outcome::{ApplyError, KeyValue, RangeResult};
+use super::super::values::{ReadError, ValueError, ValueSource};
+use super::index::{KvIndex, ReadRevision};
+use super::version::LiveKeyMetadata;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-/// A range read of a complete revision.
+/// Executes a standalone range read, outside any write transaction. It sees only revisions that are completely applied.
 ///
 /// # Errors
-/// [`ApplyError::FutureRevision`] and [`ApplyError::Compacted`] for a revision that does not exist yet or is gone;
-/// [`ReadError::Value`].
+/// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
+/// [`ReadError::Value`] if the store fails.
 pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
-    values: &dyn Values,
-) -> Result<Found, ReadError> {
+    values: &dyn ValueSource,
+) -> Result<RangeResult, ReadError> {
     match read_at(range) {
-        ReadAt::Revision(revision) if revision > kv.revision => {
+        ReadRevision::Revision(revision) if revision > kv.revision => {
             Err(ApplyError::FutureRevision.into())
         }
-        ReadAt::Revision(revision) if revision < kv.compact_revision => {
+        ReadRevision::Revision(revision) if revision < kv.compact_revision => {
             Err(ApplyError::Compacted.into())
         }
-        // The current keys are the newest revision's, and cheaper to walk.
-        ReadAt::Revision(revision) if revision == kv.revision => {
-            Ok(select(kv, range, ReadAt::Newest, values)?)
+        // A read at the latest revision can use the current keys, which are cheaper to scan.
+        ReadRevision::Revision(revision) if revision == kv.revision => {
+            Ok(select(kv, range, ReadRevision::Newest, values)?)
         }
-        read @ (ReadAt::Revision(_) | ReadAt::Newest) => Ok(select(kv, range, read, values)?),
+        read @ (ReadRevision::Revision(_) | ReadRevision::Newest) => {
+            Ok(select(kv, range, read, values)?)
+        }
     }
 }
 
-/// Whether the revision that a read in a transaction asks for exists and is still there. There a negative one is a
-/// revision as well, gone since the first compaction, while a read by itself takes it for the newest (etcd's
-/// `server/etcdserver/txn/txn.go`, `checkRange`).
+/// Checks the revision of a read that is part of a transaction. The revision must exist and must not have been
+/// compacted.
+///
+/// Inside a transaction, a negative revision counts as a very old revision, so the read fails once there has been a
+/// compaction. Outside a transaction, a negative revision means the latest revision. etcd makes the same distinction
+/// (`checkRange` in `server/etcdserver/txn/txn.go`).
 pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyError> {
     match range.revision {
         0 => Ok(()),
@@ -47,45 +52,47 @@ pub(super) fn check_revision(kv: &KvIndex, range: &Range) -> Result<(), ApplyErr
     }
 }
 
-/// Where `range` reads; zero and less mean the newest.
-pub(super) fn read_at(range: &Range) -> ReadAt {
+/// Returns the revision at which the request `range` reads. If the request's revision is zero or negative, it reads the
+/// latest revision.
+pub(super) fn read_at(range: &Range) -> ReadRevision {
     if range.revision > 0 {
-        ReadAt::Revision(range.revision)
+        ReadRevision::Revision(range.revision)
     } else {
-        ReadAt::Newest
+        ReadRevision::Newest
     }
 }
 
-/// The answer to `range` at `read`, whose revision has been checked.
+/// Executes the range request `range` at the revision given by `read`. The calling code must already have checked that
+/// this revision exists and has not been compacted.
 pub(super) fn select(
     kv: &KvIndex,
     range: &Range,
-    read: ReadAt,
-    values: &dyn Values,
-) -> Result<Found, ValueError> {
+    read: ReadRevision,
+    values: &dyn ValueSource,
+) -> Result<RangeResult, ValueError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
-    // In key order and unfiltered, one key beyond the limit is enough to know that there are more.
+    // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
     let in_key_order = range.sort.is_none() && !is_filtered(range);
     let kept_max = limit
         .filter(|_| in_key_order)
         .map_or(usize::MAX, |limit| limit.saturating_add(1));
     if range.count_only {
-        return Ok(Found {
+        return Ok(RangeResult {
             kvs: Vec::new(),
             more: false,
-            count: counted(kv.count(&range.range, read)),
+            count: count_as_i64(kv.count(&range.range, read)),
         });
     }
-    let (mut seen, mut broke_off) = (0, false);
-    let mut kept: Vec<Selected> = Vec::new();
+    let (mut seen, mut stopped_early) = (0, false);
+    let mut kept: Vec<KeyInRangeResult> = Vec::new();
     kv.visit(&range.range, read, |key, meta| {
         if kept.len() == kept_max {
-            broke_off = true;
+            stopped_early = true;
             return ControlFlow::Break(());
         }
         seen += 1;
-        if passes(range, meta) {
-            kept.push(Selected {
+        if passes_filters(range, meta) {
+            kept.push(KeyInRangeResult {
                 key: Bytes::copy_from_slice(key),
                 meta,
                 value: None,
@@ -93,7 +100,7 @@ pub(super) fn select(
         }
         ControlFlow::Continue(())
     });
-    let count = counted(if broke_off {
+    let count = count_as_i64(if stopped_early {
         kv.count(&range.range, read)
     } else {
         seen
@@ -104,29 +111,29 @@ pub(super) fn select(
                 selected.value = Some(values.value(selected.meta.at)?);
             }
         }
-        kept.sort_by(|a, b| directed(order, compare(target, a, b)));
+        kept.sort_by(|a, b| apply_order(order, compare(target, a, b)));
     }
     let more = limit.is_some_and(|limit| kept.len() > limit);
     kept.truncate(limit.unwrap_or(usize::MAX));
-    let answer = |Selected { key, meta, value }| match value {
+    let to_key_value = |KeyInRangeResult { key, meta, value }| match value {
         _ if range.keys_only => Ok(key_value(key, meta, Bytes::new())),
         Some(value) => Ok(key_value(key, meta, value)),
         None => Ok(key_value(key, meta, values.value(meta.at)?)),
     };
     let kvs = kept
         .into_iter()
-        .map(answer)
+        .map(to_key_value)
         .collect::<Result<_, ValueError>>()?;
-    Ok(Found { kvs, more, count })
+    Ok(RangeResult { kvs, more, count })
 }
 
-fn counted(keys: usize) -> i64 {
-    i64::try_from(keys).expect("keys fit in memory")
+fn count_as_i64(keys: usize) -> i64 {
+    i64::try_from(keys).expect("the number of keys fits in an i64")
 }
 
-/// A version as clients see it.
-pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
-    let KeyMeta {
+/// Builds the key-value pair that clients see for one version of a key.
+pub(super) fn key_value(key: Bytes, meta: LiveKeyMetadata, value: Bytes) -> KeyValue {
+    let LiveKeyMetadata {
         at,
         create_revision,
         version,
@@ -142,10 +149,10 @@ pub(super) fn key_value(key: Bytes, meta: KeyMeta, value: Bytes) -> KeyValue {
     }
 }
 
-/// A key of the range, and its value once something needed it.
-struct Selected {
+/// A key selected by a range read. Its value is loaded only when it is needed.
+struct KeyInRangeResult {
     key: Bytes,
-    meta: KeyMeta,
+    meta: LiveKeyMetadata,
     value: Option<Bytes>,
 }
 
@@ -153,14 +160,14 @@ fn is_filtered(range: &Range) -> bool {
     range.mod_revision != (0, 0) || range.create_revision != (0, 0)
 }
 
-fn passes(range: &Range, meta: KeyMeta) -> bool {
+fn passes_filters(range: &Range, meta: LiveKeyMetadata) -> bool {
     let within = |(lowest, highest): (i64, i64), revision: i64| {
         (lowest == 0 || revision >= lowest) && (highest == 0 || revision <= highest)
     };
     within(range.mod_revision, meta.at.main) && within(range.create_revision, meta.create_revision)
 }
 
-fn compare(target: SortTarget, a: &Selected, b: &Selected) -> Ordering {
+fn compare(target: SortTarget, a: &KeyInRangeResult, b: &KeyInRangeResult) -> Ordering {
     match target {
         SortTarget::Key => a.key.cmp(&b.key),
         SortTarget::Version => a.meta.version.cmp(&b.meta.version),
@@ -170,7 +177,7 @@ fn compare(target: SortTarget, a: &Selected, b: &Selected) -> Ordering {
     }
 }
 
-fn directed(order: SortOrder, ordering: Ordering) -> Ordering {
+fn apply_order(order: SortOrder, ordering: Ordering) -> Ordering {
     match order {
         SortOrder::Ascend => ordering,
         SortOrder::Descend => ordering.reverse(),
@@ -182,10 +189,10 @@ mod tests {
     use super::super::super::*;
     use std::collections::BTreeMap;
 
-    /// A store in which nothing can be read.
-    struct Broken;
+    /// A store that fails every read.
+    struct FailingStore;
 
-    impl Values for Broken {
+    impl ValueSource for FailingStore {
         fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
             Err(ValueError {
                 at,
@@ -194,7 +201,9 @@ mod tests {
         }
     }
 
-    /// `a` was put at 2 and 4; revisions below 3 have been compacted away, which kept the one that was alive.
+    /// Returns a state whose history has been compacted at revision 3. Its only key, `a`, was put at revisions 2 and 4.
+    /// The compaction has kept the version from revision 2, because that version was still the current one at revision
+    /// 3.
     fn compacted() -> State {
         let record = |version| KvRecord {
             key: "a".into(),
@@ -203,18 +212,18 @@ mod tests {
             ..KvRecord::default()
         };
         let at = |main| KvRevision { main, sub: 0 };
-        State::restore(Image {
-            meta: Meta {
+        State::restore(StateImage {
+            meta: StateMeta {
                 kv_revision: 4,
                 compact_revision: 3,
-                ..Meta::default()
+                ..StateMeta::default()
             },
             history: BTreeMap::from([(at(2), record(1)), (at(4), record(2))]),
-            ..Image::default()
+            ..StateImage::default()
         })
     }
 
-    fn keys_at(state: &State, revision: i64) -> Result<Found, ReadError> {
+    fn keys_at(state: &State, revision: i64) -> Result<RangeResult, ReadError> {
         let range = RawRange {
             key: "a".into(),
             range_end: Bytes::new(),
@@ -225,11 +234,11 @@ mod tests {
             keys_only: true,
             ..Range::default()
         };
-        state.range(&Caller::ANONYMOUS, &range, &Broken)
+        state.range(&Caller::ANONYMOUS, &range, &FailingStore)
     }
 
     #[test]
-    fn compacted_revisions_are_refused() {
+    fn reads_at_compacted_or_future_revisions_are_rejected() {
         let state = compacted();
         assert_eq!(
             keys_at(&state, 2),
@@ -242,17 +251,17 @@ mod tests {
             Err(ReadError::Refused(ApplyError::FutureRevision))
         );
         assert_eq!(
-            state.kv_hash(2, &Broken),
+            state.kv_hash(2, &FailingStore),
             Err(ReadError::Refused(ApplyError::Compacted))
         );
         assert_eq!(
-            state.kv_hash(5, &Broken),
+            state.kv_hash(5, &FailingStore),
             Err(ReadError::Refused(ApplyError::FutureRevision))
         );
     }
 
     #[test]
-    fn a_store_that_fails_is_told_apart_from_a_refusal() {
+    fn store_failure_is_reported_as_a_value_error_not_as_a_rejection() {
         let mut state = compacted();
         let broken = |main| ValueError {
             at: KvRevision { main, sub: 0 },
@@ -265,9 +274,12 @@ mod tests {
             },
             ..Range::default()
         };
-        let read = state.range(&Caller::ANONYMOUS, &range, &Broken);
+        let read = state.range(&Caller::ANONYMOUS, &range, &FailingStore);
         assert_eq!(read, Err(ReadError::Value(broken(4))));
-        assert_eq!(state.kv_hash(3, &Broken), Err(ReadError::Value(broken(2))));
+        assert_eq!(
+            state.kv_hash(3, &FailingStore),
+            Err(ReadError::Value(broken(2)))
+        );
         let put = Put {
             key: "a".into(),
             prev_kv: true,
@@ -278,11 +290,14 @@ mod tests {
             caller: Caller::ANONYMOUS,
             op: Op::Put(put),
         };
-        assert_eq!(state.apply(1, 1, Some(command), &Broken), Err(broken(4)));
+        assert_eq!(
+            state.apply(1, 1, Some(command), &FailingStore),
+            Err(broken(4))
+        );
     }
 
     #[test]
-    fn keys_alone_need_no_value() {
+    fn keys_only_read_does_not_load_values() {
         let found = keys_at(&compacted(), 0).unwrap();
         assert_eq!((found.count, found.kvs.len()), (1, 1));
         assert!(found.kvs[0].value.is_empty());

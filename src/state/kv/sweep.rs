@@ -1,53 +1,66 @@
-//! Removes the versions that a compaction has made obsolete from the index, in steps of bounded size between log entries.
+//! The compaction sweep: an incremental scan that removes the key versions that a compaction has made obsolete from the
+//! index. It runs in bounded steps between log entries.
 //!
-//! A sweep changes nothing that a read, a watch or a hash can see, so every member goes at its own pace. The versions of a key are
-//! removed oldest first: without its tombstone, an older version would be alive again.
+//! A sweep changes nothing that a read, a watch or a hash can observe, so every member runs it at its own pace. The
+//! versions of a key are removed oldest first, because removing a tombstone first would resurrect the version before
+//! it.
 
 use super::index::KvIndex;
 use crate::state::record::KvRevision;
 use std::ops::{Bound, ControlFlow};
 
-/// Progress of one pass over the index.
+/// Progress of an incremental scan (a sweep) that removes compacted key versions from the index.
 #[derive(Debug)]
-pub(crate) struct Sweep {
-    /// The compaction that this pass completes. A later one needs another pass.
+pub(crate) struct CompactionSweep {
+    /// Revision of the compaction that this sweep cleans up after. The sweep removes the key versions that this
+    /// compaction made obsolete. A later compaction needs a new sweep.
     revision: i64,
-    /// [`KvIndex::moved_tombstones`] when the pass over the older versions began.
+    /// The value that the counter [`KvIndex::moved_tombstones`] had when the sweep started. If the counter has changed
+    /// by the end of the sweep, tombstones have been added to the superseded key versions in the meantime. The sweep
+    /// must then scan those versions again.
     moved_tombstones: u64,
-    position: Position,
+    position: CompactionSweepPosition,
 }
 
 #[derive(Debug)]
-enum Position {
-    /// Among the older versions, from this one on.
+enum CompactionSweepPosition {
+    /// The sweep is scanning the key versions that are no longer the latest of their key. The field is the position at
+    /// which the scan resumes.
     Older(Bound<(u64, KvRevision)>),
-    /// Among the newest versions, from this key on.
+    /// The sweep is scanning the latest version of each key, looking for obsolete tombstones. The field is the key at
+    /// which the scan resumes.
     Newest(Vec<u8>),
-    /// Among the older versions again, for tombstones that moved there behind the first pass.
+    /// The sweep is making a second scan of the key versions that are no longer the latest of their key. If a deleted
+    /// key is created again after the first scan, its tombstone becomes such a version, and the first scan has missed
+    /// it. The second scan removes these tombstones. The field is the position at which the scan resumes.
     Moved(Bound<(u64, KvRevision)>),
     Done,
 }
 
-impl Sweep {
-    pub(in crate::state) fn new(index: &KvIndex) -> Sweep {
-        Sweep {
+impl CompactionSweep {
+    pub(in crate::state) fn new(index: &KvIndex) -> CompactionSweep {
+        CompactionSweep {
             revision: index.compact_revision,
             moved_tombstones: index.moved_tombstones,
-            position: Position::Older(Bound::Unbounded),
+            position: CompactionSweepPosition::Older(Bound::Unbounded),
         }
     }
 
-    /// The compacted revision that it was started for.
+    /// Returns the revision of the compaction that this sweep cleans up after. The sweep removes the key versions that
+    /// this compaction made obsolete.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Whether the index holds nothing any more that was obsolete at [`Sweep::revision`].
+    /// Whether this compaction sweep has finished. It has then removed from the key index every key version that the
+    /// compaction at [`CompactionSweep::revision`] made obsolete.
     pub(crate) fn is_done(&self) -> bool {
-        matches!(self.position, Position::Done)
+        matches!(self.position, CompactionSweepPosition::Done)
     }
 
-    /// Examines versions for as long as the `budget` lasts, one unit each, and returns those that it has removed.
+    /// Runs one step of the sweep, which removes compacted key versions from `index`. The step examines at most
+    /// `budget` versions, and it reduces `budget` by the number that it examined. Returns the revisions of the removed
+    /// versions.
     pub(in crate::state) fn step(
         &mut self,
         index: &mut KvIndex,
@@ -56,26 +69,36 @@ impl Sweep {
         let mut removed = Vec::new();
         while *budget > 0 {
             self.position = match &self.position {
-                Position::Older(from) => self
-                    .sweep_older(index, *from, budget, &mut removed)
-                    .map_or(Position::Newest(Vec::new()), Position::Older),
-                Position::Newest(from) => {
+                CompactionSweepPosition::Older(from) => {
+                    self.sweep_older(index, *from, budget, &mut removed).map_or(
+                        CompactionSweepPosition::Newest(Vec::new()),
+                        CompactionSweepPosition::Older,
+                    )
+                }
+                CompactionSweepPosition::Newest(from) => {
                     match self.sweep_newest(index, from, budget, &mut removed) {
-                        Some(next) => Position::Newest(next),
-                        None if index.moved_tombstones == self.moved_tombstones => Position::Done,
-                        None => Position::Moved(Bound::Unbounded),
+                        Some(next) => CompactionSweepPosition::Newest(next),
+                        None if index.moved_tombstones == self.moved_tombstones => {
+                            CompactionSweepPosition::Done
+                        }
+                        None => CompactionSweepPosition::Moved(Bound::Unbounded),
                     }
                 }
-                Position::Moved(from) => self
-                    .sweep_older(index, *from, budget, &mut removed)
-                    .map_or(Position::Done, Position::Moved),
-                Position::Done => break,
+                CompactionSweepPosition::Moved(from) => {
+                    self.sweep_older(index, *from, budget, &mut removed).map_or(
+                        CompactionSweepPosition::Done,
+                        CompactionSweepPosition::Moved,
+                    )
+                }
+                CompactionSweepPosition::Done => break,
             };
         }
         removed
     }
 
-    /// Returns where to go on, or `None` at the end.
+    /// Scans the key versions that are not the latest of their key, and removes those that the compaction has made
+    /// obsolete. The scan starts at `from` and examines at most `budget` versions. Returns the position at which to
+    /// resume, or `None` if the scan is complete.
     fn sweep_older(
         &self,
         index: &mut KvIndex,
@@ -85,24 +108,26 @@ impl Sweep {
     ) -> Option<Bound<(u64, KvRevision)>> {
         let mut obsolete = Vec::new();
         let mut next = None;
-        for (place, old) in index.older.range((from, Bound::Unbounded)) {
+        for (position, old) in index.older.range((from, Bound::Unbounded)) {
             if *budget == 0 {
-                next = Some(Bound::Included(*place));
+                next = Some(Bound::Included(*position));
                 break;
             }
             *budget -= 1;
-            if old.is_obsolete(place.1, self.revision) {
-                obsolete.push(*place);
+            if old.is_obsolete(position.1, self.revision) {
+                obsolete.push(*position);
             }
         }
-        for place in obsolete {
-            index.older.remove(&place);
-            removed.push(place.1);
+        for position in obsolete {
+            index.older.remove(&position);
+            removed.push(position.1);
         }
         next
     }
 
-    /// Returns the key at which to go on, or `None` at the end.
+    /// Scans the latest version of each key, and removes the key if that version is a tombstone that the compaction has
+    /// made obsolete. The scan starts at the key `from` and examines at most `budget` versions. Returns the key at
+    /// which to resume, or `None` if the scan is complete.
     fn sweep_newest(
         &self,
         index: &mut KvIndex,

@@ -1,9 +1,9 @@
-//! The index beside a list of all versions in which everything is looked for one by one.
+//! Model-based tests that compare the key index with a linear scan over a list of all versions.
 
-use super::index::ReadAt;
-use super::{KvIndex, Sweep};
+use super::index::ReadRevision;
+use super::{CompactionSweep, KvIndex};
 use crate::state::command::RawRange;
-use crate::state::lease::Leases;
+use crate::state::lease::LeaseTable;
 use crate::state::record::{KvRecord, KvRevision};
 use bytes::Bytes;
 use proptest::prelude::RngExt as _;
@@ -11,26 +11,27 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Enough for a tree of three levels.
+/// Number of distinct keys, enough for a tree of three levels.
 const KEYS: u32 = 6_000;
 const REVISIONS: i64 = 20_000;
 
-struct Model {
+struct KvIndexWithReferenceModel {
     random: TestRng,
     index: KvIndex,
     versions: BTreeMap<KvRevision, KvRecord>,
 }
 
-impl Model {
-    fn new(seed: u8) -> Model {
-        Model {
+impl KvIndexWithReferenceModel {
+    fn new(seed: u8) -> KvIndexWithReferenceModel {
+        KvIndexWithReferenceModel {
             random: TestRng::from_seed(RngAlgorithm::XorShift, &[seed; 16]),
-            index: KvIndex::restore(1, -1, Leases::default(), BTreeMap::new()),
+            index: KvIndex::restore(1, -1, LeaseTable::default(), BTreeMap::new()),
             versions: BTreeMap::new(),
         }
     }
 
-    /// Some keys are long, so that leaves are split for their sake.
+    /// Returns a random key. Some of the keys are long. With long keys, the tests also cover leaves that are split
+    /// because their keys take too many bytes, and not because they have too many keys.
     fn key(&mut self) -> Bytes {
         let number = self.random.random_range(0..KEYS);
         let length = if number.is_multiple_of(97) { 2_000 } else { 6 };
@@ -52,7 +53,7 @@ impl Model {
         self.versions.insert(at, record);
     }
 
-    /// The live keys of a range at a revision, with the revisions that wrote them.
+    /// Returns the keys of `range` that exist at `revision`, each with its mod revision.
     fn expected(&self, range: &RawRange, revision: i64) -> Vec<(Bytes, i64)> {
         let mut newest = BTreeMap::new();
         for (at, record) in &self.versions {
@@ -60,7 +61,7 @@ impl Model {
                 newest.insert(record.key.clone(), (at.main, record.tombstone));
             }
         }
-        let live = newest.into_iter().filter(|(_, (_, gone))| !gone);
+        let live = newest.into_iter().filter(|(_, (_, tombstone))| !tombstone);
         live.map(|(key, (at, _))| (key, at)).collect()
     }
 
@@ -79,7 +80,10 @@ impl Model {
             RawRange { key, range_end },
         ];
         for range in &ranges {
-            for (read, revision) in [(ReadAt::Newest, newest), (ReadAt::Revision(past), past)] {
+            for (read, revision) in [
+                (ReadRevision::Newest, newest),
+                (ReadRevision::Revision(past), past),
+            ] {
                 let mut found = Vec::new();
                 self.index.visit(range, read, |key, meta| {
                     found.push((Bytes::copy_from_slice(key), meta.at.main));
@@ -92,13 +96,13 @@ impl Model {
         }
     }
 
-    /// Goes on with an index that is built from the versions, as a start builds it.
+    /// Replaces the index with one rebuilt from the stored versions, as a restart does.
     fn restart(&mut self) {
         let (revision, compacted) = (self.index.revision, self.index.compact_revision);
         let restored = KvIndex::restore(
             revision,
             compacted,
-            Leases::default(),
+            LeaseTable::default(),
             self.versions.clone(),
         );
         assert!(restored == self.index);
@@ -109,7 +113,7 @@ impl Model {
         let revision = self
             .random
             .random_range(self.index.compact_revision.max(1)..=self.index.revision);
-        let gone = self.index.forget_before(revision, revision);
+        let removed = self.index.compact_in_one_step(revision, revision);
         let mut last: BTreeMap<Bytes, KvRevision> = BTreeMap::new();
         let mut expected = Vec::new();
         for (at, record) in self.versions.range(
@@ -123,19 +127,19 @@ impl Model {
         let is_tombstone = |at: &KvRevision| self.versions[at].tombstone;
         expected.extend(last.into_values().filter(is_tombstone));
         expected.sort_unstable();
-        assert_eq!(gone, expected);
-        for at in gone {
+        assert_eq!(removed, expected);
+        for at in removed {
             self.versions.remove(&at);
         }
     }
 }
 
 #[test]
-fn it_agrees_with_a_list_of_all_versions() {
+fn key_index_returns_the_same_results_as_a_linear_scan() {
     for seed in 1..4 {
-        let mut model = Model::new(seed);
+        let mut model = KvIndexWithReferenceModel::new(seed);
         for revision in 0..REVISIONS {
-            // First most keys come, then most go.
+            // The first half mostly creates keys, and the second half mostly deletes them.
             let deletes = if revision < REVISIONS / 2 { 0.1 } else { 0.8 };
             let tombstone = model.random.random_bool(deletes);
             model.write(tombstone);
@@ -156,10 +160,10 @@ fn it_agrees_with_a_list_of_all_versions() {
 }
 
 #[test]
-fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
+fn incremental_compaction_stays_correct_across_writes_and_restarts() {
     const BUDGET: usize = 40;
-    let mut model = Model::new(1);
-    let write = |model: &mut Model, count| {
+    let mut model = KvIndexWithReferenceModel::new(1);
+    let write = |model: &mut KvIndexWithReferenceModel, count| {
         for _ in 0..count {
             let tombstone = model.random.random_bool(0.5);
             model.write(tombstone);
@@ -169,7 +173,7 @@ fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
         write(&mut model, 6_000);
         let revision = model.index.revision - 500;
         model.index.compact_revision = revision;
-        let mut sweep = Sweep::new(&model.index);
+        let mut sweep = CompactionSweep::new(&model.index);
         let mut steps = 0;
         while !sweep.is_done() {
             let removed = sweep.step(&mut model.index, &mut BUDGET.clone());
@@ -184,33 +188,37 @@ fn a_sweep_between_writes_and_restarts_removes_exactly_the_obsolete_versions() {
             }
             if restart_at == Some(steps) {
                 model.restart();
-                sweep = Sweep::new(&model.index);
+                sweep = CompactionSweep::new(&model.index);
             }
         }
         assert_eq!(model.index.records(), model.versions);
-        let missed = model.index.clone().forget_before(revision, revision - 1);
+        let missed = model
+            .index
+            .clone()
+            .compact_in_one_step(revision, revision - 1);
         assert_eq!(missed, []);
     }
 }
 
 #[test]
-fn a_sweep_leaves_what_a_compaction_in_one_step_leaves() {
-    let mut model = Model::new(2);
+fn incremental_compaction_gives_the_same_index_as_compacting_at_once() {
+    let mut model = KvIndexWithReferenceModel::new(2);
     for number in 0..10_000 {
         model.write(number % 3 == 0);
     }
     let mut at_once = model.index.clone();
-    let expected = at_once.forget_before(9_000, 8_999);
+    let expected = at_once.compact_in_one_step(9_000, 8_999);
     model.index.compact_revision = 9_000;
     assert!(model.index == at_once, "equal before the sweep");
-    let mut removed = Sweep::new(&model.index).step(&mut model.index, &mut usize::MAX.clone());
+    let mut removed =
+        CompactionSweep::new(&model.index).step(&mut model.index, &mut usize::MAX.clone());
     removed.sort_unstable();
     assert_eq!(removed, expected);
     assert!(model.index == at_once, "equal after the sweep");
 }
 
 #[test]
-fn keys_that_are_longer_than_a_node_are_restored() {
+fn key_index_can_be_restored_with_very_long_keys() {
     let record = |main: i64| {
         let key = format!("{main:020000}").into();
         (
@@ -222,7 +230,7 @@ fn keys_that_are_longer_than_a_node_are_restored() {
         )
     };
     let records: BTreeMap<_, _> = (2..40).map(record).collect();
-    let index = KvIndex::restore(39, -1, Leases::default(), records.clone());
+    let index = KvIndex::restore(39, -1, LeaseTable::default(), records.clone());
     for (at, record) in records {
         assert_eq!(index.newest(&record.key).unwrap().at, at);
     }

@@ -1,51 +1,53 @@
-//! What entries and reads do to the keys, once they are allowed. A transaction is decided as a whole before its first
-//! change, as etcd does (`server/etcdserver/txn/txn.go`): every comparison, nested ones too, and every precondition
-//! looks at the keys as they were before it. So a transaction that is refused half-way does not exist.
+//! Executes puts, deletions and transactions that have passed the permission check. As in etcd
+//! (`server/etcdserver/txn/txn.go`), a transaction is validated completely before its first change. All comparisons,
+//! including nested ones, and all preconditions are evaluated on the keys as they were before the transaction. A
+//! transaction is therefore never rejected halfway.
 
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
-use super::super::effects::Effects;
-use super::super::outcome::{ApplyError, Deleted, KeyValue, TxnOpResponse, TxnResponse};
-use super::super::values::{ReadError, ValueError, Values};
+use super::super::effects::ApplyEffects;
+use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
+use super::super::values::{ReadError, ValueError, ValueSource};
 use super::compare::all_hold;
 use super::index::KvIndex;
 use super::range_read::{check_revision, read_range};
-use super::writer::Writer;
+use super::writer::KvWriter;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
-/// Writes one key.
+/// Writes one key, and returns the previous key-value pair if it was requested.
 ///
 /// # Errors
-/// [`ApplyError::LeaseNotFound`], [`ApplyError::KeyNotFound`] (in this order); [`ReadError::Value`].
+/// Returns [`ApplyError::LeaseNotFound`] or [`ApplyError::KeyNotFound`], checked in this order, and
+/// [`ReadError::Value`] if the store fails.
 pub(in crate::state) fn put(
     kv: &mut KvIndex,
     put: Put,
-    values: &dyn Values,
-    effects: &mut Effects,
+    values: &dyn ValueSource,
+    effects: &mut ApplyEffects,
 ) -> Result<Option<KeyValue>, ReadError> {
     check_lease(kv, &put)?;
     check_present(kv, &put)?;
-    let mut writer = Writer::new(kv, values, effects);
+    let mut writer = KvWriter::new(kv, values, effects);
     let previous = writer.put(put)?;
     writer.finish();
     Ok(previous)
 }
 
-/// Ends a lease: deletes the keys attached to it, then the lease itself.
+/// Revokes a lease: deletes the keys attached to it, then the lease itself.
 ///
 /// # Errors
-/// [`ApplyError::LeaseNotFound`].
+/// Returns [`ApplyError::LeaseNotFound`] if the lease does not exist.
 pub(in crate::state) fn revoke_lease(
     kv: &mut KvIndex,
     id: i64,
-    values: &dyn Values,
-    effects: &mut Effects,
+    values: &dyn ValueSource,
+    effects: &mut ApplyEffects,
 ) -> Result<(), ApplyError> {
     if kv.leases.get(id).is_none() {
         return Err(ApplyError::LeaseNotFound);
     }
     let keys: Vec<Bytes> = kv.leases.keys(id).cloned().collect();
-    let mut writer = Writer::new(kv, values, effects);
+    let mut writer = KvWriter::new(kv, values, effects);
     for key in keys {
         writer.delete(key);
     }
@@ -58,37 +60,39 @@ pub(in crate::state) fn revoke_lease(
 pub(in crate::state) fn delete_range(
     kv: &mut KvIndex,
     delete: &DeleteRange,
-    values: &dyn Values,
-    effects: &mut Effects,
-) -> Result<Deleted, ValueError> {
-    let mut writer = Writer::new(kv, values, effects);
+    values: &dyn ValueSource,
+    effects: &mut ApplyEffects,
+) -> Result<DeleteResult, ValueError> {
+    let mut writer = KvWriter::new(kv, values, effects);
     let deleted = writer.delete_range(delete)?;
     writer.finish();
     Ok(deleted)
 }
 
-/// Runs a transaction.
+/// Runs a transaction that may write.
 ///
 /// # Errors
-/// For an operation that would run: [`ApplyError::KeyNotFound`], [`ApplyError::LeaseNotFound`], then
-/// [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+/// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
+/// [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`]. Reads are checked next and can fail with
+/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`ReadError::Value`] if the store fails.
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
-    values: &dyn Values,
-    effects: &mut Effects,
+    values: &dyn ValueSource,
+    effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, ReadError> {
     let txn = planted_ignore_compaction(txn, kv);
-    let plan = Plan::new(kv, txn, values)?;
+    let plan = TxnPlan::new(kv, txn, values)?;
     plan.check_puts(kv)?;
     plan.check_ranges(kv)?;
-    let mut writer = Writer::new(kv, values, effects);
+    let mut writer = KvWriter::new(kv, values, effects);
     let response = plan.run(&mut writer)?;
     writer.finish();
     Ok(response)
 }
 
-/// With [`Bug::CompactedReadInTxn`], reads at compacted revisions get the oldest revision that is left.
+/// Implements the planted bug [`Bug::CompactedReadInTxn`]. If the bug is enabled, each read in `txn` at a compacted
+/// revision is changed to read at the oldest remaining revision. Such a read then succeeds although it should fail.
 fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
     if planted(Bug::CompactedReadInTxn) {
         for op in txn.success.iter_mut().chain(&mut txn.failure) {
@@ -102,28 +106,36 @@ fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
     txn
 }
 
-/// Runs a transaction that only reads.
+/// Runs a read-only transaction.
 ///
 /// # Errors
-/// [`ApplyError::FutureRevision`], [`ApplyError::Compacted`]; [`ReadError::Value`].
+/// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
+/// [`ReadError::Value`] if the store fails.
 ///
 /// # Panics
-/// When the transaction writes or nests: those go through the log, and answering here would lose the writes.
+/// Panics if the transaction writes or is nested. Such transactions must go through the log, or their writes would be
+/// lost.
 pub(in crate::state) fn read_txn(
     kv: &KvIndex,
     txn: &Txn,
-    values: &dyn Values,
+    values: &dyn ValueSource,
 ) -> Result<TxnResponse, ReadError> {
     assert!(
         txn.reads_only(),
-        "a transaction that writes was sent to a reader"
+        "read_txn requires a read-only transaction"
     );
     let succeeded = all_hold(kv, txn, values)?;
     let branch = txn.branch(succeeded);
     for op in branch {
-        check_revision(kv, reading(op))?;
+        check_revision(kv, expect_range(op))?;
     }
-    let read = |op: &TxnOp| Ok(TxnOpResponse::Range(read_range(kv, reading(op), values)?));
+    let read = |op: &TxnOp| {
+        Ok(TxnOpResponse::Range(read_range(
+            kv,
+            expect_range(op),
+            values,
+        )?))
+    };
     let responses = branch.iter().map(read).collect::<Result<_, ReadError>>()?;
     Ok(TxnResponse {
         succeeded,
@@ -132,8 +144,9 @@ pub(in crate::state) fn read_txn(
 }
 
 impl Txn {
-    /// Whether neither branch could change anything. A nested transaction counts as a change even if it only reads,
-    /// as in etcd, which sends it through the log.
+    /// Whether the transaction is read-only, which means that both of its branches contain only range reads. A nested
+    /// transaction counts as a write even if it only reads, because etcd sends nested transactions through the raft
+    /// log.
     pub(crate) fn reads_only(&self) -> bool {
         let reads = |op: &TxnOp| match op {
             TxnOp::Range(_) => true,
@@ -151,41 +164,41 @@ impl Txn {
     }
 }
 
-fn reading(op: &TxnOp) -> &Range {
+fn expect_range(op: &TxnOp) -> &Range {
     match op {
         TxnOp::Range(range) => range,
         TxnOp::Put(_) | TxnOp::DeleteRange(_) | TxnOp::Txn(_) => {
-            unreachable!("the transaction was found to read only")
+            unreachable!("a read-only transaction contains only range reads")
         }
     }
 }
 
-/// A transaction whose comparisons have been evaluated: what will run.
-struct Plan {
+/// The operations that a transaction will run, after its comparisons have been evaluated.
+struct TxnPlan {
     succeeded: bool,
-    steps: Vec<Step>,
+    steps: Vec<PlannedTxnOp>,
 }
 
-enum Step {
+enum PlannedTxnOp {
     Range(Range),
     Put(Put),
     DeleteRange(DeleteRange),
-    Txn(Plan),
+    Txn(TxnPlan),
 }
 
-impl Plan {
-    fn new(kv: &KvIndex, txn: Txn, values: &dyn Values) -> Result<Plan, ValueError> {
+impl TxnPlan {
+    fn new(kv: &KvIndex, txn: Txn, values: &dyn ValueSource) -> Result<TxnPlan, ValueError> {
         let succeeded = all_hold(kv, &txn, values)?;
         let ops = if succeeded { txn.success } else { txn.failure };
         let step = |op| {
             Ok(match op {
-                TxnOp::Range(range) => Step::Range(range),
-                TxnOp::Put(put) => Step::Put(put),
-                TxnOp::DeleteRange(delete) => Step::DeleteRange(delete),
-                TxnOp::Txn(txn) => Step::Txn(Plan::new(kv, txn, values)?),
+                TxnOp::Range(range) => PlannedTxnOp::Range(range),
+                TxnOp::Put(put) => PlannedTxnOp::Put(put),
+                TxnOp::DeleteRange(delete) => PlannedTxnOp::DeleteRange(delete),
+                TxnOp::Txn(txn) => PlannedTxnOp::Txn(TxnPlan::new(kv, txn, values)?),
             })
         };
-        Ok(Plan {
+        Ok(TxnPlan {
             succeeded,
             steps: ops
                 .into_iter()
@@ -197,12 +210,12 @@ impl Plan {
     fn check_puts(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                Step::Put(put) => {
+                PlannedTxnOp::Put(put) => {
                     check_present(kv, put)?;
                     check_lease(kv, put)?;
                 }
-                Step::Txn(plan) => plan.check_puts(kv)?,
-                Step::Range(_) | Step::DeleteRange(_) => {}
+                PlannedTxnOp::Txn(plan) => plan.check_puts(kv)?,
+                PlannedTxnOp::Range(_) | PlannedTxnOp::DeleteRange(_) => {}
             }
         }
         Ok(())
@@ -211,23 +224,23 @@ impl Plan {
     fn check_ranges(&self, kv: &KvIndex) -> Result<(), ApplyError> {
         for step in &self.steps {
             match step {
-                Step::Range(range) => check_revision(kv, range)?,
-                Step::Txn(plan) => plan.check_ranges(kv)?,
-                Step::Put(_) | Step::DeleteRange(_) => {}
+                PlannedTxnOp::Range(range) => check_revision(kv, range)?,
+                PlannedTxnOp::Txn(plan) => plan.check_ranges(kv)?,
+                PlannedTxnOp::Put(_) | PlannedTxnOp::DeleteRange(_) => {}
             }
         }
         Ok(())
     }
 
-    fn run(self, writer: &mut Writer<'_>) -> Result<TxnResponse, ValueError> {
+    fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, ValueError> {
         let run = |step| {
             Ok(match step {
-                Step::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
-                Step::Put(put) => TxnOpResponse::Put(writer.put(put)?),
-                Step::DeleteRange(delete) => {
+                PlannedTxnOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
+                PlannedTxnOp::Put(put) => TxnOpResponse::Put(writer.put(put)?),
+                PlannedTxnOp::DeleteRange(delete) => {
                     TxnOpResponse::DeleteRange(writer.delete_range(&delete)?)
                 }
-                Step::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
+                PlannedTxnOp::Txn(plan) => TxnOpResponse::Txn(plan.run(writer)?),
             })
         };
         let responses = self

@@ -1,33 +1,33 @@
-//! What is known of a version of a key, but for the key and the value.
+//! Metadata of the versions of a key: everything except the key and the value themselves.
 
 use super::super::record::{KvRecord, KvRevision};
 use crate::planted::{Bug, planted};
 
-/// One live version of a key.
+/// Metadata of one version of a key that is not a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) struct KeyMeta {
-    /// Where the version, and so its value, lies.
+pub(in crate::state) struct LiveKeyMetadata {
+    /// Revision at which this version of the key was written. The store looks up the version's value by this revision.
     pub(in crate::state) at: KvRevision,
     /// Revision of the put that created the key.
     pub(in crate::state) create_revision: i64,
-    /// Puts since creation.
+    /// Number of puts since the key was created.
     pub(in crate::state) version: i64,
-    /// Attached lease, 0 for none.
+    /// Id of the lease that the key is attached to, or 0 if the key has no lease.
     pub(in crate::state) lease: i64,
 }
 
-/// One version of one key, live or not.
+/// Metadata of one version of a key, which may be a tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Version {
+pub(super) struct KeyVersion {
     pub(super) create_revision: i64,
     pub(super) version: i64,
     pub(super) lease: i64,
     pub(super) tombstone: bool,
 }
 
-impl Version {
-    pub(super) fn of(record: &KvRecord) -> Version {
-        Version {
+impl KeyVersion {
+    pub(super) fn of(record: &KvRecord) -> KeyVersion {
+        KeyVersion {
             create_revision: record.create_revision,
             version: record.version,
             lease: record.lease,
@@ -35,7 +35,7 @@ impl Version {
         }
     }
 
-    /// The version as it was written, without its value.
+    /// Converts this version of `key` to the record type that the store uses. The record's value is left empty.
     pub(super) fn record(self, key: &[u8]) -> KvRecord {
         KvRecord {
             key: bytes::Bytes::copy_from_slice(key),
@@ -47,14 +47,14 @@ impl Version {
         }
     }
 
-    pub(super) fn live(self, at: KvRevision) -> Option<KeyMeta> {
-        let Version {
+    pub(super) fn live(self, at: KvRevision) -> Option<LiveKeyMetadata> {
+        let KeyVersion {
             create_revision,
             version,
             lease,
             tombstone,
         } = self;
-        (!tombstone).then_some(KeyMeta {
+        (!tombstone).then_some(LiveKeyMetadata {
             at,
             create_revision,
             version,
@@ -63,32 +63,35 @@ impl Version {
     }
 }
 
-/// The newest version of a key.
+/// The latest version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Latest {
-    /// Tells the key from all others in this member's index; its older versions are found by it.
+pub(super) struct LatestKeyVersion {
+    /// Numeric id of the key. It is unique within this member's key index, which uses the id to look up the key's older
+    /// versions.
     pub(super) id: u64,
     pub(super) at: KvRevision,
-    pub(super) version: Version,
+    pub(super) version: KeyVersion,
 }
 
-impl Latest {
-    /// Whether no read and no watch can see it after a compaction to revision `compacted`.
+impl LatestKeyVersion {
+    /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
+    /// visible to any read or watch.
     pub(super) fn is_obsolete(&self, compacted: i64) -> bool {
         self.version.tombstone && self.at.main < compacted
     }
 }
 
-/// A version that another has taken the place of.
+/// A version of a key that a newer version has replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Superseded {
-    pub(super) version: Version,
-    /// Revision of the next version.
+pub(super) struct SupersededKeyVersion {
+    pub(super) version: KeyVersion,
+    /// Revision of the version that replaced this one.
     pub(super) until: i64,
 }
 
-impl Superseded {
-    /// Whether no read and no watch can see it, written `at`, after a compaction to revision `compacted`.
+impl SupersededKeyVersion {
+    /// Whether a compaction at revision `compacted` makes this key version obsolete. An obsolete version is no longer
+    /// visible to any read or watch. `at` is the revision at which this version was written.
     pub(super) fn is_obsolete(&self, at: KvRevision, compacted: i64) -> bool {
         let replaced = compacted + i64::from(planted(Bug::CompactionTooFar));
         at.main < compacted && (self.until <= replaced || self.version.tombstone)

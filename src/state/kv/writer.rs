@@ -1,35 +1,36 @@
-//! The changes of one entry, all under one new main revision: numbers them, notes them in the index, and reads back what
-//! the entry itself has written, since the store does not hold that yet.
+//! Writes the key changes of one log entry under a single new main revision. It assigns sub-revisions to the changes,
+//! adds them to the index, and lets the entry read its own writes, which are not in the store yet.
 
 use super::super::command::{DeleteRange, Put, Range};
-use super::super::effects::Effects;
-use super::super::outcome::{Deleted, Event, Found, KeyValue, Write};
+use super::super::effects::ApplyEffects;
+use super::super::outcome::{DeleteResult, KeyValue, RangeResult, StateEvent, StoreWrite};
 use super::super::record::{KvRecord, KvRevision};
-use super::super::values::{ValueError, Values};
-use super::index::{KvIndex, ReadAt};
+use super::super::values::{ValueError, ValueSource};
+use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
-use super::version::KeyMeta;
+use super::version::LiveKeyMetadata;
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
-/// One entry's hold on the index.
-pub(super) struct Writer<'a> {
+/// Applies the key changes of one log entry to the index.
+pub(super) struct KvWriter<'a> {
     kv: &'a mut KvIndex,
-    effects: &'a mut Effects,
-    values: Pending<'a>,
+    effects: &'a mut ApplyEffects,
+    values: StoredAndPendingValues<'a>,
 }
 
-/// Values as they are in the middle of an entry.
-struct Pending<'a> {
-    stored: &'a dyn Values,
-    /// The revision that the entry makes.
+/// The values that are readable while a log entry is being applied. These are the values in the store, plus the values
+/// that the entry itself has written so far.
+struct StoredAndPendingValues<'a> {
+    stored: &'a dyn ValueSource,
+    /// Main revision that the current log entry creates.
     main: i64,
-    /// What it has written so far; a change's number is its place here.
+    /// Values that the current log entry has written so far, indexed by sub-revision.
     written: Vec<Bytes>,
 }
 
-impl Values for Pending<'_> {
+impl ValueSource for StoredAndPendingValues<'_> {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if at.main != self.main {
             return self.stored.value(at);
@@ -38,23 +39,23 @@ impl Values for Pending<'_> {
             .ok()
             .and_then(|sub| self.written.get(sub));
         Ok(written
-            .expect("the index knows no change of this entry but those made here")
+            .expect("every change in the revision being written was made by this `KvWriter`")
             .clone())
     }
 }
 
-impl<'a> Writer<'a> {
-    /// Starts the revision after the newest.
+impl<'a> KvWriter<'a> {
+    /// Creates a writer for the key changes that will form the next revision.
     pub(super) fn new(
         kv: &'a mut KvIndex,
-        stored: &'a dyn Values,
-        effects: &'a mut Effects,
-    ) -> Writer<'a> {
+        stored: &'a dyn ValueSource,
+        effects: &'a mut ApplyEffects,
+    ) -> KvWriter<'a> {
         let main = kv.revision + 1;
-        Writer {
+        KvWriter {
             kv,
             effects,
-            values: Pending {
+            values: StoredAndPendingValues {
                 stored,
                 main,
                 written: Vec::new(),
@@ -62,20 +63,24 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Completes the revision, unless nothing was changed: then the revision stays what it was.
+    /// Completes the revision. If nothing was changed, the store's revision does not advance.
     pub(super) fn finish(self) {
         if !self.values.written.is_empty() {
             self.kv.revision = self.values.main;
         }
     }
 
-    /// A read in the middle of the entry, which sees the entry's own changes unless it asks for an older revision.
-    pub(super) fn range(&self, range: &Range) -> Result<Found, ValueError> {
+    /// Reads a range as part of the log entry that is being applied. The read sees that entry's own changes unless it
+    /// requests an older revision.
+    pub(super) fn range(&self, range: &Range) -> Result<RangeResult, ValueError> {
         select(self.kv, range, read_at(range), &self.values)
     }
 
-    /// Writes one key. With `ignore_value` or `ignore_lease` the key was there before the entry; should the entry itself
-    /// have deleted it, what is kept is empty.
+    /// Writes one key.
+    ///
+    /// If the put sets `ignore_value` or `ignore_lease`, the calling code has already checked that the key existed
+    /// before this transaction. An earlier operation of the same transaction may have deleted the key since then. In
+    /// that case, `ignore_value` results in an empty value, and `ignore_lease` results in no lease.
     pub(super) fn put(&mut self, put: Put) -> Result<Option<KeyValue>, ValueError> {
         let Put {
             key,
@@ -90,7 +95,7 @@ impl<'a> Writer<'a> {
             Some(meta) if prev_kv || ignore_value => self.values.value(meta.at)?,
             Some(_) | None => Bytes::new(),
         };
-        let at = self.next();
+        let at = self.next_revision();
         let record = KvRecord {
             key: key.clone(),
             value: if ignore_value {
@@ -113,27 +118,31 @@ impl<'a> Writer<'a> {
             lease,
             ..
         } = record;
-        let meta = KeyMeta {
+        let meta = LiveKeyMetadata {
             at,
             create_revision,
             version,
             lease,
         };
-        let event = Event::Put(key_value(key.clone(), meta, record.value.clone()));
-        self.change(at, record, event);
+        let event = StateEvent::Put(key_value(key.clone(), meta, record.value.clone()));
+        self.record_change(at, record, event);
         Ok(previous
             .filter(|_| prev_kv)
             .map(|meta| key_value(key, meta, previous_value)))
     }
 
     /// Deletes the keys of a range, in key order.
-    pub(super) fn delete_range(&mut self, delete: &DeleteRange) -> Result<Deleted, ValueError> {
+    pub(super) fn delete_range(
+        &mut self,
+        delete: &DeleteRange,
+    ) -> Result<DeleteResult, ValueError> {
         let mut keys = Vec::new();
-        self.kv.visit(&delete.range, ReadAt::Newest, |key, meta| {
-            keys.push((Bytes::copy_from_slice(key), meta));
-            ControlFlow::Continue(())
-        });
-        let mut deleted = Deleted::default();
+        self.kv
+            .visit(&delete.range, ReadRevision::Newest, |key, meta| {
+                keys.push((Bytes::copy_from_slice(key), meta));
+                ControlFlow::Continue(())
+            });
+        let mut deleted = DeleteResult::default();
         for (key, meta) in keys {
             deleted.deleted += 1;
             if delete.prev_kv {
@@ -146,32 +155,32 @@ impl<'a> Writer<'a> {
         Ok(deleted)
     }
 
-    /// Deletes a key that is there.
+    /// Deletes an existing key.
     pub(super) fn delete(&mut self, key: Bytes) {
-        let at = self.next();
-        let event = Event::Delete(key.clone(), at.main);
+        let at = self.next_revision();
+        let event = StateEvent::Delete(key.clone(), at.main);
         let record = KvRecord {
             key,
             tombstone: true,
             ..KvRecord::default()
         };
-        self.change(at, record, event);
+        self.record_change(at, record, event);
     }
 
-    /// The place of the next change.
-    fn next(&self) -> KvRevision {
-        let sub =
-            i64::try_from(self.values.written.len()).expect("changes of one entry fit in memory");
+    /// Returns the revision and sub-revision of the next change.
+    fn next_revision(&self) -> KvRevision {
+        let sub = i64::try_from(self.values.written.len())
+            .expect("the number of changes in one entry fits in an i64");
         KvRevision {
             main: self.values.main,
             sub,
         }
     }
 
-    fn change(&mut self, at: KvRevision, record: KvRecord, event: Event) {
+    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: StateEvent) {
         self.kv.record(at, &record);
         self.values.written.push(record.value.clone());
         self.effects.events.push(event);
-        self.effects.writes.push(Write::Kv(at, record));
+        self.effects.writes.push(StoreWrite::Kv(at, record));
     }
 }

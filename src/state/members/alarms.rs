@@ -1,5 +1,5 @@
-//! What alarms stop. Whoever asks has been let through before: what is wrong with the cluster is no stranger's concern. Etcd's
-//! appliers do the same (`server/etcdserver/apply`).
+//! Rejects requests while an alarm is active. The permission check runs first, so that unauthorised callers learn
+//! nothing about alarms. etcd checks in the same order (`server/etcdserver/apply`).
 
 use crate::state::State;
 use crate::state::command::{Alarm, Op, Txn, TxnOp};
@@ -7,15 +7,16 @@ use crate::state::outcome::ApplyError;
 use crate::state::v2;
 
 impl Op {
-    /// Whether it may make the store larger. What ends or deletes something takes space for a moment only.
+    /// Whether the operation can make the store larger. This is true for a put, a lease grant, and a transaction that
+    /// contains a put. Deletions and revocations do not count, because they need extra space only temporarily.
     pub fn grows(&self) -> bool {
         if let Op::Txn(txn) = self {
-            return puts(txn);
+            return contains_put(txn);
         }
         matches!(self, Op::Put(_) | Op::LeaseGrant(_))
     }
 
-    /// Whether it reads or writes what clients keep here.
+    /// Whether the operation reads or writes client data.
     fn is_data(&self) -> bool {
         if let Op::V2(command) = self {
             return !matches!(command.op, v2::Op::Expire(_));
@@ -32,36 +33,37 @@ impl Op {
     }
 }
 
-fn puts(txn: &Txn) -> bool {
+fn contains_put(txn: &Txn) -> bool {
     let mut ops = txn.success.iter().chain(&txn.failure);
     ops.any(|op| match op {
         TxnOp::Put(_) => true,
-        TxnOp::Txn(inner) => puts(inner),
+        TxnOp::Txn(inner) => contains_put(inner),
         TxnOp::Range(_) | TxnOp::DeleteRange(_) => false,
     })
 }
 
 impl State {
-    /// Whether alarms let clients read.
+    /// Checks that no corruption alarm is active. Reads are rejected during such an alarm.
     ///
     /// # Errors
-    /// [`ApplyError::Corrupt`].
-    pub fn check_sound(&self) -> Result<(), ApplyError> {
+    /// Returns [`ApplyError::Corrupt`] if any member has a corruption alarm.
+    pub fn check_not_corrupt(&self) -> Result<(), ApplyError> {
         if self.members.has_alarm(Alarm::Corrupt) {
             return Err(ApplyError::Corrupt);
         }
         Ok(())
     }
 
-    /// Whether alarms let `op` happen.
+    /// Checks that no active alarm blocks `op`.
     ///
     /// # Errors
-    /// [`ApplyError::Corrupt`], [`ApplyError::NoSpace`].
+    /// Returns [`ApplyError::Corrupt`] if a corruption alarm is active and `op` reads or writes client data. Returns
+    /// [`ApplyError::NoSpace`] if a space alarm is active and `op` needs more space.
     pub(in crate::state) fn check_alarms(&self, op: &Op) -> Result<(), ApplyError> {
         if op.is_data() {
-            self.check_sound()?;
+            self.check_not_corrupt()?;
         }
-        // The few members first: a transaction may hold many operations.
+        // Check the alarm first: there are few members, but a transaction may have many operations.
         if self.members.has_alarm(Alarm::NoSpace) && op.grows() {
             return Err(ApplyError::NoSpace);
         }

@@ -1,34 +1,34 @@
-//! Who belongs to the cluster, and who did. The first members are those that it was created with. The rules about changes
-//! are etcd's (`server/etcdserver/api/membership/cluster.go`).
+//! Current and former members of the cluster, starting with those that it was created with. The rules for membership
+//! changes follow etcd (`server/etcdserver/api/membership/cluster.go`).
 
 mod alarms;
 
 use super::command::{Alarm, AlarmChange, MemberAdd, MemberOp, MemberPublish};
-use super::effects::Effects;
-use super::outcome::{ApplyError, Write};
+use super::effects::ApplyEffects;
+use super::outcome::{ApplyError, StoreWrite};
 use super::record::{MemberRecord, MemberRole};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 
-/// Learners that there may be at a time: etcd's default.
+/// Maximum number of learners at a time, which is etcd's default.
 const LEARNERS_MAX: usize = 1;
 
-/// Every member there is or was, by id. Clones share structure.
+/// The table of all current and removed members, by id. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Members(OrdMap<u64, MemberRecord>);
+pub(super) struct MemberTable(OrdMap<u64, MemberRecord>);
 
-impl Members {
-    pub(super) fn restore(records: BTreeMap<u64, MemberRecord>) -> Members {
-        Members(records.into_iter().collect())
+impl MemberTable {
+    pub(super) fn restore(records: BTreeMap<u64, MemberRecord>) -> MemberTable {
+        MemberTable(records.into_iter().collect())
     }
 
-    /// All of them as they are stored.
+    /// Returns the records of all current and removed members.
     pub(super) fn records(&self) -> BTreeMap<u64, MemberRecord> {
         let records = self.0.iter();
         records.map(|(id, record)| (*id, record.clone())).collect()
     }
 
-    /// Who belongs to the cluster now.
+    /// Returns the current members with their ids.
     pub(super) fn present(&self) -> impl Iterator<Item = (u64, &MemberRecord)> {
         let present = |(_, record): &(&u64, &MemberRecord)| record.role != MemberRole::Removed;
         self.0
@@ -37,32 +37,44 @@ impl Members {
             .map(|(id, record)| (*id, record))
     }
 
-    /// A member of the cluster.
+    /// Returns the current member with this id, if there is one.
     pub(super) fn get(&self, id: u64) -> Option<&MemberRecord> {
         let record = self.0.get(&id)?;
         (record.role != MemberRole::Removed).then_some(record)
     }
 
-    /// Whether it was a member once, and never will be again.
+    /// Whether `id` belongs to a removed member. Such an id is never reused.
     pub(super) fn is_removed(&self, id: u64) -> bool {
         let record = self.0.get(&id);
         record.is_some_and(|record| record.role == MemberRole::Removed)
     }
 
-    /// Does what is asked about the members.
+    /// Applies a membership or alarm change.
     ///
     /// # Errors
-    /// [`ApplyError::NotEnoughStarted`], [`ApplyError::MemberNotFound`], [`ApplyError::MemberExists`],
-    /// [`ApplyError::PeerUrlExists`], [`ApplyError::NotALearner`], [`ApplyError::TooManyLearners`].
-    pub(super) fn change(&mut self, op: MemberOp, effects: &mut Effects) -> Result<(), ApplyError> {
+    /// Returns [`ApplyError::NotEnoughStarted`], [`ApplyError::MemberNotFound`], [`ApplyError::MemberExists`],
+    /// [`ApplyError::PeerUrlExists`], [`ApplyError::NotALearner`] or [`ApplyError::TooManyLearners`] if the change is
+    /// not valid.
+    pub(super) fn change(
+        &mut self,
+        op: MemberOp,
+        effects: &mut ApplyEffects,
+    ) -> Result<(), ApplyError> {
         match op {
-            MemberOp::Publish(said) => self.publish(said, effects),
+            MemberOp::Publish(attributes) => self.publish(attributes, effects),
             MemberOp::Add(add) => self.add(add, effects)?,
             MemberOp::Remove(id) => self.remove(id, effects)?,
             MemberOp::Update(id, peer_urls) => {
-                let known = self.known(id)?;
+                let current = self.require_member(id)?;
                 self.check_urls(id, &peer_urls)?;
-                self.write(id, MemberRecord { peer_urls, ..known }, effects);
+                self.write(
+                    id,
+                    MemberRecord {
+                        peer_urls,
+                        ..current
+                    },
+                    effects,
+                );
             }
             MemberOp::Promote(id) => self.promote(id, effects)?,
             MemberOp::Alarm(change) => self.alarm(change, effects),
@@ -70,33 +82,33 @@ impl Members {
         Ok(())
     }
 
-    /// Takes note of what a member says of itself. One that has been removed meanwhile says nothing any more.
-    fn publish(&mut self, said: MemberPublish, effects: &mut Effects) {
+    /// Records the name and client URLs that a member publishes. Does nothing if the member has been removed.
+    fn publish(&mut self, attributes: MemberPublish, effects: &mut ApplyEffects) {
         let MemberPublish {
             id,
             name,
             client_urls,
-        } = said;
-        if let Ok(known) = self.known(id) {
+        } = attributes;
+        if let Ok(current) = self.require_member(id) {
             let record = MemberRecord {
                 name,
                 client_urls,
-                ..known
+                ..current
             };
             self.write(id, record, effects);
         }
     }
 
-    fn add(&mut self, add: MemberAdd, effects: &mut Effects) -> Result<(), ApplyError> {
+    fn add(&mut self, add: MemberAdd, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
         let MemberAdd {
             id,
             peer_urls,
             learner,
         } = add;
-        let (started, voters) = self.started_of_voters(None);
-        // If one of two has started, the other may never come, and this may be the one to take its place.
+        let (started, voters) = self.count_started_and_voters(None);
+        // If only one of two voters has started, the other may never start, and the new member may be its replacement.
         if !learner && (started, voters) != (1, 2) {
-            check_majority(started, voters)?;
+            check_quorum(started, voters)?;
         }
         if self.0.contains_key(&id) {
             return Err(ApplyError::MemberExists);
@@ -120,10 +132,10 @@ impl Members {
         Ok(())
     }
 
-    fn remove(&mut self, id: u64, effects: &mut Effects) -> Result<(), ApplyError> {
-        if self.known(id)?.role == MemberRole::Voter {
-            let (started, voters) = self.started_of_voters(Some(id));
-            check_majority(started, voters)?;
+    fn remove(&mut self, id: u64, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
+        if self.require_member(id)?.role == MemberRole::Voter {
+            let (started, voters) = self.count_started_and_voters(Some(id));
+            check_quorum(started, voters)?;
         }
         let record = MemberRecord {
             role: MemberRole::Removed,
@@ -133,26 +145,26 @@ impl Members {
         Ok(())
     }
 
-    fn promote(&mut self, id: u64, effects: &mut Effects) -> Result<(), ApplyError> {
-        let known = self.known(id)?;
-        if known.role != MemberRole::Learner {
+    fn promote(&mut self, id: u64, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
+        let current = self.require_member(id)?;
+        if current.role != MemberRole::Learner {
             return Err(ApplyError::NotALearner);
         }
-        let (started, voters) = self.started_of_voters(None);
-        check_majority(started + 1, voters + 1)?;
+        let (started, voters) = self.count_started_and_voters(None);
+        check_quorum(started + 1, voters + 1)?;
         let role = MemberRole::Voter;
-        self.write(id, MemberRecord { role, ..known }, effects);
+        self.write(id, MemberRecord { role, ..current }, effects);
         Ok(())
     }
 
-    /// Begins or ends an alarm. As in etcd it may be about anybody, also about whom the cluster does not know.
-    fn alarm(&mut self, change: AlarmChange, effects: &mut Effects) {
+    /// Raises or clears an alarm. As in etcd, an alarm can be raised for an id that no member has.
+    fn alarm(&mut self, change: AlarmChange, effects: &mut ApplyEffects) {
         let AlarmChange { id, alarm, active } = change;
-        let stranger = MemberRecord {
+        let non_member = MemberRecord {
             role: MemberRole::Removed,
             ..MemberRecord::default()
         };
-        let mut record = self.0.get(&id).cloned().unwrap_or(stranger);
+        let mut record = self.0.get(&id).cloned().unwrap_or(non_member);
         let changes = if active {
             record.alarms.insert(alarm)
         } else {
@@ -163,23 +175,24 @@ impl Members {
         }
     }
 
-    /// Every alarm, with whom it is about.
+    /// Returns all active alarms, each with the member id it was raised for.
     pub(super) fn alarms(&self) -> impl Iterator<Item = (u64, Alarm)> {
         let records = self.0.iter();
         records.flat_map(|(id, record)| record.alarms.iter().map(|alarm| (*id, *alarm)))
     }
 
-    /// Whether it sounds for anybody.
+    /// Whether `alarm` is active for any member.
     pub(super) fn has_alarm(&self, alarm: Alarm) -> bool {
-        self.alarms().any(|(_, sounds)| sounds == alarm)
+        self.alarms().any(|(_, active)| active == alarm)
     }
 
-    fn known(&self, id: u64) -> Result<MemberRecord, ApplyError> {
+    fn require_member(&self, id: u64) -> Result<MemberRecord, ApplyError> {
         self.get(id).cloned().ok_or(ApplyError::MemberNotFound)
     }
 
-    /// How many voters have started, and how many there are; `without` is not counted.
-    fn started_of_voters(&self, without: Option<u64>) -> (usize, usize) {
+    /// Counts the voters. Returns the number of voters that have started at least once, and the number of all voters.
+    /// If `without` holds a member id, that member is left out of both numbers.
+    fn count_started_and_voters(&self, without: Option<u64>) -> (usize, usize) {
         let voters = self
             .present()
             .filter(|(id, member)| member.role == MemberRole::Voter && Some(*id) != without);
@@ -188,7 +201,7 @@ impl Members {
         })
     }
 
-    /// No two members are reached at the same place.
+    /// Checks that none of `peer_urls` is used by a member other than the member `id`.
     fn check_urls(&self, id: u64, peer_urls: &[String]) -> Result<(), ApplyError> {
         let mut others = self.present().filter(|(other, _)| *other != id);
         let is_taken = others.any(|(_, other)| {
@@ -201,14 +214,15 @@ impl Members {
         Ok(())
     }
 
-    fn write(&mut self, id: u64, record: MemberRecord, effects: &mut Effects) {
+    fn write(&mut self, id: u64, record: MemberRecord, effects: &mut ApplyEffects) {
         self.0.insert(id, record.clone());
-        effects.writes.push(Write::Member(id, record));
+        effects.writes.push(StoreWrite::Member(id, record));
     }
 }
 
-/// Those that have started must be able to decide without the others.
-fn check_majority(started: usize, voters: usize) -> Result<(), ApplyError> {
+/// Checks that the voters that have started at least once form a majority. `started` is the number of those voters, and
+/// `voters` is the number of all voters.
+fn check_quorum(started: usize, voters: usize) -> Result<(), ApplyError> {
     if started > voters / 2 {
         Ok(())
     } else {

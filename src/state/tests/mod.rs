@@ -1,8 +1,8 @@
-//! What the state machine is tested with: a store that folds what entries write, transcripts, random logs, and random
-//! permissions.
+//! Tests of the state machine. They use an in-memory store, text files of commands with expected results (transcripts),
+//! random logs and random permissions.
 
-pub(super) mod alphabet;
-mod decisions;
-pub(super) mod folded_store;
+mod authorization;
+pub(super) mod memory_store;
 mod random_log;
+pub(super) mod small_keys;
 mod transcript;

@@ -1,8 +1,8 @@
-//! Random logs: what must hold for every sequence of entries, however senseless. The universe is small (three users,
-//! three roles, five keys), so that entries meet each other, and half of them come from the cluster itself, so that
-//! enough of them are allowed.
+//! Property tests of invariants that must hold for any sequence of log entries, even a meaningless one. There are only
+//! three users, three roles and five keys, so that entries interact. About half of the entries use the internal caller,
+//! which passes every permission check, so that enough of them take effect.
 
-use super::folded_store::FoldedStore;
+use super::memory_store::MemoryStore;
 use crate::state::auth::permissions_of;
 use crate::state::*;
 use proptest::collection::vec;
@@ -14,30 +14,38 @@ use std::collections::BTreeMap;
 const KEYS: [&[u8]; 5] = [b"\0", b"a", b"a\0", b"b", b"\xff"];
 const ENDS: [&[u8]; 6] = [b"", b"\0", b"a\0", b"b", b"b\0", b"\xff"];
 
-/// Who asks, in terms that fit any state.
+/// Description of the caller of a randomly generated log entry. It gives revisions and tokens relative to the current
+/// state, for example "two auth revisions ago". The same description can therefore be used in any state.
 #[derive(Clone, Debug)]
-enum Who {
+enum GeneratedCaller {
     Internal,
     Anonymous,
-    /// By certificate, resolved this many auth revisions ago.
+    /// A user who presents a client certificate. The number says how outdated the lookup of the user is: the member
+    /// looked the user up that many auth revisions before the current one.
     Certificate(UserName, u64),
-    /// By a signed token whose claim is this many auth revisions old.
+    /// A user who presents a JWT. The number says how stale the JWT is: its auth revision is that much lower than the
+    /// current auth revision.
     Jwt(UserName, u64),
-    /// By one of the tokens ever issued, if there is one.
+    /// A caller that presents a simple token. The number selects one of the tokens that have been issued so far. If no
+    /// token has been issued, the caller is anonymous.
     Token(usize),
 }
 
-/// One entry to be.
+/// Description of one entry of a randomly generated test log.
 #[derive(Clone, Debug)]
-enum Step {
-    Ask(Who, Op),
-    /// A login that read the user's epoch, or this much less.
+enum GeneratedLogEntry {
+    Request(GeneratedCaller, Op),
+    /// A login. The `u64` is subtracted from the user's current credential epoch (the auth revision from which the
+    /// user's credentials are valid). A non-zero value thus simulates a login whose password was checked before the
+    /// user's credentials changed.
     Login(UserName, u64, TokenKind, TokenLimits),
-    /// A report that some of the tokens ever issued have been used.
-    Refresh(Who, Vec<usize>),
-    /// Some of the tokens ever issued, with the count of reported uses, or this much less.
-    Expire(Who, Vec<(usize, u64)>),
-    /// Raft's own entry.
+    /// A log entry that refreshes tokens. Each number selects one of the tokens that have been issued so far.
+    Refresh(GeneratedCaller, Vec<usize>),
+    /// A log entry that expires previously issued tokens. Each pair stands for one token. The first number selects the
+    /// token. The second number is subtracted from the token's current refresh count. A non-zero second number thus
+    /// simulates an expiry that was proposed before the token's latest refresh.
+    Expire(GeneratedCaller, Vec<(usize, u64)>),
+    /// An empty raft entry.
     Empty,
 }
 
@@ -99,15 +107,15 @@ fn delete_range() -> impl Strategy<Value = DeleteRange> {
 
 fn compare() -> impl Strategy<Value = Compare> {
     let relations = [
-        Relation::Equal,
-        Relation::NotEqual,
-        Relation::Greater,
-        Relation::Less,
+        CompareOperator::Equal,
+        CompareOperator::NotEqual,
+        CompareOperator::Greater,
+        CompareOperator::Less,
     ];
     let operand = prop_oneof![
-        (0..3i64).prop_map(Operand::Version),
-        (0..9i64).prop_map(Operand::Mod),
-        select(vec!["", "1"]).prop_map(|value| Operand::Value(value.into())),
+        (0..3i64).prop_map(CompareOperand::Version),
+        (0..9i64).prop_map(CompareOperand::Mod),
+        select(vec!["", "1"]).prop_map(|value| CompareOperand::Value(value.into())),
     ];
     let parts = (raw_range(), select(relations.to_vec()), operand);
     parts.prop_map(|(range, relation, operand)| Compare {
@@ -171,47 +179,47 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn who() -> impl Strategy<Value = Who> {
+fn caller_spec() -> impl Strategy<Value = GeneratedCaller> {
     prop_oneof![
-        5 => Just(Who::Internal),
-        1 => Just(Who::Anonymous),
-        2 => (user(), 0..2u64).prop_map(|(name, lag)| Who::Certificate(name, lag)),
-        1 => (user(), 0..4u64).prop_map(|(name, lag)| Who::Jwt(name, lag)),
-        2 => any::<usize>().prop_map(Who::Token),
+        5 => Just(GeneratedCaller::Internal),
+        1 => Just(GeneratedCaller::Anonymous),
+        2 => (user(), 0..2u64).prop_map(|(name, lag)| GeneratedCaller::Certificate(name, lag)),
+        1 => (user(), 0..4u64).prop_map(|(name, lag)| GeneratedCaller::Jwt(name, lag)),
+        2 => any::<usize>().prop_map(GeneratedCaller::Token),
     ]
 }
 
-fn steps() -> impl Strategy<Value = Vec<Step>> {
+fn steps() -> impl Strategy<Value = Vec<GeneratedLogEntry>> {
     let kind = select(vec![TokenKind::Simple, TokenKind::Jwt]);
     let limits = (0..3u64, 0..5u64).prop_map(|(per_user, total)| TokenLimits { per_user, total });
     let lag = || prop::bool::weighted(0.2).prop_map(u64::from);
     let login = (user(), lag(), kind, limits);
     let step = prop_oneof![
-        22 => (who(), op()).prop_map(|(who, op)| Step::Ask(who, op)),
-        4 => login.prop_map(|(name, lag, kind, limits)| Step::Login(name, lag, kind, limits)),
-        2 => (who(), vec(any::<usize>(), 0..4)).prop_map(|(who, used)| Step::Refresh(who, used)),
-        1 => (who(), vec((any::<usize>(), lag()), 0..3)).prop_map(|(who, due)| Step::Expire(who, due)),
-        1 => (who(), 0..12i64).prop_map(|(who, revision)| Step::Ask(who, Op::Compact(revision))),
-        1 => Just(Step::Empty),
+        22 => (caller_spec(), op()).prop_map(|(spec, op)| GeneratedLogEntry::Request(spec, op)),
+        4 => login.prop_map(|(name, lag, kind, limits)| GeneratedLogEntry::Login(name, lag, kind, limits)),
+        2 => (caller_spec(), vec(any::<usize>(), 0..4)).prop_map(|(spec, used)| GeneratedLogEntry::Refresh(spec, used)),
+        1 => (caller_spec(), vec((any::<usize>(), lag()), 0..3)).prop_map(|(spec, due)| GeneratedLogEntry::Expire(spec, due)),
+        1 => (caller_spec(), 0..12i64).prop_map(|(spec, revision)| GeneratedLogEntry::Request(spec, Op::Compact(revision))),
+        1 => Just(GeneratedLogEntry::Empty),
     ];
     vec(step, 0..70)
 }
 
-/// A member that applies entries and stores what they write.
+/// A state machine with an in-memory store that receives its writes.
 #[derive(Clone)]
-struct Member {
+struct TestMember {
     state: State,
-    store: FoldedStore,
+    store: MemoryStore,
     issued: Vec<(UserName, TokenKey, u64)>,
 }
 
-impl Member {
-    /// A member with auth on, where `alice` may log in.
-    fn new() -> Member {
-        let state = State::restore(Image::default());
-        let mut member = Member {
+impl TestMember {
+    /// Creates a member with auth enabled and the users `root` and `alice`.
+    fn new() -> TestMember {
+        let state = State::restore(StateImage::default());
+        let mut member = TestMember {
             state,
-            store: FoldedStore::default(),
+            store: MemoryStore::default(),
             issued: Vec::new(),
         };
         for op in [
@@ -220,20 +228,23 @@ impl Member {
             root_grant(),
             Op::AuthEnable,
         ] {
-            member.step(&Step::Ask(Who::Internal, op)).result.unwrap();
+            member
+                .step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, op))
+                .result
+                .unwrap();
         }
         member
     }
 
-    /// The same member after a restart.
-    fn restarted(&self) -> Member {
-        Member {
+    /// Simulates a restart. Returns a copy of this member in which the state has been rebuilt from the member's store.
+    fn restarted(&self) -> TestMember {
+        TestMember {
             state: State::restore(self.store.image()),
             ..self.clone()
         }
     }
 
-    fn step(&mut self, step: &Step) -> Applied {
+    fn step(&mut self, step: &GeneratedLogEntry) -> AppliedEntry {
         let index = self.state.meta().applied_index + 1;
         let command = self.entry(step).map(|(caller, op)| Command {
             request_id: index,
@@ -242,23 +253,26 @@ impl Member {
         });
         let applied = self.state.apply(index, 1, command, &self.store).unwrap();
         self.store.commit(&applied, self.state.meta());
-        if let Ok(Response::Authenticated(key)) = applied.result {
+        if let Ok(ApplyResponse::Authenticated(key)) = applied.result {
             let token = self.state.token(&key).unwrap();
             self.issued.push((token.user.clone(), key, token.epoch));
         }
         applied
     }
 
-    fn entry(&self, step: &Step) -> Option<(Caller, Op)> {
+    fn entry(&self, step: &GeneratedLogEntry) -> Option<(Caller, Op)> {
         match step {
-            Step::Ask(who, op) => Some((self.caller(who), op.clone())),
-            Step::Refresh(who, used) => {
-                let keys = used.iter().filter_map(|which| self.token(*which)).collect();
-                Some((self.caller(who), Op::TokenRefresh(keys)))
+            GeneratedLogEntry::Request(spec, op) => Some((self.caller(spec), op.clone())),
+            GeneratedLogEntry::Refresh(spec, used) => {
+                let keys = used
+                    .iter()
+                    .filter_map(|token_index| self.token(*token_index))
+                    .collect();
+                Some((self.caller(spec), Op::TokenRefresh(keys)))
             }
-            Step::Expire(who, due) => {
-                let key = |(which, lag): &(usize, u64)| {
-                    let key = self.token(*which)?;
+            GeneratedLogEntry::Expire(spec, due) => {
+                let key = |(token_index, lag): &(usize, u64)| {
+                    let key = self.token(*token_index)?;
                     let count = self
                         .state
                         .token(&key)
@@ -266,9 +280,9 @@ impl Member {
                     Some((key, count.saturating_sub(*lag)))
                 };
                 let due = due.iter().filter_map(key).collect();
-                Some((self.caller(who), Op::TokenExpire(due)))
+                Some((self.caller(spec), Op::TokenExpire(due)))
             }
-            Step::Login(user, lag, kind, limits) => {
+            GeneratedLogEntry::Login(user, lag, kind, limits) => {
                 let epoch = self
                     .state
                     .login_record(user)
@@ -284,34 +298,37 @@ impl Member {
                 };
                 Some((Caller::ANONYMOUS, Op::Authenticate(login)))
             }
-            Step::Empty => None,
+            GeneratedLogEntry::Empty => None,
         }
     }
 
-    /// One of the tokens ever issued, if there is one.
-    fn token(&self, which: usize) -> Option<TokenKey> {
-        let which = which.checked_rem(self.issued.len())?;
-        Some(self.issued[which].1)
+    /// Picks one of the previously issued tokens, or returns `None` if none has been issued.
+    fn token(&self, token_index: usize) -> Option<TokenKey> {
+        let token_index = token_index.checked_rem(self.issued.len())?;
+        Some(self.issued[token_index].1)
     }
 
-    fn caller(&self, who: &Who) -> Caller {
+    fn caller(&self, spec: &GeneratedCaller) -> Caller {
         let now = self.state.auth_revision();
-        let (identity, auth_revision) = match who {
-            Who::Internal => (Identity::Internal, 0),
-            Who::Anonymous => return Caller::ANONYMOUS,
-            Who::Certificate(user, lag) => {
-                let identity = Identity::User(user.clone(), Credential::Certificate);
+        let (identity, auth_revision) = match spec {
+            GeneratedCaller::Internal => (CallerIdentity::Internal, 0),
+            GeneratedCaller::Anonymous => return Caller::ANONYMOUS,
+            GeneratedCaller::Certificate(user, lag) => {
+                let identity = CallerIdentity::User(user.clone(), Credential::Certificate);
                 (identity, now.saturating_sub(*lag))
             }
-            Who::Jwt(user, lag) => {
+            GeneratedCaller::Jwt(user, lag) => {
                 let claim = now.saturating_sub(*lag);
-                (Identity::User(user.clone(), Credential::Jwt(claim)), claim)
+                (
+                    CallerIdentity::User(user.clone(), Credential::Jwt(claim)),
+                    claim,
+                )
             }
-            Who::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
-            Who::Token(which) => {
-                let (user, key, epoch) = &self.issued[which % self.issued.len()];
+            GeneratedCaller::Token(_) if self.issued.is_empty() => return Caller::ANONYMOUS,
+            GeneratedCaller::Token(token_index) => {
+                let (user, key, epoch) = &self.issued[token_index % self.issued.len()];
                 let credential = Credential::SimpleToken(*key, *epoch);
-                (Identity::User(user.clone(), credential), now)
+                (CallerIdentity::User(user.clone(), credential), now)
             }
         };
         Caller {
@@ -334,8 +351,9 @@ fn root_grant() -> Op {
     Op::UserGrantRole(ROOT.into(), ROOT.into())
 }
 
-/// Whether a user's records allow a kind of access to a key, said without intervals and without caches.
-fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
+/// Whether the stored user and role records give `user` the `wanted` access to `key`. This is a simple reference
+/// implementation, which uses neither merged intervals nor the permission cache.
+fn records_allow(image: &StateImage, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
     let Some(user) = image.users.get(user) else {
         return false;
     };
@@ -358,14 +376,15 @@ fn records_allow(image: &Image, user: &UserName, key: &[u8], wanted: PermissionK
     user.roles.iter().any(role_gives)
 }
 
-/// Claims that every user's access to every single key is what the records say.
-fn assert_decisions_follow_records(member: &Member) {
+/// Asserts that the permission checks agree with the stored user and role records. This is tested for every user, for
+/// every test key, and for both reading and writing.
+fn assert_access_matches_records(member: &TestMember) {
     let image = member.state.image();
     if !image.meta.auth_enabled {
         return;
     }
     for user in ["root", "alice", "bob", "nobody"].map(UserName::from) {
-        let caller = member.caller(&Who::Certificate(user.clone(), 0));
+        let caller = member.caller(&GeneratedCaller::Certificate(user.clone(), 0));
         for key in KEYS {
             let range = RawRange {
                 key: Bytes::from_static(key),
@@ -386,7 +405,10 @@ fn assert_decisions_follow_records(member: &Member) {
                 prev_kv: false,
             });
             let written = trial
-                .step(&Step::Ask(Who::Certificate(user.clone(), 0), delete))
+                .step(&GeneratedLogEntry::Request(
+                    GeneratedCaller::Certificate(user.clone(), 0),
+                    delete,
+                ))
                 .result;
             assert_eq!(
                 written.is_ok(),
@@ -396,9 +418,10 @@ fn assert_decisions_follow_records(member: &Member) {
     }
 }
 
-/// What the auth hash is about.
-fn auth_part(image: &Image) -> impl PartialEq + use<> {
-    let Meta {
+/// Returns the parts of `image` from which the hash of the auth store is computed: the auth metadata, the users, the
+/// roles and the tokens.
+fn auth_part(image: &StateImage) -> impl PartialEq + use<> {
+    let StateMeta {
         auth_enabled,
         auth_revision,
         generation,
@@ -418,8 +441,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn a_restored_state_is_the_state(steps in steps()) {
-        let mut member = Member::new();
+    fn restoring_from_the_store_always_reproduces_the_live_state(steps in steps()) {
+        let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.clone();
             let applied = member.step(step);
@@ -428,13 +451,13 @@ proptest! {
             let changed = auth_part(&before.image()) != auth_part(&member.state.image());
             prop_assert_eq!(changed, before.auth_hash() != member.state.auth_hash());
             prop_assert_eq!(before.meta().kv_revision != applied.revision,
-                applied.writes.iter().any(|write| matches!(write, Write::Kv(..))));
+                applied.writes.iter().any(|write| matches!(write, StoreWrite::Kv(..))));
         }
     }
 
     #[test]
-    fn a_restart_anywhere_in_the_log_changes_nothing(steps in steps(), at in 0..60usize) {
-        let mut member = Member::new();
+    fn restarting_at_any_log_index_does_not_change_later_results(steps in steps(), at in 0..60usize) {
+        let mut member = TestMember::new();
         let (first, rest) = steps.split_at(at.min(steps.len()));
         for step in first {
             member.step(step);
@@ -447,42 +470,42 @@ proptest! {
     }
 
     #[test]
-    fn decisions_follow_the_records(steps in steps()) {
-        let mut member = Member::new();
+    fn permission_checks_agree_with_the_stored_users_and_roles(steps in steps()) {
+        let mut member = TestMember::new();
         for (at, step) in steps.iter().enumerate() {
             member.step(step);
             if at % 8 == 0 {
-                assert_decisions_follow_records(&member);
+                assert_access_matches_records(&member);
             }
         }
-        assert_decisions_follow_records(&member);
+        assert_access_matches_records(&member);
     }
 
     #[test]
-    fn limits_hold_and_nobody_logs_another_user_out(steps in steps()) {
-        let mut member = Member::new();
+    fn login_enforces_token_limits_without_evicting_tokens_of_other_users(steps in steps()) {
+        let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.image().tokens;
             let applied = member.step(step);
-            let (Step::Login(user, _, _, limits), Ok(Response::Authenticated(key))) = (step, &applied.result) else {
+            let (GeneratedLogEntry::Login(user, _, _, limits), Ok(ApplyResponse::Authenticated(key))) = (step, &applied.result) else {
                 continue;
             };
             let after = member.state.image().tokens;
             let held = after.values().filter(|token| token.user == *user).count() as u64;
             prop_assert!(limits.per_user == 0 || held <= limits.per_user);
             prop_assert!(limits.total == 0 || after.len() as u64 <= limits.total);
-            let gone: Vec<_> = before.iter().filter(|(key, _)| !after.contains_key(key)).collect();
-            prop_assert!(gone.iter().all(|(_, token)| token.user == *user));
-            // Whoever made room had been unused for longer than whoever stayed.
-            let stayed = after.iter().filter(|(held, token)| *held != key && token.user == *user);
-            let last_gone = gone.iter().map(|(_, token)| token.refresh_index).max().unwrap_or(0);
-            prop_assert!(stayed.map(|(_, token)| token.refresh_index).all(|index| index >= last_gone));
+            let evicted: Vec<_> = before.iter().filter(|(key, _)| !after.contains_key(key)).collect();
+            prop_assert!(evicted.iter().all(|(_, token)| token.user == *user));
+            // Every evicted token had been idle for at least as long as every token that was kept.
+            let kept = after.iter().filter(|(held, token)| *held != key && token.user == *user);
+            let last_evicted = evicted.iter().map(|(_, token)| token.refresh_index).max().unwrap_or(0);
+            prop_assert!(kept.map(|(_, token)| token.refresh_index).all(|index| index >= last_evicted));
         }
     }
 
     #[test]
-    fn grant_then_revoke_is_identity(steps in steps(), permission in permission()) {
-        let mut member = Member::new();
+    fn granting_then_revoking_a_permission_restores_the_role(steps in steps(), permission in permission()) {
+        let mut member = TestMember::new();
         for step in &steps {
             member.step(step);
         }
@@ -491,32 +514,32 @@ proptest! {
         prop_assume!(known.is_some_and(|role| role.iter().all(|known| known.range != permission.range)));
         let range = permission.range.clone();
         let grant = Op::RoleGrantPermission("r".into(), Some(permission));
-        prop_assume!(member.step(&Step::Ask(Who::Internal, grant)).result.is_ok());
+        prop_assume!(member.step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, grant)).result.is_ok());
         let revoke = Op::RoleRevokePermission("r".into(), range);
-        prop_assert_eq!(member.step(&Step::Ask(Who::Internal, revoke)).result, Ok(Response::Done));
+        prop_assert_eq!(member.step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, revoke)).result, Ok(ApplyResponse::Done));
         let after = member.state.image();
         prop_assert_eq!(&after.roles, &before.roles);
         prop_assert_eq!(&after.users, &before.users);
         prop_assert_eq!(&member.state, &State::restore(after));
-        assert_decisions_follow_records(&member);
+        assert_access_matches_records(&member);
     }
 
     #[test]
-    fn a_compaction_changes_nothing_that_can_still_be_read(steps in steps(), at in 0..12i64) {
-        let mut member = Member::new();
+    fn compaction_does_not_change_reads_at_retained_revisions(steps in steps(), at in 0..12i64) {
+        let mut member = TestMember::new();
         for step in &steps {
             member.step(step);
         }
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
-        let cluster = member.caller(&Who::Internal);
+        let cluster = member.caller(&GeneratedCaller::Internal);
         let meta = member.state.meta();
-        let read = |member: &Member, revision| {
+        let read = |member: &TestMember, revision| {
             let then = Range { range: everything.clone(), revision, ..Range::default() };
             member.state.range(&cluster, &then, &member.store)
         };
         let all = 1..=meta.kv_revision;
         let before: Vec<_> = all.clone().map(|revision| read(&member, revision)).collect();
-        let applied = member.step(&Step::Ask(Who::Internal, Op::Compact(at)));
+        let applied = member.step(&GeneratedLogEntry::Request(GeneratedCaller::Internal, Op::Compact(at)));
         if at <= meta.compact_revision {
             prop_assert_eq!(applied.result, Err(ApplyError::Compacted));
             return Ok(());
@@ -525,31 +548,31 @@ proptest! {
             prop_assert_eq!(applied.result, Err(ApplyError::FutureRevision));
             return Ok(());
         }
-        prop_assert_eq!(applied.result, Ok(Response::Done));
+        prop_assert_eq!(applied.result, Ok(ApplyResponse::Done));
         prop_assert_eq!(applied.revision, meta.kv_revision);
         for (revision, before) in all.zip(before) {
-            let gone = Err(ReadError::Refused(ApplyError::Compacted));
-            prop_assert_eq!(read(&member, revision), if revision < at { gone } else { before });
+            let compacted = Err(ReadError::Refused(ApplyError::Compacted));
+            prop_assert_eq!(read(&member, revision), if revision < at { compacted } else { before });
         }
-        // Of each key at most one version lies at or below the revision, and it is alive.
+        // Each key has at most one version at or below the compacted revision, and that version is not a tombstone.
         let kept = member.state.image().history;
-        let old: Vec<_> = kept.iter().filter(|(place, _)| place.main <= at).collect();
+        let old: Vec<_> = kept.iter().filter(|(version, _)| version.main <= at).collect();
         let keys: std::collections::BTreeSet<_> = old.iter().map(|(_, record)| &record.key).collect();
         prop_assert_eq!(keys.len(), old.len());
         prop_assert!(old.iter().all(|(_, record)| !record.tombstone));
     }
 
     #[test]
-    fn the_past_does_not_change(steps in steps()) {
-        let mut member = Member::new();
+    fn later_entries_do_not_change_reads_or_hashes_at_old_revisions(steps in steps()) {
+        let mut member = TestMember::new();
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
-        let cluster = member.caller(&Who::Internal);
+        let cluster = member.caller(&GeneratedCaller::Internal);
         let mut past = BTreeMap::new();
         for step in &steps {
             let compacted = member.state.meta().compact_revision;
             member.step(step);
             if member.state.meta().compact_revision != compacted {
-                past.clear(); // Hashes cover what is kept; reads after a compaction have a test of their own.
+                past.clear(); // A compaction changes the hashes. Another test covers reads after a compaction.
             }
             let revision = member.state.meta().kv_revision;
             let now = Range { range: everything.clone(), ..Range::default() };
@@ -562,6 +585,6 @@ proptest! {
             prop_assert_eq!(&member.state.kv_hash(*revision, &member.store), hash);
         }
         let hashes: Vec<_> = past.values().map(|(_, hash)| hash.clone().unwrap()).collect();
-        prop_assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]), "a revision left the hash alone");
+        prop_assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]), "a new revision did not change the hash");
     }
 }

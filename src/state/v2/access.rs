@@ -1,191 +1,204 @@
-//! Who may do what: users with roles, roles with patterns, and the role `guest` for everybody who says no name.
+//! Authorisation for the v2 API. Users have roles, and roles have key patterns. Anonymous callers get the role `guest`.
 
-use super::V2;
-use super::auth::{Auth, GUEST};
-use super::command::{Caller, KeyWrite, Method};
-use super::path::Scope;
+use super::V2State;
+use super::auth::{GUEST, V2AuthStore};
+use super::command::{Caller, KeyWrite, V2WriteMethod};
+use super::error::V2Rejection;
+use super::path::V2KeyScope;
 use super::record::Role;
-use super::refusal::Refusal;
 use crate::state::name::{ROOT, RoleName, UserName};
 
-/// What somebody may do to keys.
-pub(super) enum Access<'a> {
-    /// Everything.
+/// The v2 keys that a caller may read and write.
+pub(super) enum V2KeyAccess<'a> {
+    /// The caller may access all keys.
     Unrestricted,
-    /// What one of these roles allows.
+    /// The caller may access the keys that any of these roles allows.
     Limited(Vec<&'a Role>),
 }
 
-/// How far somebody may go at a place.
+/// The level of access that a caller has to a v2 path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reach {
-    /// Not at all.
+pub(super) enum V2AccessLevel {
+    /// No access.
     Nothing,
-    /// As long as no key is there: the patterns are for what stands in the directory that the request asks for.
+    /// The caller may access the path only if the path is a directory or does not exist. For example, the pattern
+    /// `/a/*` gives this level of access to the path `/a/`. That pattern covers the contents of a directory `/a`, but
+    /// it does not cover a key named `/a`.
     Directory,
-    /// Whatever is there.
+    /// The caller may access the path, no matter whether it is a key or a directory.
     Anything,
 }
 
-impl Access<'_> {
-    pub(super) fn reads(&self, scope: &Scope) -> Reach {
-        self.best(|role| &role.read, scope)
+impl V2KeyAccess<'_> {
+    pub(super) fn read_level(&self, scope: &V2KeyScope) -> V2AccessLevel {
+        self.highest_level(|role| &role.read, scope)
     }
 
-    pub(super) fn writes(&self, scope: &Scope) -> Reach {
-        self.best(|role| &role.write, scope)
+    pub(super) fn write_level(&self, scope: &V2KeyScope) -> V2AccessLevel {
+        self.highest_level(|role| &role.write, scope)
     }
 
-    fn best(&self, list: fn(&Role) -> &Option<Vec<String>>, scope: &Scope) -> Reach {
-        let Access::Limited(roles) = self else {
-            return Reach::Anything;
+    fn highest_level(
+        &self,
+        list: fn(&Role) -> &Option<Vec<String>>,
+        scope: &V2KeyScope,
+    ) -> V2AccessLevel {
+        let V2KeyAccess::Limited(roles) = self else {
+            return V2AccessLevel::Anything;
         };
         let patterns = roles
             .iter()
             .filter_map(|role| list(role).as_ref())
             .flatten();
-        let reached = patterns.map(|pattern| reach(pattern, scope));
-        reached.max().unwrap_or(Reach::Nothing)
+        let levels = patterns.map(|pattern| pattern_level(pattern, scope));
+        levels.max().unwrap_or(V2AccessLevel::Nothing)
     }
 }
 
-/// How far one pattern lets somebody go. All that stands below a place takes a `*` at the pattern's end, which stands for any text.
-fn reach(pattern: &str, scope: &Scope) -> Reach {
+/// Returns the level of access that one key pattern of a role gives to the keys in `scope`. A `*` at the end of the
+/// pattern matches any text. A recursive request is allowed only by a pattern that ends with `*`.
+fn pattern_level(pattern: &str, scope: &V2KeyScope) -> V2AccessLevel {
     let path = scope.path.as_bytes();
-    let (beginning, has_star) = match pattern.strip_suffix('*') {
-        Some(beginning) => (beginning.as_bytes(), true),
+    let (prefix, has_star) = match pattern.strip_suffix('*') {
+        Some(prefix) => (prefix.as_bytes(), true),
         None => (pattern.as_bytes(), false),
     };
-    let is_meant = match has_star {
-        true => path.starts_with(beginning),
-        false => path == beginning,
+    let is_match = match has_star {
+        true => path.starts_with(prefix),
+        false => path == prefix,
     };
     if scope.recursive && !has_star {
-        Reach::Nothing
-    } else if is_meant {
-        Reach::Anything
-    } else if scope.slash && beginning.strip_suffix(b"/") == Some(path) {
-        Reach::Directory
+        V2AccessLevel::Nothing
+    } else if is_match {
+        V2AccessLevel::Anything
+    } else if scope.slash && prefix.strip_suffix(b"/") == Some(path) {
+        V2AccessLevel::Directory
     } else {
-        Reach::Nothing
+        V2AccessLevel::Nothing
     }
 }
 
-impl Auth {
-    /// What the caller may do to keys.
+impl V2AuthStore {
+    /// Returns the keys that the caller may access.
     ///
     /// # Errors
-    /// [`Refusal::Again`].
-    pub(super) fn access(&self, caller: &Caller) -> Result<Access<'_>, Refusal> {
+    /// Returns [`V2Rejection::Again`] if the caller's password must be verified again.
+    pub(super) fn access(&self, caller: &Caller) -> Result<V2KeyAccess<'_>, V2Rejection> {
         if !self.enabled || *caller == Caller::Decided {
-            return Ok(Access::Unrestricted);
+            return Ok(V2KeyAccess::Unrestricted);
         }
-        let Some(user) = self.user_behind(caller)? else {
+        let Some(user) = self.resolve_user(caller)? else {
             let guest = self.roles.get(&RoleName::from(GUEST));
-            return Ok(Access::Limited(guest.into_iter().collect()));
+            return Ok(V2KeyAccess::Limited(guest.into_iter().collect()));
         };
         let names = self.roles_of(user);
         if names.iter().any(|name| name.as_str() == ROOT) {
-            return Ok(Access::Unrestricted);
+            return Ok(V2KeyAccess::Unrestricted);
         }
         let roles = names.iter().filter_map(|name| self.roles.get(name));
-        Ok(Access::Limited(roles.collect()))
+        Ok(V2KeyAccess::Limited(roles.collect()))
     }
 
-    /// Lets those pass who hold the role `root`, and everybody while auth is off.
+    /// Checks that the caller has the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
-    pub(super) fn check_admin(&self, caller: &Caller) -> Result<(), Refusal> {
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
+    pub(super) fn check_admin(&self, caller: &Caller) -> Result<(), V2Rejection> {
         if !self.enabled || *caller == Caller::Decided {
             return Ok(());
         }
-        let user = self.user_behind(caller)?.ok_or(Refusal::Denied)?;
+        let user = self.resolve_user(caller)?.ok_or(V2Rejection::Denied)?;
         let names = self.roles_of(user);
         let is_admin = names.iter().any(|name| name.as_str() == ROOT);
-        is_admin.then_some(()).ok_or(Refusal::Denied)
+        is_admin.then_some(()).ok_or(V2Rejection::Denied)
     }
 
-    /// The user that asks; `None` for a guest.
-    fn user_behind<'c>(&self, caller: &'c Caller) -> Result<Option<&'c UserName>, Refusal> {
+    /// Returns the name of the user that `caller` stands for, or `None` if the caller is a guest (an anonymous caller).
+    fn resolve_user<'c>(&self, caller: &'c Caller) -> Result<Option<&'c UserName>, V2Rejection> {
         match caller {
             Caller::Guest | Caller::Decided => Ok(None),
             Caller::Certificate(name) => Ok(self.users.contains_key(name).then_some(name)),
             Caller::User(name, compared) => {
-                let user = self.users.get(name).ok_or(Refusal::Again)?;
+                let user = self.users.get(name).ok_or(V2Rejection::Again)?;
                 let is_current = user.password_index == *compared;
-                is_current.then_some(Some(name)).ok_or(Refusal::Again)
+                is_current.then_some(Some(name)).ok_or(V2Rejection::Again)
             }
-            Caller::Unverified => Err(Refusal::Again),
+            Caller::Unverified => Err(V2Rejection::Again),
         }
     }
 }
 
-/// What somebody may do, as far as the member that takes a request knows before it has looked at any role. Etcd's members decide in
-/// these steps, and look at the newest state in each (`--v2-auth=receiver`).
+/// The names of the roles that the caller of a v2 request holds. The key patterns of those roles are not included.
+///
+/// With `--v2-auth=receiver`, the member that receives a request authorises it in two steps. First it looks up these
+/// role names. Later it checks the request against the key patterns of the roles. As in etcd, each step uses the
+/// member's latest state, so the two steps may see different states.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// Everything.
+pub enum CallerRoles {
+    /// The caller may access all keys, because it is an admin or auth is disabled.
     Unrestricted,
-    /// What one of these roles allows.
+    /// The caller may access the keys that any of these roles allows.
     Roles(Vec<RoleName>),
 }
 
-impl V2 {
-    /// What the caller may do.
+impl V2State {
+    /// Looks up the names of the roles that the v2 caller holds.
     ///
     /// # Errors
-    /// [`Refusal::Again`].
-    pub fn standing(&self, caller: &Caller) -> Result<Standing, Refusal> {
+    /// Returns [`V2Rejection::Again`] if the caller's password must be verified again.
+    pub fn caller_roles(&self, caller: &Caller) -> Result<CallerRoles, V2Rejection> {
         if !self.auth.enabled {
-            return Ok(Standing::Unrestricted);
+            return Ok(CallerRoles::Unrestricted);
         }
-        let roles = match self.auth.user_behind(caller)? {
+        let roles = match self.auth.resolve_user(caller)? {
             Some(user) => self.auth.roles_of(user),
             None => vec![GUEST.into()],
         };
         let is_admin = roles.iter().any(|name| name.as_str() == ROOT);
         Ok(match is_admin {
-            true => Standing::Unrestricted,
-            false => Standing::Roles(roles),
+            true => CallerRoles::Unrestricted,
+            false => CallerRoles::Roles(roles),
         })
     }
 
-    /// Whether that is enough to read.
-    pub fn lets_read(&self, standing: &Standing, scope: &Scope) -> bool {
-        self.may_read(&self.access_of(standing), scope)
+    /// Whether a caller who holds `caller_roles` is allowed to read the v2 keys in `scope`.
+    pub fn lets_read(&self, caller_roles: &CallerRoles, scope: &V2KeyScope) -> bool {
+        self.may_read(&self.access_of(caller_roles), scope)
     }
 
-    /// Whether that is enough to write.
-    pub fn lets_write(&self, standing: &Standing, write: &KeyWrite) -> bool {
-        self.may_write(&self.access_of(standing), write)
+    /// Whether a caller who holds `caller_roles` is allowed to make the v2 write `write`.
+    pub fn lets_write(&self, caller_roles: &CallerRoles, write: &KeyWrite) -> bool {
+        self.may_write(&self.access_of(caller_roles), write)
     }
 
-    fn access_of(&self, standing: &Standing) -> Access<'_> {
-        let Standing::Roles(names) = standing else {
-            return Access::Unrestricted;
+    fn access_of(&self, caller_roles: &CallerRoles) -> V2KeyAccess<'_> {
+        let CallerRoles::Roles(names) = caller_roles else {
+            return V2KeyAccess::Unrestricted;
         };
         let roles = names.iter().filter_map(|name| self.auth.roles.get(name));
-        Access::Limited(roles.collect())
+        V2KeyAccess::Limited(roles.collect())
     }
 
-    pub(super) fn may_read(&self, access: &Access<'_>, scope: &Scope) -> bool {
-        match access.reads(scope) {
-            Reach::Nothing => false,
-            Reach::Directory => !self.tree.has_value(&scope.path),
-            Reach::Anything => true,
+    pub(super) fn may_read(&self, access: &V2KeyAccess<'_>, scope: &V2KeyScope) -> bool {
+        match access.read_level(scope) {
+            V2AccessLevel::Nothing => false,
+            V2AccessLevel::Directory => !self.tree.has_value(&scope.path),
+            V2AccessLevel::Anything => true,
         }
     }
 
-    /// Whoever may write into a directory may make and delete it, but write nothing in its place.
-    pub(super) fn may_write(&self, access: &Access<'_>, write: &KeyWrite) -> bool {
-        match access.writes(&write.scope()) {
-            Reach::Nothing => false,
-            Reach::Directory => {
-                let writes_value = write.method == Method::Put && !write.directory;
+    /// Whether a caller with the given `access` may make the v2 write `write`. A caller who has access only to the
+    /// contents of a directory may create and delete that directory. Such a caller may not write a key at the
+    /// directory's own path.
+    pub(super) fn may_write(&self, access: &V2KeyAccess<'_>, write: &KeyWrite) -> bool {
+        match access.write_level(&write.scope()) {
+            V2AccessLevel::Nothing => false,
+            V2AccessLevel::Directory => {
+                let writes_value = write.method == V2WriteMethod::Put && !write.directory;
                 !writes_value && !self.tree.has_value(&write.path)
             }
-            Reach::Anything => true,
+            V2AccessLevel::Anything => true,
         }
     }
 }
@@ -195,8 +208,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_star_at_the_end_is_for_more_than_one_key() {
-        use Reach::{Anything, Directory, Nothing};
+    fn v2_key_pattern_is_a_wildcard_only_with_a_trailing_star() {
+        use V2AccessLevel::{Anything, Directory, Nothing};
         for (pattern, name, alone, recursive) in [
             ("/foo", "/foo", Anything, Nothing),
             ("/foo", "/foo/", Anything, Nothing),
@@ -214,7 +227,8 @@ mod tests {
             ("/q/**", "/q/a", Nothing, Nothing),
             ("/f*o", "/foo", Nothing, Nothing),
         ] {
-            let found = [false, true].map(|all| reach(pattern, &Scope::new(name, all).unwrap()));
+            let found = [false, true]
+                .map(|all| pattern_level(pattern, &V2KeyScope::new(name, all).unwrap()));
             assert_eq!(found, [alone, recursive], "{pattern} for {name}");
         }
     }

@@ -1,44 +1,46 @@
-//! Users, roles and the switch, and what a change of them comes to. Finding that out changes nothing, so that it can be done where
-//! the change is applied, or where it arrives.
+//! Users, roles and the auth flag of the v2 API. A change to them is first planned: it is validated and its writes are
+//! computed. Planning changes no state, so it can run either at apply or on the member that receives the request.
 
-use super::command::{AuthChange, AuthWrite, Put, RoleChange, UserChange, UserWrite};
+use super::command::{AuthChange, AuthWrite, RecordChange, RoleChange, UserChange, UserWrite};
+use super::error::AuthError;
 use super::record::{Role, User};
-use super::refusal::AuthError;
 use crate::state::name::{ROOT, RoleName, UserName};
 use imbl::OrdMap;
 use std::collections::BTreeSet;
 
-/// The role of those who say no name.
+/// Name of the role that anonymous callers get.
 pub(super) const GUEST: &str = "guest";
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Auth {
+pub(super) struct V2AuthStore {
     pub(super) enabled: bool,
     pub(super) users: OrdMap<UserName, User>,
     pub(super) roles: OrdMap<RoleName, Role>,
 }
 
-/// What a change comes to.
+/// The writes and the response that a v2 auth change will produce.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
-    /// What it writes.
+pub struct AuthChangePlan {
+    /// Writes that carry out the change.
     pub writes: Vec<AuthWrite>,
-    /// What whoever asked for it is told.
-    pub answer: AuthAnswer,
+    /// Response for the client.
+    pub answer: AuthChangeResponse,
 }
 
-/// What whoever changed something is told.
+/// The response to a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AuthAnswer {
-    /// That it is done.
+pub enum AuthChangeResponse {
+    /// The change succeeded and returns no data.
     Done,
-    /// What roles the user has, and whether it is new.
+    /// Response to a change of a user. The fields are the user's name, the user's roles after the change, and whether
+    /// the response tells the client that the user was newly created.
     User(UserName, Option<Vec<RoleName>>, bool),
-    /// What patterns the role has, and whether it is new.
+    /// Response to a change of a role. The fields are the role's name, the role's key patterns after the change, and
+    /// whether the role was newly created.
     Role(RoleName, Role, bool),
 }
 
-/// What the role `root` is shown to hold. Whoever has it may do everything.
+/// Returns the built-in v2 role `root` as it is shown to clients. Its key patterns allow reading and writing all keys.
 pub(super) fn root_role() -> Role {
     let all = || Some(vec!["/*".to_owned()]);
     Role {
@@ -47,16 +49,16 @@ pub(super) fn root_role() -> Role {
     }
 }
 
-impl Auth {
-    /// What a change comes to.
+impl V2AuthStore {
+    /// Validates `change` and computes its writes and response, without applying it.
     ///
     /// # Errors
-    /// [`AuthError`].
-    pub(super) fn plan(&self, change: &AuthChange) -> Result<Plan, AuthError> {
+    /// Returns an [`AuthError`] if the change is not valid in this state.
+    pub(super) fn plan(&self, change: &AuthChange) -> Result<AuthChangePlan, AuthError> {
         match change {
             AuthChange::Enable => self.enable(),
             AuthChange::Disable if !self.enabled => Err(AuthError::AlreadyDisabled),
-            AuthChange::Disable => Ok(Plan::done(AuthWrite::Enabled(false))),
+            AuthChange::Disable => Ok(AuthChangePlan::done(AuthWrite::Enabled(false))),
             AuthChange::PutUser(change) => self.put_user(change),
             AuthChange::DeleteUser(name) if self.enabled && name.as_str() == ROOT => {
                 Err(AuthError::RootIsNeeded)
@@ -64,9 +66,10 @@ impl Auth {
             AuthChange::DeleteUser(name) if !self.users.contains_key(name) => {
                 Err(AuthError::NoUserToDelete(name.clone()))
             }
-            AuthChange::DeleteUser(name) => {
-                Ok(Plan::done(AuthWrite::User(name.clone(), Put::Delete)))
-            }
+            AuthChange::DeleteUser(name) => Ok(AuthChangePlan::done(AuthWrite::User(
+                name.clone(),
+                RecordChange::Delete,
+            ))),
             AuthChange::PutRole(change) => self.put_role(change),
             AuthChange::DeleteRole(name) if name.as_str() == ROOT => {
                 Err(AuthError::RootRole(name.clone()))
@@ -74,13 +77,15 @@ impl Auth {
             AuthChange::DeleteRole(name) if !self.roles.contains_key(name) => {
                 Err(AuthError::NoRoleToDelete(name.clone()))
             }
-            AuthChange::DeleteRole(name) => {
-                Ok(Plan::done(AuthWrite::Role(name.clone(), Put::Delete)))
-            }
+            AuthChange::DeleteRole(name) => Ok(AuthChangePlan::done(AuthWrite::Role(
+                name.clone(),
+                RecordChange::Delete,
+            ))),
         }
     }
 
-    /// The roles that a user holds. `root` holds its own whatever was revoked.
+    /// Returns the roles of a v2 user. For the user `root`, the result always includes the role `root`, even if that
+    /// role was revoked.
     pub(super) fn roles_of(&self, name: &UserName) -> Vec<RoleName> {
         let roles = self.users.get(name).and_then(|user| user.roles.clone());
         let mut roles = roles.unwrap_or_default();
@@ -91,23 +96,23 @@ impl Auth {
         roles
     }
 
-    fn enable(&self) -> Result<Plan, AuthError> {
+    fn enable(&self) -> Result<AuthChangePlan, AuthError> {
         if self.enabled {
             return Err(AuthError::AlreadyEnabled);
         }
         if !self.users.contains_key(&UserName::from(ROOT)) {
             return Err(AuthError::NoRootUser);
         }
-        let mut plan = Plan::done(AuthWrite::Enabled(true));
+        let mut plan = AuthChangePlan::done(AuthWrite::Enabled(true));
         let guest = RoleName::from(GUEST);
         if !self.roles.contains_key(&guest) {
             plan.writes
-                .insert(0, AuthWrite::Role(guest, Put::Create(root_role())));
+                .insert(0, AuthWrite::Role(guest, RecordChange::Create(root_role())));
         }
         Ok(plan)
     }
 
-    fn put_user(&self, change: &UserChange) -> Result<Plan, AuthError> {
+    fn put_user(&self, change: &UserChange) -> Result<AuthChangePlan, AuthError> {
         let name = &change.name;
         let changes = !change.grant.is_empty() || !change.revoke.is_empty();
         let has_roles = change.roles.iter().any(|roles| !roles.is_empty());
@@ -127,10 +132,10 @@ impl Auth {
                         held.push(RoleName::from(ROOT));
                     }
                 }
-                // etcd says that it made a user only to those who asked for no roles.
-                let answer = AuthAnswer::User(name.clone(), roles.clone(), !has_roles);
-                let write = Put::Create(UserWrite { password, roles });
-                Ok(Plan {
+                // etcd reports a user as newly created only if the request named no roles.
+                let answer = AuthChangeResponse::User(name.clone(), roles.clone(), !has_roles);
+                let write = RecordChange::Create(UserWrite { password, roles });
+                Ok(AuthChangePlan {
                     writes: vec![AuthWrite::User(name.clone(), write)],
                     answer,
                 })
@@ -138,7 +143,7 @@ impl Auth {
         }
     }
 
-    fn change_user(&self, change: &UserChange, user: &User) -> Result<Plan, AuthError> {
+    fn change_user(&self, change: &UserChange, user: &User) -> Result<AuthChangePlan, AuthError> {
         let name = &change.name;
         let before = match name.as_str() {
             ROOT => Some(self.roles_of(name)),
@@ -161,17 +166,17 @@ impl Auth {
         }
         let password = change.password.clone();
         let password = password.unwrap_or_else(|| user.password.clone());
-        let write = Put::Update(UserWrite {
+        let write = RecordChange::Update(UserWrite {
             password,
             roles: roles.clone(),
         });
-        Ok(Plan {
+        Ok(AuthChangePlan {
             writes: vec![AuthWrite::User(name.clone(), write)],
-            answer: AuthAnswer::User(name.clone(), roles, false),
+            answer: AuthChangeResponse::User(name.clone(), roles, false),
         })
     }
 
-    fn put_role(&self, change: &RoleChange) -> Result<Plan, AuthError> {
+    fn put_role(&self, change: &RoleChange) -> Result<AuthChangePlan, AuthError> {
         let name = &change.name;
         if name.as_str() == ROOT {
             return Err(AuthError::RootRole(name.clone()));
@@ -188,21 +193,28 @@ impl Auth {
             (None, None, None) => (true, change.patterns.clone()),
             (Some(_), None, None) => return Err(AuthError::RoleExists(name.clone())),
             (None, _, _) => return Err(AuthError::NoRole(name.clone())),
-            (Some(role), grant, revoke) => (false, changed(role, grant.as_ref(), revoke.as_ref())?),
+            (Some(role), grant, revoke) => (
+                false,
+                apply_role_change(role, grant.as_ref(), revoke.as_ref())?,
+            ),
         };
         let write = match is_new {
-            true => Put::Create(role.clone()),
-            false => Put::Update(role.clone()),
+            true => RecordChange::Create(role.clone()),
+            false => RecordChange::Update(role.clone()),
         };
-        Ok(Plan {
+        Ok(AuthChangePlan {
             writes: vec![AuthWrite::Role(name.clone(), write)],
-            answer: AuthAnswer::Role(name.clone(), role, is_new),
+            answer: AuthChangeResponse::Role(name.clone(), role, is_new),
         })
     }
 }
 
-/// A role with other patterns.
-fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<Role, AuthError> {
+/// Returns `role` with the key patterns of `grant` added and those of `revoke` removed.
+fn apply_role_change(
+    role: &Role,
+    grant: Option<&Role>,
+    revoke: Option<&Role>,
+) -> Result<Role, AuthError> {
     let side = |list: fn(&Role) -> &Option<Vec<String>>, held: fn(String) -> AuthError| {
         let patterns = |role: &Role| list(role).clone().unwrap_or_default();
         let mut now: BTreeSet<String> = patterns(role).into_iter().collect();
@@ -212,7 +224,7 @@ fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<R
             }
         }
         for pattern in revoke.map(patterns).unwrap_or_default() {
-            // Revoked or never granted: the same to those who asked.
+            // Revoking a pattern that was never granted is not an error.
             now.remove(&pattern);
         }
         Ok(Some(now.into_iter().collect()))
@@ -227,11 +239,11 @@ fn changed(role: &Role, grant: Option<&Role>, revoke: Option<&Role>) -> Result<R
     }
 }
 
-impl Plan {
-    fn done(write: AuthWrite) -> Plan {
-        Plan {
+impl AuthChangePlan {
+    fn done(write: AuthWrite) -> AuthChangePlan {
+        AuthChangePlan {
             writes: vec![write],
-            answer: AuthAnswer::Done,
+            answer: AuthChangeResponse::Done,
         }
     }
 }

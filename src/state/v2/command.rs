@@ -1,95 +1,102 @@
-//! What is asked of the v2 API's part of the state, and by whom.
+//! Commands of the v2 API and their callers.
 
-use super::path::{Path, Scope};
-use super::record::{Action, Role};
+use super::path::{Path, V2KeyScope};
+use super::record::{Role, V2EventAction};
 use crate::state::name::{RoleName, UserName};
 use crate::state::password::PasswordHash;
 use bytes::Bytes;
 
-/// One request.
+/// One v2 request, with its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
-    /// Who asks.
+    /// The caller of the request.
     pub caller: Caller,
-    /// For what.
+    /// The requested operation.
     pub op: Op,
 }
 
-/// Who asks.
+/// The caller of a v2 request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Caller {
-    /// Nobody who says so: may do what the role `guest` allows.
+    /// An anonymous caller, which gets the permissions of the role `guest`.
     Guest,
-    /// A user whose password was compared, with the index of the change that had set it.
+    /// A user whose password the receiving member has verified. The number is the v2 index at which that password was
+    /// set. When the request is applied, the number reveals whether the password has changed since it was verified.
     User(UserName, u64),
-    /// Whom a client's certificate names, if there is such a user; else a guest.
+    /// A caller who is identified by the common name (CN) of a client certificate. If no v2 user has that name, the
+    /// caller is treated as a guest (an anonymous caller).
     Certificate(UserName),
-    /// Somebody with a password that nobody compared, because nobody needed one.
+    /// A caller whose password was not verified, because auth was disabled on the receiving member.
     Unverified,
-    /// Whoever it was, the member that took the request has decided (`--v2-auth=receiver`).
+    /// A caller whose permissions have already been checked by the member that received the request
+    /// (`--v2-auth=receiver`). The permissions are not checked again when the request is applied.
     Decided,
 }
 
-/// Where it is decided whether somebody may do something over the v2 API.
+/// Setting that selects where the permissions of v2 API requests are checked (`--v2-auth`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum V2Auth {
-    /// At the request's place in the log, as over v3.
+    /// Permissions are checked when the request's log entry is applied, as for the v3 API.
     Apply,
-    /// At the member that takes it, by what is known there, as in etcd.
+    /// Permissions are checked on the member that receives the request, against its local state, as in etcd.
     Receiver,
 }
 
-/// What is asked.
+/// The operation that a v2 command requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// A change of one key or directory.
+    /// Creates, updates or deletes one key or directory.
     Write(KeyWrite),
-    /// The end of all that has expired by then, nanoseconds since 1970. By the cluster only.
+    /// Deletes all v2 keys and directories that have expired by this time, in nanoseconds since the Unix epoch. Clients
+    /// cannot request this operation.
     Expire(i64),
-    /// A change of users, roles or the switch.
+    /// Changes a v2 user, changes a v2 role, or enables or disables v2 auth.
     Change(AuthChange),
-    /// What such a change comes to, as the member that took it has found out. As etcd does it: what others changed since is lost.
+    /// Applies writes to v2 users and roles that were computed in advance. The member that received the request
+    /// computed them from its local state (`--v2-auth=receiver`). As in etcd, these writes overwrite any change that
+    /// was applied after they were computed.
     Store(Vec<AuthWrite>),
 }
 
-/// How a key is written.
+/// The HTTP method of a v2 write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Method {
-    /// Where the path says.
+pub enum V2WriteMethod {
+    /// Writes the key or directory at the given path.
     #[default]
     Put,
-    /// Below it, under a name that follows on all before.
+    /// Creates a key or directory inside the given directory, with a generated name that sorts after all earlier ones.
     Post,
-    /// Not at all: it goes.
+    /// Deletes the key or directory at the given path.
     Delete,
 }
 
-/// A change of one key or directory.
+/// Request to create, update or delete one v2 key or directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyWrite {
-    /// How.
-    pub method: Method,
-    /// Which.
+    /// HTTP method of the request.
+    pub method: V2WriteMethod,
+    /// Path of the key or directory.
     pub path: Path,
-    /// Whether the request has a slash behind it ([`Scope::slash`]).
+    /// Whether the requested path has a trailing slash ([`V2KeyScope::slash`]).
     pub slash: bool,
     /// The new value.
     pub value: Bytes,
-    /// Whether it is about a directory.
+    /// Whether the write is for a directory rather than a key.
     pub directory: bool,
-    /// Whether all that stands below goes, too.
+    /// Whether a deletion also removes all descendants.
     pub recursive: bool,
-    /// When it ends, nanoseconds since 1970.
+    /// Expiry time of the key or directory, in nanoseconds since the Unix epoch.
     pub expires: Option<i64>,
-    /// Whether the value stays and nobody is told.
+    /// Whether the write only refreshes the expiry time. Such a write keeps the key's value and does not notify
+    /// watchers.
     pub refresh: bool,
-    /// What must be so before.
-    pub conditions: Conditions,
+    /// Preconditions of the write.
+    pub conditions: V2WriteConditions,
 }
 
 impl KeyWrite {
-    /// The plainest.
-    pub fn new(method: Method, path: Path) -> KeyWrite {
+    /// Creates a write with an empty value and no options or conditions.
+    pub fn new(method: V2WriteMethod, path: Path) -> KeyWrite {
         KeyWrite {
             method,
             path,
@@ -99,123 +106,127 @@ impl KeyWrite {
             recursive: false,
             expires: None,
             refresh: false,
-            conditions: Conditions::default(),
+            conditions: V2WriteConditions::default(),
         }
     }
 
-    /// The keys that it is about.
-    pub fn scope(&self) -> Scope {
-        Scope {
+    /// Returns the keys that the write affects.
+    pub fn scope(&self) -> V2KeyScope {
+        V2KeyScope {
             path: self.path.clone(),
             slash: self.slash,
             recursive: self.recursive,
         }
     }
 
-    /// What it is, if it is carried out.
-    pub fn action(&self) -> Action {
-        let compares = self.conditions.compare();
+    /// Returns the v2 action that this write performs if it succeeds.
+    pub fn action(&self) -> V2EventAction {
+        let compares = self.conditions.has_comparison();
         match (self.method, self.conditions.exists) {
-            (Method::Post, _) | (Method::Put, Some(false)) => Action::Create,
-            (Method::Put, _) if compares => Action::CompareAndSwap,
-            (Method::Put, Some(true)) => Action::Update,
-            (Method::Put, None) => Action::Set,
-            (Method::Delete, _) if compares => Action::CompareAndDelete,
-            (Method::Delete, _) => Action::Delete,
+            (V2WriteMethod::Post, _) | (V2WriteMethod::Put, Some(false)) => V2EventAction::Create,
+            (V2WriteMethod::Put, _) if compares => V2EventAction::CompareAndSwap,
+            (V2WriteMethod::Put, Some(true)) => V2EventAction::Update,
+            (V2WriteMethod::Put, None) => V2EventAction::Set,
+            (V2WriteMethod::Delete, _) if compares => V2EventAction::CompareAndDelete,
+            (V2WriteMethod::Delete, _) => V2EventAction::Delete,
         }
     }
 }
 
-/// What must be so before a change.
+/// Preconditions of a v2 write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Conditions {
-    /// Whether there is such a node.
+pub struct V2WriteConditions {
+    /// Whether the key or directory must already exist (`prevExist`); `None` allows either.
     pub exists: Option<bool>,
-    /// Its value; empty: any.
+    /// The value that the key must have for the write to succeed (`prevValue`). An empty value accepts any current
+    /// value.
     pub value: Bytes,
-    /// The index of its last change; 0: any.
+    /// The modified index that the key must have for the write to succeed (`prevIndex`). A value of 0 accepts any
+    /// index.
     pub index: u64,
 }
 
-impl Conditions {
-    /// Whether a node has to be compared.
-    fn compare(&self) -> bool {
+impl V2WriteConditions {
+    /// Whether the write is conditional on the key's current value (`prevValue`) or on its current modified index
+    /// (`prevIndex`).
+    fn has_comparison(&self) -> bool {
         !self.value.is_empty() || self.index != 0
     }
 }
 
-/// A change of users, roles or the switch.
+/// A change to the auth configuration of the v2 API. It changes a user, changes a role, or enables or disables auth.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthChange {
-    /// Users and roles decide from now on.
+    /// Enables v2 auth.
     Enable,
-    /// Or no more.
+    /// Disables v2 auth.
     Disable,
-    /// A new user, or another password or other roles.
+    /// Creates a user, or changes a user's password or roles.
     PutUser(UserChange),
-    /// A user goes.
+    /// Deletes a user.
     DeleteUser(UserName),
-    /// A new role, or other patterns.
+    /// Creates a role, or changes a role's key patterns.
     PutRole(RoleChange),
-    /// A role goes; users keep its name.
+    /// Deletes a v2 role. The name of the role is not removed from the role lists of the users who hold it.
     DeleteRole(RoleName),
 }
 
-/// A new user, or another password or other roles.
+/// Request to create a v2 user, or to change a user's password or roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserChange {
-    /// Who.
+    /// Name of the user.
     pub name: UserName,
-    /// The new password, if there is one.
+    /// Hash of the new password, if the request sets one.
     pub password: Option<PasswordHash>,
-    /// All roles of a new user; `None` if nothing was said of them, which clients are told.
+    /// Initial roles of a new user. `None` means that the request omitted the field. That case is not treated as an
+    /// empty list, because responses to clients distinguish the two.
     pub roles: Option<Vec<RoleName>>,
-    /// Roles that the user gets.
+    /// Roles to grant to the user.
     pub grant: Vec<RoleName>,
-    /// Roles that it loses, after that.
+    /// Roles to revoke from the user. They are revoked after the roles in `grant` have been granted.
     pub revoke: Vec<RoleName>,
 }
 
-/// A new role, or other patterns.
+/// Request to create a v2 role, or to change the key patterns that a role may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoleChange {
-    /// Which.
+    /// Name of the role.
     pub name: RoleName,
-    /// All patterns of a new role.
+    /// The key patterns that the role may read and write, if this request creates the role.
     pub patterns: Role,
-    /// Patterns that it gets.
+    /// Key patterns to add to the role.
     pub grant: Option<Role>,
-    /// Patterns that it loses, after that.
+    /// Key patterns to remove from the role. They are removed after the patterns in `grant` have been added.
     pub revoke: Option<Role>,
 }
 
-/// What a change of users, roles or the switch writes.
+/// One write that results from a v2 auth change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthWrite {
-    /// The switch.
+    /// Enables v2 auth if the value is `true`, and disables it if the value is `false`.
     Enabled(bool),
-    /// A user.
-    User(UserName, Put<UserWrite>),
-    /// A role.
-    Role(RoleName, Put<Role>),
+    /// Creates, updates or deletes a user.
+    User(UserName, RecordChange<UserWrite>),
+    /// Creates, updates or deletes a role.
+    Role(RoleName, RecordChange<Role>),
 }
 
-/// How something is written.
+/// A change to the stored record of a v2 user or a v2 role. The record is created, updated or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Put<T> {
-    /// Where nothing is.
+pub enum RecordChange<T> {
+    /// Creates the record of the user or role. The record must not exist yet.
     Create(T),
-    /// Where something is.
+    /// Replaces the record of the user or role. The record must already exist.
     Update(T),
-    /// It goes.
+    /// Deletes the record of the user or role.
     Delete,
 }
 
-/// All of a user.
+/// The complete new contents of a v2 user record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserWrite {
-    /// What its password is compared with.
+    /// Hash of the user's password.
     pub password: PasswordHash,
-    /// Its roles.
+    /// The user's roles, or `None` if they have never been set.
     pub roles: Option<Vec<RoleName>>,
 }

@@ -1,79 +1,90 @@
-//! Changes that are still told, for those who ask what came after one that they know. The log decides which, so that every member
-//! tells the same.
+//! Recent v2 events, kept for watchers that start at an earlier index. Events are added and evicted only while log
+//! entries are applied, so all members have the same history.
 
-use super::path::Scope;
-use super::record::{Event, Meta, Row};
+use super::path::V2KeyScope;
+use super::record::{V2KeyEvent, V2Row, V2StateMeta};
 use imbl::OrdMap;
 use std::collections::BTreeMap;
 
-/// Changes that are told, as in etcd.
+/// Maximum number of events in the history, as in etcd.
 const EVENTS_MAX: usize = 1000;
 
-/// Bytes of their values. As many changes of large keys would take a gigabyte.
+/// Maximum total size in bytes of the values in the v2 event history. Without this limit, the history's 1000 events
+/// could take a gigabyte if the values are large.
 const BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct History {
-    events: OrdMap<u64, Event>,
-    /// Of their values.
+pub(super) struct V2EventHistory {
+    events: OrdMap<u64, V2KeyEvent>,
+    /// Total size in bytes of the key values that the events in `events` contain.
     bytes: usize,
 }
 
-impl History {
-    pub(super) fn restore(events: BTreeMap<u64, Event>) -> History {
+impl V2EventHistory {
+    pub(super) fn restore(events: BTreeMap<u64, V2KeyEvent>) -> V2EventHistory {
         let bytes = events.values().map(bytes).sum();
         let events = events.into_iter().collect();
-        History { events, bytes }
+        V2EventHistory { events, bytes }
     }
 
-    pub(super) fn events(&self) -> BTreeMap<u64, Event> {
+    pub(super) fn events(&self) -> BTreeMap<u64, V2KeyEvent> {
         self.events.clone().into_iter().collect()
     }
 
-    /// Tells of the newest change, and of the oldest ones no more if there are too many.
-    pub(super) fn tell(&mut self, meta: &mut Meta, event: Event, rows: &mut Vec<Row>) {
+    /// Appends the newest event, and evicts the oldest ones while the history exceeds its limits.
+    pub(super) fn append(
+        &mut self,
+        meta: &mut V2StateMeta,
+        event: V2KeyEvent,
+        rows: &mut Vec<V2Row>,
+    ) {
         self.bytes += bytes(&event);
-        rows.push(Row::Event(meta.index, Some(event.clone())));
+        rows.push(V2Row::Event(meta.index, Some(event.clone())));
         self.events.insert(meta.index, event);
         while self.events.len() > EVENTS_MAX || (self.bytes > BYTES_MAX && self.events.len() > 1) {
             let (index, _) = self
                 .events
                 .get_min()
                 .cloned()
-                .expect("there is more than one");
-            let gone = self.events.remove(&index).expect("it was just seen");
-            self.bytes -= bytes(&gone);
-            rows.push(Row::Event(index, None));
+                .expect("the history has more than one event");
+            let evicted = self
+                .events
+                .remove(&index)
+                .expect("the oldest event was just looked up");
+            self.bytes -= bytes(&evicted);
+            rows.push(V2Row::Event(index, None));
             meta.told_from = index + 1;
         }
     }
 
-    /// The changes from `index` on that concern whoever watches these keys.
-    pub(super) fn of<'a>(
+    /// Returns the events that a watch on `scope` should receive, starting at the v2 index `index`. Each event is
+    /// paired with its own v2 index.
+    pub(super) fn events_for<'a>(
         &'a self,
-        scope: &Scope,
+        scope: &V2KeyScope,
         index: u64,
-    ) -> impl Iterator<Item = (u64, &'a Event)> {
+    ) -> impl Iterator<Item = (u64, &'a V2KeyEvent)> {
         let events = self.events.range(index..);
-        let found = events.filter(|(_, event)| concerns(event, scope));
+        let found = events.filter(|(_, event)| matches_watch(event, scope));
         found.map(|(index, event)| (*index, event))
     }
 }
 
-/// Whether it is about the path itself; about something below it that is not hidden there, if that is watched too; or the end of a
-/// directory above it.
-fn concerns(event: &Event, scope: &Scope) -> bool {
-    let Scope {
+/// Whether a watch on `scope` should receive `event`. Every watch receives the changes of the watched path itself. It
+/// also receives the removal of any directory above that path. A recursive watch additionally receives the changes of
+/// the path's descendants, unless they are hidden (their names start with `_`).
+fn matches_watch(event: &V2KeyEvent, scope: &V2KeyScope) -> bool {
+    let V2KeyScope {
         path, recursive, ..
     } = scope;
-    let ends_above =
-        || event.action.ends() && event.node.is_directory() && path.is_below(&event.path);
+    let removes_ancestor =
+        || event.action.is_removal() && event.node.is_directory() && path.is_below(&event.path);
     event.path == *path
         || (*recursive && event.path.is_below(path) && !event.path.is_hidden_below(path))
-        || ends_above()
+        || removes_ancestor()
 }
 
-fn bytes(event: &Event) -> usize {
+fn bytes(event: &V2KeyEvent) -> usize {
     let previous = event.previous.as_ref().map_or(0, |node| node.value().len());
     previous + event.node.value().len()
 }

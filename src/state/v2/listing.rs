@@ -1,59 +1,62 @@
-//! What readers and watchers are shown.
+//! Reads and watches of the v2 API, filtered by the caller's permissions.
 
-use super::V2;
-use super::access::{Access, Reach};
+use super::V2State;
+use super::access::{V2AccessLevel, V2KeyAccess};
 use super::command::Caller;
-use super::path::{Path, Scope};
-use super::record::{Event, Node};
-use super::refusal::{Fault, Refusal};
+use super::error::{KeyErrorKind, V2Rejection};
+use super::path::{Path, V2KeyScope};
+use super::record::{V2KeyEvent, V2TreeNode};
 
-/// A node, and what stands below it as far as that was asked for.
+/// Result of a v2 read: a key, or a directory with its descendants to the requested depth.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shown {
-    /// Where it stands.
+pub struct NodeListing {
+    /// Path of the node.
     pub path: Path,
-    /// What it is.
-    pub node: Node,
-    /// What stands directly below it, in order.
-    pub nodes: Vec<Shown>,
+    /// The key or directory at `path`.
+    pub node: V2TreeNode,
+    /// Direct children of the node, sorted by path.
+    pub nodes: Vec<NodeListing>,
 }
 
-impl V2 {
-    /// A node; of a directory, also what stands directly in it, or everything below. Hidden nodes are left out, and so are those
-    /// that the caller could not read by themselves.
+impl V2State {
+    /// Reads a v2 key or directory. For a directory, the result includes its children, or all its descendants if
+    /// `scope` is recursive. The result omits hidden entries, whose names start with `_`. It also omits entries that
+    /// the caller may not read.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`Refusal::Key`].
-    pub fn read(&self, caller: &Caller, scope: &Scope) -> Result<Shown, Refusal> {
+    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if the caller's
+    /// password must be verified again, and [`V2Rejection::Key`] if the path cannot be resolved.
+    pub fn read(&self, caller: &Caller, scope: &V2KeyScope) -> Result<NodeListing, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
-            return Err(Refusal::Denied);
+            return Err(V2Rejection::Denied);
         }
         let path = &scope.path;
         let found = self.tree.find(path);
-        let node = found.map_err(|(fault, place)| self.error(fault, place))?;
+        let node = found.map_err(|(fault, error_path)| self.error(fault, error_path))?;
         let nodes = match node.is_directory() {
             true => self.listing(path, scope.recursive, &access),
             false => Vec::new(),
         };
-        Ok(Shown {
+        Ok(NodeListing {
             path: path.clone(),
             node,
             nodes,
         })
     }
 
-    /// No deeper than paths may be.
-    fn listing(&self, path: &Path, recursive: bool, access: &Access<'_>) -> Vec<Shown> {
-        let shown = |(path, node): &(&Path, &Node)| {
-            let scope = Scope {
+    /// Lists the children of the directory `path`. Hidden children are omitted, and so are children that `access` does
+    /// not allow the caller to read. The depth of the recursion is limited, because paths have a maximum depth.
+    fn listing(&self, path: &Path, recursive: bool, access: &V2KeyAccess<'_>) -> Vec<NodeListing> {
+        let is_visible = |(path, node): &(&Path, &V2TreeNode)| {
+            let scope = V2KeyScope {
                 slash: node.is_directory(),
-                ..Scope::one((*path).clone())
+                ..V2KeyScope::one((*path).clone())
             };
-            !path.is_hidden() && access.reads(&scope) != Reach::Nothing
+            !path.is_hidden() && access.read_level(&scope) != V2AccessLevel::Nothing
         };
-        let children = self.tree.children(path).filter(shown);
-        let children = children.map(|(path, node)| Shown {
+        let children = self.tree.children(path).filter(is_visible);
+        let children = children.map(|(path, node)| NodeListing {
             path: path.clone(),
             node: node.clone(),
             nodes: match recursive && node.is_directory() {
@@ -64,34 +67,40 @@ impl V2 {
         children.collect()
     }
 
-    /// Whether the caller may watch. What it then hears is decided change by change ([`V2::told`]).
+    /// Checks that the caller may start a watch on `scope`. [`V2State::next_event`] later checks the permission again for
+    /// each event.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
-    pub fn check_watch(&self, caller: &Caller, scope: &Scope) -> Result<(), Refusal> {
-        let reach = self.auth.access(caller)?.reads(scope);
-        let reads = reach != Reach::Nothing;
-        reads.then_some(()).ok_or(Refusal::Denied)
+    /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
+    pub fn check_watch(&self, caller: &Caller, scope: &V2KeyScope) -> Result<(), V2Rejection> {
+        let level = self.auth.access(caller)?.read_level(scope);
+        let can_read = level != V2AccessLevel::Nothing;
+        can_read.then_some(()).ok_or(V2Rejection::Denied)
     }
 
-    /// The first change from `index` on that the caller hears of, with its number.
+    /// Returns the next event for a watch on `scope`, together with the event's v2 index. This is the first event at or
+    /// after `index` that matches `scope` and that the caller may see.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`]; [`Fault::Cleared`] if changes from there on are told no more.
-    pub fn told(
+    /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, and [`KeyErrorKind::Cleared`] if
+    /// events from `index` on have been evicted from the history.
+    pub fn next_event(
         &self,
         caller: &Caller,
-        scope: &Scope,
+        scope: &V2KeyScope,
         index: u64,
-    ) -> Result<Option<(u64, &Event)>, Refusal> {
+    ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
         self.check_watch(caller, scope)?;
         let from = self.meta.told_from;
         if index < from {
             let cause = format!("the requested history has been cleared [{from}/{index}]");
-            return Err(self.error(Fault::Cleared, cause).into());
+            return Err(self.error(KeyErrorKind::Cleared, cause).into());
         }
-        let is_whole = self.auth.access(caller)?.reads(scope) == Reach::Anything;
-        let mut events = self.history.of(scope, index);
-        Ok(events.find(|(_, event)| is_whole || event.path != scope.path || !event.has_value()))
+        let has_full_access =
+            self.auth.access(caller)?.read_level(scope) == V2AccessLevel::Anything;
+        let mut events = self.history.events_for(scope, index);
+        Ok(events
+            .find(|(_, event)| has_full_access || event.path != scope.path || !event.has_value()))
     }
 }

@@ -1,19 +1,20 @@
-//! What etcd's v2 API keeps: a tree of keys and directories, and users and roles of its own. None of it is seen over v3, and the
-//! other way round.
+//! State of etcd's v2 API: a tree of keys and directories, with its own users and roles. It is completely separate from
+//! the v3 data.
 //!
-//! In etcd, the member that takes a request decides whether it is allowed, on its own copy of users and roles, and the log carries
-//! what was asked without a word of who asked. Here [`V2::apply`] decides at the request's place in the log, like everything in
-//! [`crate::state`]; a [`Caller::Decided`] passes, which is etcd's way again (`--v2-auth=receiver`).
+//! In etcd, the member that receives a request authorises it against its local users and roles, and the log entry has
+//! no caller. Here, [`V2State::apply`] authorises a request when its log entry is applied, like the rest of
+//! [`crate::state`]. With `--v2-auth=receiver`, log entries carry [`Caller::Decided`], which skips that check and gives
+//! etcd's behaviour.
 
 mod access;
 mod auth;
 mod command;
+mod error;
 mod fingerprint;
 mod history;
 mod listing;
 mod path;
 mod record;
-mod refusal;
 mod store;
 mod tree;
 mod write;
@@ -21,64 +22,68 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-pub use access::Standing;
-pub use auth::{AuthAnswer, Plan};
+pub use access::CallerRoles;
+pub use auth::{AuthChangePlan, AuthChangeResponse};
 pub use command::*;
-pub use listing::Shown;
-pub use path::{Path, Scope};
+pub use error::*;
+pub use listing::NodeListing;
+pub use path::{Path, V2KeyScope};
 pub use record::*;
-pub use refusal::*;
 
-use auth::Auth;
-use history::History;
-use tree::Tree;
+use auth::V2AuthStore;
+use history::V2EventHistory;
+use tree::V2KeyTree;
 
-/// Everything of the v2 API at one place in the log.
+pub use crate::deprecated::state_v2::*;
+
+/// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct V2 {
-    /// What of it is small; whether users and roles decide is said in [`Auth`].
-    meta: Meta,
-    tree: Tree,
-    auth: Auth,
-    history: History,
+pub struct V2State {
+    /// The metadata of the v2 state, in the form in which it is stored. The metadata includes a flag for whether auth
+    /// is enabled. Permission checks do not use that flag; they use the one in [`V2AuthStore`].
+    meta: V2StateMeta,
+    tree: V2KeyTree,
+    auth: V2AuthStore,
+    history: V2EventHistory,
 }
 
-/// The answer to an accepted request.
+/// The response to a v2 command that was applied successfully.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
-    /// To [`Op::Write`]: the change, and whether whoever asked may know what was there before.
-    Written(Event, bool),
-    /// To [`Op::Change`].
-    Changed(AuthAnswer),
-    /// To the others.
+pub enum V2Response {
+    /// Response to [`Op::Write`]. The first field is the event that the write produced. The second field says whether
+    /// the caller is allowed to see the key's previous value, which that event may contain.
+    Written(V2KeyEvent, bool),
+    /// Response to [`Op::Change`], which changes a v2 user, changes a v2 role, or enables or disables v2 auth.
+    Changed(AuthChangeResponse),
+    /// Response to any command that returns no data.
     Done,
 }
 
-impl V2 {
-    /// Builds it from what is stored.
-    pub(in crate::state) fn restore(image: Image) -> V2 {
-        let Image {
+impl V2State {
+    /// Builds the v2 state from its stored form.
+    pub(in crate::state) fn restore(image: V2StateImage) -> V2State {
+        let V2StateImage {
             meta,
             nodes,
             users,
             roles,
             events,
         } = image;
-        V2 {
+        V2State {
             meta,
-            tree: Tree::restore(nodes),
-            auth: Auth {
+            tree: V2KeyTree::restore(nodes),
+            auth: V2AuthStore {
                 enabled: meta.auth_enabled,
                 users: users.into_iter().collect(),
                 roles: roles.into_iter().collect(),
             },
-            history: History::restore(events),
+            history: V2EventHistory::restore(events),
         }
     }
 
-    /// All of it as it would be stored.
-    pub(in crate::state) fn image(&self) -> Image {
-        Image {
+    /// Returns the v2 state in its stored form.
+    pub(in crate::state) fn image(&self) -> V2StateImage {
+        V2StateImage {
             meta: self.meta,
             nodes: self.tree.nodes(),
             users: self.auth.users.clone().into_iter().collect(),
@@ -87,78 +92,78 @@ impl V2 {
         }
     }
 
-    /// Carries out a command, if its caller may ask for it. What the store must write is appended to `rows`: nothing if it is
-    /// refused.
+    /// Authorises and executes a command, and appends the writes for the store to `rows`. A rejected command appends
+    /// nothing.
     ///
     /// # Errors
-    /// [`Refusal`].
+    /// Returns a [`V2Rejection`] if the caller is not authorised or the command is not valid in this state.
     pub(in crate::state) fn apply(
         &mut self,
         command: Command,
-        rows: &mut Vec<Row>,
-    ) -> Result<Done, Refusal> {
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2Response, V2Rejection> {
         let Command { caller, op } = command;
         let before = self.meta;
-        let done = match op {
+        let result = match op {
             Op::Write(write) => self.write_as(&caller, &write, rows)?,
             Op::Expire(now) => {
                 self.expire(now, rows);
-                Done::Done
+                V2Response::Done
             }
             Op::Change(change) => {
                 self.auth.check_admin(&caller)?;
-                let Plan { writes, answer } = self.auth.plan(&change)?;
-                self.store(writes, rows)?;
-                Done::Changed(answer)
+                let AuthChangePlan { writes, answer } = self.auth.plan(&change)?;
+                self.apply_auth_writes(writes, rows)?;
+                V2Response::Changed(answer)
             }
-            Op::Store(_) if caller != Caller::Decided => return Err(Refusal::Denied),
+            Op::Store(_) if caller != Caller::Decided => return Err(V2Rejection::Denied),
             Op::Store(writes) => {
-                self.store(writes, rows)?;
-                Done::Done
+                self.apply_auth_writes(writes, rows)?;
+                V2Response::Done
             }
         };
         if self.meta != before {
-            rows.push(Row::Meta(self.meta));
+            rows.push(V2Row::Meta(self.meta));
         }
-        Ok(done)
+        Ok(result)
     }
 
     fn write_as(
         &mut self,
         caller: &Caller,
         write: &KeyWrite,
-        rows: &mut Vec<Row>,
-    ) -> Result<Done, Refusal> {
+        rows: &mut Vec<V2Row>,
+    ) -> Result<V2Response, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_write(&access, write) {
-            return Err(Refusal::Denied);
+            return Err(V2Rejection::Denied);
         }
-        let scope = Scope {
+        let scope = V2KeyScope {
             recursive: false,
             ..write.scope()
         };
-        let reads = self.may_read(&access, &scope);
+        let can_read = self.may_read(&access, &scope);
         let event = self.write(write, rows).map_err(|mut error| {
-            // How a condition fails says what is there.
-            if !reads && error.fault == Fault::CompareFailed {
+            // The details of a failed comparison would reveal the current value.
+            if !can_read && error.fault == KeyErrorKind::CompareFailed {
                 error.cause = write.path.to_string();
             }
             error
         })?;
-        Ok(Done::Written(event, reads))
+        Ok(V2Response::Written(event, can_read))
     }
 
-    /// When the first key ends by itself, nanoseconds since 1970.
-    pub fn next_end(&self) -> Option<i64> {
-        self.tree.next_end().map(|(end, _)| *end)
+    /// Returns the earliest expiry time of any v2 key or directory, in nanoseconds since the Unix epoch.
+    pub fn next_expiry(&self) -> Option<i64> {
+        self.tree.next_expiry().map(|(expiry, _)| *expiry)
     }
 
-    /// Number of the last change.
+    /// Returns the v2 index: the sequence number of the last change.
     pub fn index(&self) -> u64 {
         self.meta.index
     }
 
-    /// Whether users and roles decide.
+    /// Whether v2 auth is enabled.
     pub fn auth_enabled(&self) -> bool {
         self.auth.enabled
     }

@@ -1,35 +1,38 @@
-//! Where a key stands in the tree. One name for one place: whoever may use a key is asked for the same name under which it is
-//! stored. A slash behind it is no part of the name; [`Scope`] knows of it.
+//! Canonical paths of v2 keys and directories. Each has exactly one path, so permissions are checked on the same name
+//! under which it is stored. A trailing slash is not part of the path; [`V2KeyScope`] records it.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// Deepest place. Answers nest as deep as what they show, and so must every program that reads them.
+/// Maximum number of segments in a v2 path. The limit exists because JSON responses nest as deeply as the tree, and
+/// clients must be able to parse them.
 const SEGMENTS_MAX: usize = 128;
 
-/// `/` for the root, else `/a/b`: no segment is empty, `.` or `..`. Segments need not be text.
+/// Canonical path of a v2 key or directory: `/` for the root, otherwise of the form `/a/b`. No segment is empty, `.` or
+/// `..`. Segments need not be UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Path(Arc<[u8]>);
 
-/// Which keys a request is about.
+/// The keys that a v2 request addresses: one path, and optionally everything below it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Scope {
-    /// Where.
+pub struct V2KeyScope {
+    /// Path of the key or directory.
     pub path: Path,
-    /// Whether a slash was written behind it, as in `/a/`, which asks for the directory `/a` and for no key of that name.
+    /// Whether the path in the request ended with a slash. A path such as `/a/` can address a directory `/a`, but never
+    /// a key named `/a`.
     pub slash: bool,
-    /// Whether it is about all that stands below as well.
+    /// Whether the request also covers all descendants.
     pub recursive: bool,
 }
 
 impl Path {
-    /// The place that `name` names, whatever slashes stand at its ends or twice. `None` for one that leads upwards or nowhere, and
-    /// for one that is too deep.
+    /// Normalises `name`, ignoring leading, trailing and repeated slashes. Returns `None` if it has a `.` or `..`
+    /// segment, or too many segments.
     pub fn new(name: impl AsRef<[u8]>) -> Option<Path> {
         let name = name.as_ref();
         let segments = || segments(name).filter(|segment| !segment.is_empty());
-        let leads_away = segments().any(|segment| segment == b"." || segment == b"..");
-        if leads_away || segments().count() > SEGMENTS_MAX {
+        let has_dot_segment = segments().any(|segment| segment == b"." || segment == b"..");
+        if has_dot_segment || segments().count() > SEGMENTS_MAX {
             return None;
         }
         let mut path = Vec::with_capacity(name.len() + 1);
@@ -43,55 +46,57 @@ impl Path {
         Some(Path(path.into()))
     }
 
-    /// The root.
+    /// Returns the root path, `/`.
     pub fn root() -> Path {
         Path(Arc::from(*b"/"))
     }
 
-    /// Its name.
+    /// Returns the path as bytes.
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Whether it is the root.
+    /// Whether this is the root path.
     pub fn is_root(&self) -> bool {
         &*self.0 == b"/"
     }
 
-    /// Whether it stands somewhere below `other`.
+    /// Whether this path is a descendant of `other`.
     pub fn is_below(&self, other: &Path) -> bool {
         self.rest_below(other).is_some()
     }
 
-    /// Whether a listing of what stands above leaves it out.
+    /// Whether the last segment starts with `_`. The v2 API omits such keys and directories from the listing of their
+    /// parent.
     pub(super) fn is_hidden(&self) -> bool {
         let name = segments(&self.0).next_back();
         name.is_some_and(|name| name.starts_with(b"_"))
     }
 
-    /// Whether a listing of all that stands below `other` leaves it out.
+    /// Whether this path is hidden in a recursive listing of the directory `other`. It is hidden if any of its segments
+    /// below `other` starts with `_`. For example, `/a/_b/c` is hidden below `/a`, but not below `/a/_b`.
     pub(super) fn is_hidden_below(&self, other: &Path) -> bool {
         let rest = self.rest_below(other).unwrap_or_default();
         segments(rest).any(|name| name.starts_with(b"_"))
     }
 
-    /// What stands directly below it under `name`.
+    /// Returns the path of the child `name`.
     pub(super) fn child(&self, name: &str) -> Path {
-        let mut path = self.inside();
+        let mut path = self.child_prefix();
         path.extend(name.as_bytes());
         Path(path.into())
     }
 
-    /// How everything below it begins.
-    pub(super) fn inside(&self) -> Vec<u8> {
+    /// Returns the prefix that all descendants share: this path with a trailing slash.
+    pub(super) fn child_prefix(&self) -> Vec<u8> {
         match self.is_root() {
             true => self.0.to_vec(),
             false => [&self.0, b"/".as_slice()].concat(),
         }
     }
 
-    /// Everything above it but the root, from the top down, and itself.
-    pub(super) fn way(&self) -> impl Iterator<Item = Path> {
+    /// Iterates over the ancestors of this path from the top down, followed by the path itself. The root is omitted.
+    pub(super) fn ancestors_and_self(&self) -> impl Iterator<Item = Path> {
         let name = if self.is_root() { b"" } else { &*self.0 };
         let bytes = name.iter().enumerate().skip(1);
         let ends = bytes.filter(|(_, byte)| **byte == b'/').map(|(end, _)| end);
@@ -117,27 +122,27 @@ impl std::borrow::Borrow<[u8]> for Path {
     }
 }
 
-/// As clients see it: what is no text has marks in its place, as in etcd.
+/// Formats the path for clients. Invalid UTF-8 becomes replacement characters, as in etcd.
 impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&String::from_utf8_lossy(&self.0))
     }
 }
 
-impl Scope {
-    /// The keys that a request names, with or without all that stands below. `None` where [`Path::new`] gives none.
-    pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<Scope> {
+impl V2KeyScope {
+    /// Creates a scope from the path of a request. Returns `None` if [`Path::new`] rejects the path.
+    pub fn new(name: impl AsRef<[u8]>, recursive: bool) -> Option<V2KeyScope> {
         let name = name.as_ref();
-        Some(Scope {
+        Some(V2KeyScope {
             path: Path::new(name)?,
             slash: name.ends_with(b"/"),
             recursive,
         })
     }
 
-    /// One key or directory.
-    pub fn one(path: Path) -> Scope {
-        Scope {
+    /// Creates a non-recursive scope for one key or directory.
+    pub fn one(path: Path) -> V2KeyScope {
+        V2KeyScope {
             path,
             slash: false,
             recursive: false,
@@ -150,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_has_one_name() {
+    fn paths_are_normalised_and_invalid_ones_are_rejected() {
         for (text, path) in [
             ("", Some("/")),
             ("/", Some("/")),
@@ -169,24 +174,26 @@ mod tests {
     }
 
     #[test]
-    fn names_that_are_no_text_are_as_good_as_others() {
+    fn distinct_non_utf8_paths_stay_distinct_although_they_display_alike() {
         let [one, other] = [b"/a\xff", b"/a\xfe"].map(|name| Path::new(name).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.to_string(), "/a\u{fffd}");
     }
 
     #[test]
-    fn a_way_leads_down() {
-        let way = |text: &str| -> Vec<String> {
+    fn path_ancestors_are_listed_from_the_top_down() {
+        let ancestors = |text: &str| -> Vec<String> {
             let path = Path::new(text).unwrap();
-            path.way().map(|step| step.to_string()).collect()
+            path.ancestors_and_self()
+                .map(|step| step.to_string())
+                .collect()
         };
-        assert_eq!(way("/a/bc/d"), ["/a", "/a/bc", "/a/bc/d"]);
-        assert_eq!(way("/"), [""; 0]);
+        assert_eq!(ancestors("/a/bc/d"), ["/a", "/a/bc", "/a/bc/d"]);
+        assert_eq!(ancestors("/"), [""; 0]);
     }
 
     #[test]
-    fn what_is_hidden_depends_on_where_one_looks_from() {
+    fn only_underscore_segments_below_the_listed_directory_hide_a_path() {
         let path = |text: &str| Path::new(text).unwrap();
         assert!(path("/a/_b").is_hidden());
         assert!(!path("/_a/b").is_hidden());

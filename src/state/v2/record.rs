@@ -1,4 +1,4 @@
-//! What of the v2 API the store holds, row by row, and all of it: [`Image`].
+//! The row types in which the v2 state is stored, and [`V2StateImage`], the complete stored v2 state.
 
 use super::path::Path;
 use crate::state::name::{RoleName, UserName};
@@ -6,133 +6,140 @@ use crate::state::password::PasswordHash;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// A key or a directory.
+/// A key or a directory in the v2 tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
-    /// What it holds.
-    pub content: Content,
-    /// Index of the change that made it.
+pub struct V2TreeNode {
+    /// The content of the node: either the value of a key, or `Directory`.
+    pub content: V2NodeContent,
+    /// The v2 index (change sequence number) at which the key or directory was created.
     pub created: u64,
-    /// Index of the last change of what it holds.
+    /// The v2 index (change sequence number) at which the content of the key or directory last changed.
     pub modified: u64,
-    /// When it ends, nanoseconds since 1970.
+    /// Expiry time in nanoseconds since the Unix epoch, if the node has a TTL.
     pub expires: Option<i64>,
 }
 
-/// What a node holds.
+/// The content of a node in the v2 tree: either a key's value or a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Content {
-    /// A value.
+pub enum V2NodeContent {
+    /// The node is a key, and this is its value.
     Value(Bytes),
-    /// Other nodes.
+    /// A directory, which contains other nodes.
     Directory,
 }
 
-impl Node {
-    /// Whether it holds other nodes.
+impl V2TreeNode {
+    /// Whether the node is a directory.
     pub fn is_directory(&self) -> bool {
-        self.content == Content::Directory
+        self.content == V2NodeContent::Directory
     }
 
-    /// Its value; a directory has an empty one.
+    /// Returns the value of the node, which is empty for a directory.
     pub fn value(&self) -> Bytes {
         match &self.content {
-            Content::Value(value) => value.clone(),
-            Content::Directory => Bytes::new(),
+            V2NodeContent::Value(value) => value.clone(),
+            V2NodeContent::Directory => Bytes::new(),
         }
     }
 }
 
-/// A value as clients see it: what is no text has marks in its place, as in etcd.
+/// Converts a value to text for clients. Invalid UTF-8 becomes replacement characters, as in etcd.
 pub fn text(value: &Bytes) -> String {
     String::from_utf8_lossy(value).into_owned()
 }
 
-/// What a change was.
+/// The kind of change that a v2 event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// A value or a directory, whatever there was.
+pub enum V2EventAction {
+    /// A key or directory was written unconditionally, whether or not a key existed at its path.
     Set,
-    /// One where nothing was.
+    /// A key or directory was created at a path that was unused.
     Create,
-    /// Another value, or another time to end.
+    /// The value or expiry time of an existing key or directory was changed.
     Update,
-    /// The same under conditions.
+    /// A key was updated by a conditional request, because the key had the expected value or modified index.
     CompareAndSwap,
-    /// An end that somebody asked for.
+    /// A client deleted a key or directory.
     Delete,
-    /// The same under conditions.
+    /// A key was deleted by a conditional request, because the key had the expected value or modified index.
     CompareAndDelete,
-    /// An end that came by itself.
+    /// A key or directory was deleted because its TTL ran out.
     Expire,
 }
 
-impl Action {
-    /// Whether the node is gone after it.
-    pub fn ends(self) -> bool {
+impl V2EventAction {
+    /// Whether the action removes the key or directory.
+    pub fn is_removal(self) -> bool {
         matches!(
             self,
-            Action::Delete | Action::CompareAndDelete | Action::Expire
+            V2EventAction::Delete | V2EventAction::CompareAndDelete | V2EventAction::Expire
         )
     }
 }
 
-/// A change, as whoever made it and whoever watches is told.
+/// A change to a v2 key or directory, as reported to the client that made it and to watchers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Event {
-    /// What it was.
-    pub action: Action,
-    /// Where.
+pub struct V2KeyEvent {
+    /// Kind of change.
+    pub action: V2EventAction,
+    /// Path of the changed node.
     pub path: Path,
-    /// The node after it; of one that is gone, all but its value.
-    pub node: Node,
-    /// The node before it.
-    pub previous: Option<Node>,
+    /// The node after the change. A removed node has an empty value.
+    pub node: V2TreeNode,
+    /// The node before the change, if it existed.
+    pub previous: Option<V2TreeNode>,
 }
 
-impl Event {
-    /// Whether it tells of a value that is there or was.
+impl V2KeyEvent {
+    /// Whether the changed node holds a value before or after the change. This is true if the node was or is a key, and
+    /// false if the event involves only a directory.
     pub(super) fn has_value(&self) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
         nodes.any(|node| node.is_some_and(|node| !node.is_directory()))
     }
 }
 
-/// Somebody with a password.
+/// The stored record of a v2 user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
-    /// What the password is compared with.
+    /// Hash of the user's password.
     pub password: PasswordHash,
-    /// Index of the change that set it: a comparison with an earlier one counts no more.
+    /// The v2 index (change sequence number) at which the password was set. When a request is applied, this index
+    /// reveals whether the request was authenticated with an earlier password.
     pub password_index: u64,
-    /// Names of roles, whether or not there are such; `None` if they were never changed, which clients are told.
+    /// Names of the user's roles. A name may refer to a role that does not exist. `None` means that the list has never
+    /// been set. Responses to clients distinguish that case from an empty list.
     pub roles: Option<Vec<RoleName>>,
 }
 
-/// Keys that may be used, as patterns.
+/// A v2 role: patterns of the keys that its holders may read and write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {
-    /// For reading; `None` if never said, which clients are told.
+    /// Patterns of the keys that the role may read. `None` means that the list has never been set. Responses to clients
+    /// distinguish that case from an empty list.
     pub read: Option<Vec<String>>,
-    /// For writing, likewise.
+    /// Patterns of the keys that the role may write. `None` means that the list has never been set. Responses to
+    /// clients distinguish that case from an empty list.
     pub write: Option<Vec<String>>,
 }
 
-/// What is small.
+/// Fixed-size metadata of the v2 state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Meta {
-    /// Number of the last change.
+pub struct V2StateMeta {
+    /// The v2 index: the sequence number of the last change.
     pub index: u64,
-    /// Whether users and roles decide.
+    /// Whether v2 auth is enabled.
     pub auth_enabled: bool,
-    /// Number of the first change of which all later ones are still told.
+    /// The lowest v2 index at which a watch can still start without missing an event. Events with a lower index have
+    /// been evicted from the event history.
     pub told_from: u64,
 }
 
-/// Before the first change. An etcd with a single member has counted three of its own by then.
-impl Default for Meta {
-    fn default() -> Meta {
-        Meta {
+/// The metadata of a v2 state to which no change has been applied yet. The v2 index starts at 3. This matches a new
+/// single-member etcd cluster, because etcd makes three internal changes when it starts.
+impl Default for V2StateMeta {
+    fn default() -> V2StateMeta {
+        V2StateMeta {
             index: 3,
             auth_enabled: false,
             told_from: 0,
@@ -140,50 +147,51 @@ impl Default for Meta {
     }
 }
 
-/// One row of the store, after a change; `None`: it is gone.
+/// A write to one database row of the v2 state. It holds the row's new contents, or `None` if the row is deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Row {
-    /// What is small.
-    Meta(Meta),
-    /// A node.
-    Node(Path, Option<Node>),
-    /// A user.
+pub enum V2Row {
+    /// Stores the metadata of the v2 state, such as the v2 index.
+    Meta(V2StateMeta),
+    /// Stores the key or directory at this path. If the node is `None`, its row is deleted.
+    Node(Path, Option<V2TreeNode>),
+    /// Stores the user with this name. If the user is `None`, its row is deleted.
     User(UserName, Option<User>),
-    /// A role.
+    /// Stores the role with this name. If the role is `None`, its row is deleted.
     Role(RoleName, Option<Role>),
-    /// A change that is still told, by its number.
-    Event(u64, Option<Event>),
+    /// Stores the event with this v2 index in the event history. If the event is `None`, its row is deleted.
+    Event(u64, Option<V2KeyEvent>),
 }
 
-/// Everything.
+/// The complete v2 state in its stored form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image {
-    /// What is small.
-    pub meta: Meta,
-    /// All nodes but the root.
-    pub nodes: BTreeMap<Path, Node>,
+pub struct V2StateImage {
+    /// The v2 index and other metadata.
+    pub meta: V2StateMeta,
+    /// All nodes except the root, by path.
+    pub nodes: BTreeMap<Path, V2TreeNode>,
     /// Users by name.
     pub users: BTreeMap<UserName, User>,
     /// Roles by name.
     pub roles: BTreeMap<RoleName, Role>,
-    /// Changes by number.
-    pub events: BTreeMap<u64, Event>,
+    /// Recent v2 events, which are kept for watchers. The map key is the v2 index (change sequence number) of the
+    /// event.
+    pub events: BTreeMap<u64, V2KeyEvent>,
 }
 
-impl Image {
-    /// Takes a row in.
-    pub fn put(&mut self, row: Row) {
+impl V2StateImage {
+    /// Applies one row write to this stored state: inserts, replaces or deletes the row.
+    pub fn put(&mut self, row: V2Row) {
         match row {
-            Row::Meta(meta) => self.meta = meta,
-            Row::Node(path, node) => fold(&mut self.nodes, path, node),
-            Row::User(name, user) => fold(&mut self.users, name, user),
-            Row::Role(name, role) => fold(&mut self.roles, name, role),
-            Row::Event(index, event) => fold(&mut self.events, index, event),
+            V2Row::Meta(meta) => self.meta = meta,
+            V2Row::Node(path, node) => insert_or_remove(&mut self.nodes, path, node),
+            V2Row::User(name, user) => insert_or_remove(&mut self.users, name, user),
+            V2Row::Role(name, role) => insert_or_remove(&mut self.roles, name, role),
+            V2Row::Event(index, event) => insert_or_remove(&mut self.events, index, event),
         }
     }
 }
 
-fn fold<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
+fn insert_or_remove<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
     match value {
         Some(value) => map.insert(key, value),
         None => map.remove(&key),

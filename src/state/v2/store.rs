@@ -1,27 +1,31 @@
-//! Users, roles and the switch as they are written, and as administrators read them.
+//! Writes of v2 users, roles and the auth flag, and the admin queries that read them.
 
-use super::V2;
-use super::auth::{Plan, root_role};
-use super::command::{AuthChange, AuthWrite, Caller, Put, UserWrite};
-use super::record::{Role, Row, User};
-use super::refusal::{AuthError, Refusal};
+use super::V2State;
+use super::auth::{AuthChangePlan, root_role};
+use super::command::{AuthChange, AuthWrite, Caller, RecordChange, UserWrite};
+use super::error::{AuthError, V2Rejection};
+use super::record::{Role, User, V2Row};
 use crate::state::name::{ROOT, RoleName, UserName};
 use crate::state::password::PasswordHash;
 
-/// A user with the roles that there are of those that it holds.
-pub(super) type Member = (UserName, Vec<(RoleName, Role)>);
+/// A v2 user's name and the user's roles. Each role is given with its name and its key patterns. Roles that do not
+/// exist are left out.
+pub(super) type UserWithRoles = (UserName, Vec<(RoleName, Role)>);
 
-impl V2 {
-    /// Writes what a change comes to. Each write counts as a change.
+impl V2State {
+    /// Applies the writes of an auth change. Each write increments the v2 index.
     ///
     /// # Errors
-    /// [`AuthError`], before anything is written: something is new that was to be changed, or the other way round.
-    pub(super) fn store(
+    /// Returns an [`AuthError`] if a record that is to be created already exists, or if a record that is to be updated
+    /// or deleted does not exist. Nothing is written in that case.
+    pub(super) fn apply_auth_writes(
         &mut self,
         writes: Vec<AuthWrite>,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<V2Row>,
     ) -> Result<(), AuthError> {
-        writes.iter().try_for_each(|write| self.check(write))?;
+        writes
+            .iter()
+            .try_for_each(|write| self.check_auth_write(write))?;
         for write in writes {
             self.meta.index += 1;
             match write {
@@ -29,39 +33,39 @@ impl V2 {
                     self.auth.enabled = enabled;
                     self.meta.auth_enabled = enabled;
                 }
-                AuthWrite::User(name, Put::Delete) => {
+                AuthWrite::User(name, RecordChange::Delete) => {
                     self.auth.users.remove(&name);
-                    rows.push(Row::User(name, None));
+                    rows.push(V2Row::User(name, None));
                 }
-                AuthWrite::User(name, Put::Create(user) | Put::Update(user)) => {
-                    let user = self.user(&name, user);
+                AuthWrite::User(name, RecordChange::Create(user) | RecordChange::Update(user)) => {
+                    let user = self.user_record(&name, user);
                     self.auth.users.insert(name.clone(), user.clone());
-                    rows.push(Row::User(name, Some(user)));
+                    rows.push(V2Row::User(name, Some(user)));
                 }
-                AuthWrite::Role(name, Put::Delete) => {
+                AuthWrite::Role(name, RecordChange::Delete) => {
                     self.auth.roles.remove(&name);
-                    rows.push(Row::Role(name, None));
+                    rows.push(V2Row::Role(name, None));
                 }
-                AuthWrite::Role(name, Put::Create(role) | Put::Update(role)) => {
+                AuthWrite::Role(name, RecordChange::Create(role) | RecordChange::Update(role)) => {
                     self.auth.roles.insert(name.clone(), role.clone());
-                    rows.push(Row::Role(name, Some(role)));
+                    rows.push(V2Row::Role(name, Some(role)));
                 }
             }
         }
         Ok(())
     }
 
-    fn check(&self, write: &AuthWrite) -> Result<(), AuthError> {
+    fn check_auth_write(&self, write: &AuthWrite) -> Result<(), AuthError> {
         let (is_there, exists, missing) = match write {
             AuthWrite::Enabled(_) => return Ok(()),
             AuthWrite::User(name, put) => (
                 self.auth.users.contains_key(name),
-                matches!(put, Put::Create(_)).then(|| AuthError::UserExists(name.clone())),
+                matches!(put, RecordChange::Create(_)).then(|| AuthError::UserExists(name.clone())),
                 AuthError::NoUser(name.clone()),
             ),
             AuthWrite::Role(name, put) => (
                 self.auth.roles.contains_key(name),
-                matches!(put, Put::Create(_)).then(|| AuthError::RoleExists(name.clone())),
+                matches!(put, RecordChange::Create(_)).then(|| AuthError::RoleExists(name.clone())),
                 AuthError::NoRole(name.clone()),
             ),
         };
@@ -72,8 +76,10 @@ impl V2 {
         }
     }
 
-    /// A user as it is stored. A password that stays keeps its index, so that whoever has just been compared with it goes on.
-    fn user(&self, name: &UserName, write: UserWrite) -> User {
+    /// Builds the record to store for a v2 user. If `write` does not change the password, the record keeps its old
+    /// `password_index` (the v2 index at which the password was set). Requests in flight that were authenticated with
+    /// that password then stay valid.
+    fn user_record(&self, name: &UserName, write: UserWrite) -> User {
         let UserWrite { password, roles } = write;
         let known = self.auth.users.get(name);
         let known = known.filter(|known| known.password == password);
@@ -84,47 +90,57 @@ impl V2 {
         }
     }
 
-    /// What a change would come to here, for a caller who may ask for it (`--v2-auth=receiver`).
+    /// Validates a change of v2 users, roles or auth status, and computes the writes for it without applying them. This
+    /// is used with `--v2-auth=receiver`. The function does not check the caller's permissions.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`Refusal::Auth`].
-    pub fn plan(&self, change: &AuthChange) -> Result<Plan, Refusal> {
+    /// Returns [`V2Rejection::Auth`] if the change is not valid in this state.
+    pub fn plan(&self, change: &AuthChange) -> Result<AuthChangePlan, V2Rejection> {
         Ok(self.auth.plan(change)?)
     }
 
-    /// What a password of this user is compared with, and the index to say in [`Caller::User`].
+    /// Returns a user's password hash, and the v2 index at which the password was set. Returns `None` for an unknown
+    /// user. The code that verifies the password must then put the returned index into [`Caller::User`].
     pub fn password(&self, name: &UserName) -> Option<(PasswordHash, u64)> {
         let user = self.auth.users.get(name)?;
         Some((user.password.clone(), user.password_index))
     }
 
-    /// Lets administrators pass, and everybody while auth is off.
+    /// Checks that the caller has the role `root`. Always passes while auth is disabled.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
-    pub fn check_admin(&self, caller: &Caller) -> Result<(), Refusal> {
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if its password must be
+    /// verified again.
+    pub fn check_admin(&self, caller: &Caller) -> Result<(), V2Rejection> {
         self.auth.check_admin(caller)
     }
 
-    /// Every user, for an administrator. Names of roles that there are not are left out.
+    /// Returns all v2 users, each with the roles that the user holds. A role name that refers to no existing role is
+    /// omitted.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
-    pub fn users(&self, caller: &Caller) -> Result<Vec<Member>, Refusal> {
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
+    pub fn users(&self, caller: &Caller) -> Result<Vec<UserWithRoles>, V2Rejection> {
         self.auth.check_admin(caller)?;
-        let known = |name: &UserName| {
+        let with_roles = |name: &UserName| {
             let names = self.auth.roles_of(name).into_iter();
             let roles = names.filter_map(|role| Some((role.clone(), self.role_named(&role)?)));
             (name.clone(), roles.collect())
         };
-        Ok(self.auth.users.keys().map(known).collect())
+        Ok(self.auth.users.keys().map(with_roles).collect())
     }
 
-    /// One user, for an administrator.
+    /// Returns one user with its roles. The caller must be an admin.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`AuthError::NoUser`], [`AuthError::NoRole`] if it holds one that there is not.
-    pub fn user_named(&self, caller: &Caller, name: &UserName) -> Result<Member, Refusal> {
+    /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, [`AuthError::NoUser`] for an
+    /// unknown user, and [`AuthError::NoRole`] if the user holds a role that does not exist.
+    pub fn user_named(
+        &self,
+        caller: &Caller,
+        name: &UserName,
+    ) -> Result<UserWithRoles, V2Rejection> {
         self.auth.check_admin(caller)?;
         if !self.auth.users.contains_key(name) {
             return Err(AuthError::NoUser(name.clone()).into());
@@ -137,11 +153,12 @@ impl V2 {
         Ok((name.clone(), roles.collect::<Result<_, _>>()?))
     }
 
-    /// Every role, that of administrators too, for an administrator.
+    /// Returns all roles, including the built-in role `root`.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`].
-    pub fn roles(&self, caller: &Caller) -> Result<Vec<(RoleName, Role)>, Refusal> {
+    /// Returns [`V2Rejection::Denied`] if the caller is not an admin, and [`V2Rejection::Again`] if the caller's
+    /// password must be verified again.
+    pub fn roles(&self, caller: &Caller) -> Result<Vec<(RoleName, Role)>, V2Rejection> {
         self.auth.check_admin(caller)?;
         let stored = self.auth.roles.iter();
         let mut roles: Vec<_> = stored
@@ -152,11 +169,12 @@ impl V2 {
         Ok(roles)
     }
 
-    /// One role, for an administrator.
+    /// Returns one role. The caller must be an admin.
     ///
     /// # Errors
-    /// [`Refusal::Denied`], [`Refusal::Again`], [`AuthError::NoRole`].
-    pub fn role(&self, caller: &Caller, name: &RoleName) -> Result<Role, Refusal> {
+    /// Returns [`V2Rejection::Denied`] or [`V2Rejection::Again`] if the caller is not authorised, and [`AuthError::NoRole`] for
+    /// an unknown role.
+    pub fn role(&self, caller: &Caller, name: &RoleName) -> Result<Role, V2Rejection> {
         self.auth.check_admin(caller)?;
         let role = self.role_named(name);
         role.ok_or_else(|| AuthError::NoRole(name.clone()).into())

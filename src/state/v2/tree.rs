@@ -1,104 +1,105 @@
-//! Keys and directories: where they stand, and which end by themselves.
+//! The tree of v2 keys and directories, indexed by path and by expiry time.
 
+use super::error::KeyErrorKind;
 use super::path::Path;
-use super::record::{Content, Node};
-use super::refusal::Fault;
+use super::record::{V2NodeContent, V2TreeNode};
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-/// All nodes but the root, which is always there.
+/// The tree of all v2 keys and directories. The root directory always exists and is not stored.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Tree {
-    nodes: OrdMap<Path, Node>,
-    /// Those that end, in the order in which they do.
-    ends: OrdSet<(i64, Path)>,
+pub(super) struct V2KeyTree {
+    nodes: OrdMap<Path, V2TreeNode>,
+    /// The nodes that have a TTL, ordered by expiry time.
+    by_expiry: OrdSet<(i64, Path)>,
 }
 
-/// What is wrong with a place, and which place that is.
-pub(super) type Misplaced = (Fault, Path);
+/// A failed path lookup: the kind of error and the path at which it occurred.
+pub(super) type PathError = (KeyErrorKind, Path);
 
-const ROOT: Node = Node {
-    content: Content::Directory,
+const ROOT: V2TreeNode = V2TreeNode {
+    content: V2NodeContent::Directory,
     created: 0,
     modified: 0,
     expires: None,
 };
 
-impl Tree {
-    pub(super) fn restore(nodes: BTreeMap<Path, Node>) -> Tree {
-        let mut tree = Tree::default();
+impl V2KeyTree {
+    pub(super) fn restore(nodes: BTreeMap<Path, V2TreeNode>) -> V2KeyTree {
+        let mut tree = V2KeyTree::default();
         for (path, node) in nodes {
             tree.put(path, node);
         }
         tree
     }
 
-    pub(super) fn nodes(&self) -> BTreeMap<Path, Node> {
+    pub(super) fn nodes(&self) -> BTreeMap<Path, V2TreeNode> {
         self.nodes.clone().into_iter().collect()
     }
 
-    /// The node there, or the first on the way that speaks against it.
-    pub(super) fn find(&self, path: &Path) -> Result<Node, Misplaced> {
+    /// Returns the node at `path`. If the lookup fails, the error holds the prefix of `path` at which it failed. That
+    /// prefix either does not exist, or is a key where a directory is needed.
+    pub(super) fn find(&self, path: &Path) -> Result<V2TreeNode, PathError> {
         let mut found = ROOT;
-        let mut above = Path::root();
-        for step in path.way() {
+        let mut parent = Path::root();
+        for step in path.ancestors_and_self() {
             if !found.is_directory() {
-                return Err((Fault::NotADirectory, above));
+                return Err((KeyErrorKind::NotADirectory, parent));
             }
             let Some(node) = self.nodes.get(&step) else {
-                return Err((Fault::NotFound, step));
+                return Err((KeyErrorKind::NotFound, step));
             };
             found = node.clone();
-            above = step;
+            parent = step;
         }
         Ok(found)
     }
 
-    /// Whether a key with a value is there.
+    /// Whether a key exists at `path`. Returns `false` for a directory or a missing path.
     pub(super) fn has_value(&self, path: &Path) -> bool {
         let node = self.nodes.get(path);
         node.is_some_and(|node| !node.is_directory())
     }
 
-    /// The directories that are missing above a place, from the top down.
-    pub(super) fn missing_above(&self, path: &Path) -> Result<Vec<Path>, Misplaced> {
-        let mut way: Vec<Path> = path.way().collect();
-        way.pop();
+    /// Returns the ancestor directories of `path` that do not exist yet, from the top down.
+    pub(super) fn missing_ancestors(&self, path: &Path) -> Result<Vec<Path>, PathError> {
+        let mut ancestors: Vec<Path> = path.ancestors_and_self().collect();
+        ancestors.pop();
         let mut missing = Vec::new();
-        for step in way {
+        for step in ancestors {
             match self.nodes.get(&step) {
                 Some(node) if node.is_directory() => {}
-                Some(_) => return Err((Fault::NotADirectory, step)),
+                Some(_) => return Err((KeyErrorKind::NotADirectory, step)),
                 None => missing.push(step),
             }
         }
         Ok(missing)
     }
 
-    pub(super) fn put(&mut self, path: Path, node: Node) {
+    pub(super) fn put(&mut self, path: Path, node: V2TreeNode) {
         self.remove(&path);
-        if let Some(end) = node.expires {
-            self.ends.insert((end, path.clone()));
+        if let Some(expiry) = node.expires {
+            self.by_expiry.insert((expiry, path.clone()));
         }
         self.nodes.insert(path, node);
     }
 
     pub(super) fn remove(&mut self, path: &Path) {
         let node = self.nodes.remove(path);
-        if let Some(end) = node.and_then(|node| node.expires) {
-            self.ends.remove(&(end, path.clone()));
+        if let Some(expiry) = node.and_then(|node| node.expires) {
+            self.by_expiry.remove(&(expiry, path.clone()));
         }
     }
 
-    /// What ends first, and when.
-    pub(super) fn next_end(&self) -> Option<&(i64, Path)> {
-        self.ends.get_min()
+    /// Returns the expiry time and path of the node that expires first.
+    pub(super) fn next_expiry(&self) -> Option<&(i64, Path)> {
+        self.by_expiry.get_min()
     }
 
-    /// Everything below a place.
-    pub(super) fn below(&self, path: &Path) -> Vec<Path> {
-        let first = path.inside();
+    /// Returns the paths of all descendants of `path`.
+    pub(super) fn descendants(&self, path: &Path) -> Vec<Path> {
+        let first = path.child_prefix();
         let range = self
             .nodes
             .range::<_, [u8]>((Bound::Excluded(first.as_slice()), Bound::Unbounded));
@@ -107,25 +108,25 @@ impl Tree {
         below.cloned().collect()
     }
 
-    /// What stands directly below a place, in order.
+    /// Iterates over the direct children of `path`, sorted by path.
     pub(super) fn children<'a>(
         &'a self,
         path: &Path,
-    ) -> impl Iterator<Item = (&'a Path, &'a Node)> {
-        let inside = path.inside();
-        let mut from = Bound::Excluded(inside.clone());
+    ) -> impl Iterator<Item = (&'a Path, &'a V2TreeNode)> {
+        let prefix = path.child_prefix();
+        let mut from = Bound::Excluded(prefix.clone());
         std::iter::from_fn(move || {
             loop {
                 let start = from.as_ref().map(Vec::as_slice);
                 let mut rest = self.nodes.range::<_, [u8]>((start, Bound::Unbounded));
                 let (found, node) = rest.next()?;
-                let name = found.as_bytes().strip_prefix(inside.as_slice())?;
+                let name = found.as_bytes().strip_prefix(prefix.as_slice())?;
                 let Some(length) = name.iter().position(|byte| *byte == b'/') else {
                     from = Bound::Excluded(found.as_bytes().to_vec());
                     return Some((found, node));
                 };
-                // Behind all that stands in that directory: `0` follows on `/`.
-                from = Bound::Included([&inside, &name[..length], b"0"].concat());
+                // Skip all descendants of that child: `0` is the byte after `/`.
+                from = Bound::Included([&prefix, &name[..length], b"0"].concat());
             }
         })
     }
@@ -135,21 +136,21 @@ impl Tree {
 mod tests {
     use super::*;
 
-    fn tree(paths: &[&str]) -> Tree {
-        let mut tree = Tree::default();
+    fn tree(paths: &[&str]) -> V2KeyTree {
+        let mut tree = V2KeyTree::default();
         for text in paths {
             let path = Path::new(text).unwrap();
             let content = match text.ends_with('/') {
-                true => Content::Directory,
-                false => Content::Value("v".into()),
+                true => V2NodeContent::Directory,
+                false => V2NodeContent::Value("v".into()),
             };
-            tree.put(path, Node { content, ..ROOT });
+            tree.put(path, V2TreeNode { content, ..ROOT });
         }
         tree
     }
 
     #[test]
-    fn children_are_those_directly_below() {
+    fn v2_directory_children_exclude_deeper_descendants() {
         let tree = tree(&[
             "/a/", "/a/b", "/a/c/", "/a/c-d", "/a/c/e", "/a/c0", "/a-b", "/ab",
         ]);
@@ -162,19 +163,25 @@ mod tests {
         assert_eq!(children("/a"), ["/a/b", "/a/c", "/a/c-d", "/a/c0"]);
         assert_eq!(children("/a/c"), ["/a/c/e"]);
         assert_eq!(children("/a/b"), [""; 0]);
-        assert_eq!(tree.below(&Path::new("/a").unwrap()).len(), 5);
-        assert_eq!(tree.below(&Path::root()).len(), 8);
+        assert_eq!(tree.descendants(&Path::new("/a").unwrap()).len(), 5);
+        assert_eq!(tree.descendants(&Path::root()).len(), 8);
     }
 
     #[test]
-    fn what_speaks_against_a_place_is_the_first_on_the_way() {
+    fn failed_v2_lookup_names_the_first_bad_path_segment() {
         let tree = tree(&["/a/", "/a/b"]);
         let find = |text: &str| tree.find(&Path::new(text).unwrap()).map(drop);
-        let place = |text: &str| Path::new(text).unwrap();
+        let parse = |text: &str| Path::new(text).unwrap();
         assert_eq!(find("/a/b"), Ok(()));
-        assert_eq!(find("/a/c/d/e"), Err((Fault::NotFound, place("/a/c"))));
-        assert_eq!(find("/a/b/c"), Err((Fault::NotADirectory, place("/a/b"))));
-        let missing = tree.missing_above(&place("/x/y/z"));
-        assert_eq!(missing, Ok(vec![place("/x"), place("/x/y")]));
+        assert_eq!(
+            find("/a/c/d/e"),
+            Err((KeyErrorKind::NotFound, parse("/a/c")))
+        );
+        assert_eq!(
+            find("/a/b/c"),
+            Err((KeyErrorKind::NotADirectory, parse("/a/b")))
+        );
+        let missing = tree.missing_ancestors(&parse("/x/y/z"));
+        assert_eq!(missing, Ok(vec![parse("/x"), parse("/x/y")]));
     }
 }

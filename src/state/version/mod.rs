@@ -1,10 +1,10 @@
-//! Versions of a cluster: what all of its members understand. While an upgrade is under way, members of different age work
-//! together, and nothing may enter the log that the older ones could not read, or would decide otherwise.
+//! The cluster version: the newest version that all members support. During a rolling upgrade, members of different
+//! versions work together. No log entry may be proposed that an older member cannot decode or would apply differently.
 
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// A release of the server, without its last number: those that share the first two understand each other in everything.
+/// A major and minor version of Gatehouse. Releases that differ only in the patch number are fully compatible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
     major: u16,
@@ -12,32 +12,36 @@ pub struct Version {
 }
 
 impl Version {
-    /// That of members which tell nobody theirs: 0.1.0 and whatever came before it.
+    /// The version that is assumed for a member that does not report its version. Such a member runs Gatehouse 0.1.0 or
+    /// an earlier build.
     pub const OLDEST: Version = Version::new(0, 1);
 
-    /// The first one that members tell each other. It has the v2 API.
+    /// Gatehouse 0.2. This is the first version in which members report their version to each other. It is also the
+    /// first version with the v2 API.
     pub const V0_2: Version = Version::new(0, 2);
 
-    /// From this one on, a compaction keeps all changes of the compacted revision itself.
+    /// Gatehouse 0.3. From this version on, a compaction at revision N keeps the deletions that were made at revision
+    /// N. A watch that starts at revision N therefore still sees those deletions.
     pub const V0_3: Version = Version::new(0, 3);
 
-    /// From this one on, the entry of a compaction only hides old versions, and each member removes them in the background.
+    /// Gatehouse 0.4. From this version on, applying a compaction deletes nothing; it only makes the old revisions
+    /// unreadable. Each member then deletes the obsolete key versions in the background.
     pub const V0_4: Version = Version::new(0, 4);
 
-    /// What this build understands.
+    /// Version of this build.
     pub const CURRENT: Version = Version::V0_4;
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }
     }
 
-    /// The release of etcd whose protocol its members speak with clients.
+    /// Returns the etcd release whose client protocol this version implements.
     pub fn etcd(self) -> &'static str {
-        // A later version that speaks a later one says so here.
+        // All versions so far implement the same etcd release.
         "3.6.0"
     }
 
-    /// As a number that grows with it, and is 0 for the oldest.
+    /// Encodes the version as a number. A later version gets a higher number. `OLDEST` is encoded as 0.
     pub fn number(self) -> u32 {
         match self {
             Version::OLDEST => 0,
@@ -45,9 +49,10 @@ impl Version {
         }
     }
 
-    /// The inverse of [`Version::number`].
+    /// Decodes a number produced by [`Version::number`].
     pub fn from_number(number: u32) -> Version {
-        let half = |bits: u32| u16::try_from(bits & 0xffff).expect("no more than 16 bits");
+        let half =
+            |bits: u32| u16::try_from(bits & 0xffff).expect("the value was masked to 16 bits");
         let version = Version {
             major: half(number >> 16),
             minor: half(number),
@@ -68,20 +73,20 @@ impl Display for Version {
     }
 }
 
-/// What stands in the place of a version, and is none.
+/// Error returned when a string is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected a version such as 0.1")]
-pub struct NotAVersion;
+pub struct ParseVersionError;
 
 impl FromStr for Version {
-    type Err = NotAVersion;
+    type Err = ParseVersionError;
 
-    /// Takes `0.1` and `0.1.0`; the last number tells nothing apart here.
-    fn from_str(text: &str) -> Result<Version, NotAVersion> {
+    /// Parses `0.1` or `0.1.0`. The patch number is ignored.
+    fn from_str(text: &str) -> Result<Version, ParseVersionError> {
         let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
         match numbers.as_deref() {
             Ok(&[major, minor] | &[major, minor, _]) => Ok(Version::new(major, minor)),
-            _ => Err(NotAVersion),
+            _ => Err(ParseVersionError),
         }
     }
 }
@@ -91,13 +96,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_current_version_is_that_of_the_release() {
+    fn current_version_matches_the_crate_version() {
         let release = env!("CARGO_PKG_VERSION").parse();
         assert_eq!(release, Ok(Version::CURRENT));
     }
 
     #[test]
-    fn versions_are_read_as_they_are_written_and_ordered_by_their_numbers() {
+    fn versions_round_trip_and_sort_numerically() {
         let versions = ["0.1", "0.2", "0.10", "1.0", "1.2"].map(|text| text.parse().unwrap());
         assert!(versions.is_sorted());
         assert!(versions.map(Version::number).is_sorted());
@@ -106,7 +111,7 @@ mod tests {
             assert_eq!(Version::from_number(version.number()), version);
         }
         for wrong in ["", "0", "0.1.2.3", "v0.1", "0.-1", "0.99999"] {
-            assert_eq!(wrong.parse::<Version>(), Err(NotAVersion), "{wrong}");
+            assert_eq!(wrong.parse::<Version>(), Err(ParseVersionError), "{wrong}");
         }
     }
 }

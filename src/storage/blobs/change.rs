@@ -1,35 +1,38 @@
-//! What one transaction of the store writes beside it, and lets go of.
+//! The blobs that one store transaction writes and releases.
 
-use super::{BlobRef, Blobs};
+use super::{BlobFile, BlobRef};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 use std::io;
 
-/// Bytes that are written together.
+/// Size in bytes of the buffer that combines adjacent blob writes.
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Dropping it undoes everything.
-pub(in crate::storage) struct BlobChange {
-    blobs: Blobs,
-    /// References that rows of the transaction hold.
-    taken: Vec<BlobRef>,
-    /// References of rows that it removes.
+/// The changes that one store transaction makes to the blob file: the blobs that it writes and the blobs that it stops
+/// using. If the change set is dropped before the transaction has committed, these changes are rolled back.
+pub(in crate::storage) struct BlobChangeSet {
+    blobs: BlobFile,
+    /// References to the blobs that this transaction's new rows point to.
+    acquired: Vec<BlobRef>,
+    /// References to the blobs that were used by the rows which this transaction removes.
     freed: Vec<BlobRef>,
-    /// The last blob that it wrote.
+    /// The last blob that the transaction wrote.
     last: Option<BlobRef>,
-    /// What the store is to know the file by from now on.
+    /// The new witness blob, or `None` if this transaction does not change the witness blob. The witness blob is the
+    /// last blob written before a sync of the store. If startup cannot read that blob, the blob file is an outdated
+    /// copy.
     witness: Option<BlobRef>,
-    /// Bytes that are still to be written, from `buffer_at` on.
+    /// Blob data that has not been written to the blob file yet. It will be written at the file offset `buffer_at`.
     buffer: Vec<u8>,
     buffer_at: u64,
 }
 
-impl BlobChange {
-    pub(super) fn new(blobs: Blobs) -> BlobChange {
-        blobs.state().space.look_for_room();
-        BlobChange {
+impl BlobChangeSet {
+    pub(super) fn new(blobs: BlobFile) -> BlobChangeSet {
+        blobs.state().space.maybe_reuse_gaps();
+        BlobChangeSet {
             blobs,
-            taken: Vec::new(),
+            acquired: Vec::new(),
             freed: Vec::new(),
             last: None,
             witness: None,
@@ -38,15 +41,15 @@ impl BlobChange {
         }
     }
 
-    /// Writes `bytes`.
+    /// Allocates a blob and writes `bytes` to it. The write may be buffered.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn write(&mut self, bytes: &[u8]) -> io::Result<BlobRef> {
         let offset = self.blobs.state().space.allocate(bytes.len() as u64);
         let blob = BlobRef::new(offset, bytes);
-        let blob = blob.ok_or_else(|| io::Error::other("a value of more than 4 GiB"))?;
-        self.taken.push(blob);
+        let blob = blob.ok_or_else(|| io::Error::other("the value is larger than 4 GiB"))?;
+        self.acquired.push(blob);
         self.last = Some(blob);
         let follows = self.buffer_at + self.buffer.len() as u64 == offset;
         if !follows || self.buffer.len() + bytes.len() > BUFFER_BYTES {
@@ -62,68 +65,79 @@ impl BlobChange {
         Ok(blob)
     }
 
-    /// Writes the bytes of the log entry of `index`, unless they are there.
+    /// Writes `bytes`, the data of the log entry at `index`, to the blob file, and returns a reference to them. If the
+    /// blob file already has that data, nothing is written.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write fails.
     pub(in crate::storage) fn put_entry(
         &mut self,
         index: u64,
         bytes: &Bytes,
     ) -> io::Result<BlobRef> {
-        let blob = self.share(bytes)?;
-        self.blobs.state().sources.add(index, bytes, blob);
+        let blob = self.share_or_write(bytes)?;
+        self.blobs.state().entry_locations.add(index, bytes, blob);
         Ok(blob)
     }
 
-    /// Refers to the value where its entry has it, or writes it.
+    /// Returns a reference to the bytes of `value` in the blob file, and writes them there only if necessary. If
+    /// `value` is a slice of a log entry that is already in the blob file, the reference points into that entry's blob.
+    /// Otherwise `value` is written as a new blob.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub(in crate::storage) fn share(&mut self, value: &Bytes) -> io::Result<BlobRef> {
+    /// Returns an I/O error if the write fails.
+    pub(in crate::storage) fn share_or_write(&mut self, value: &Bytes) -> io::Result<BlobRef> {
         let state = self.blobs.state();
-        let known = state.sources.find(value);
+        let known = state.entry_locations.find(value);
         drop(state);
         if let Some(blob) = known.and_then(|offset| BlobRef::new(offset, value)) {
-            self.take(blob);
+            self.add_reference(blob);
             return Ok(blob);
         }
         self.write(value)
     }
 
-    /// Takes note that another row refers to the bytes of `blob`.
-    pub(super) fn take(&mut self, blob: BlobRef) {
-        self.blobs.state().space.take(blob);
-        self.taken.push(blob);
+    /// Records that one more row refers to the bytes of `blob`.
+    pub(super) fn add_reference(&mut self, blob: BlobRef) {
+        self.blobs.state().space.add_reference(blob);
+        self.acquired.push(blob);
     }
 
-    /// Takes note that the row which referred to it is gone.
+    /// Records that a row which referred to `blob` has been removed.
     pub(in crate::storage) fn free(&mut self, blob: BlobRef) {
         self.freed.push(blob);
     }
 
-    /// The blob that the store is to refer to when it is synced, so that a start can tell the file from an older copy: the last one
-    /// that was written. `None` if the one before is as good.
+    /// Makes the most recently written blob the new witness blob, and returns it. Returns `None` if no blob has been
+    /// written since the store was last synced.
+    ///
+    /// The store saves a reference to the witness blob when it is synced. If startup cannot read that blob, the blob
+    /// file is an outdated copy.
     pub(in crate::storage) fn new_witness(&mut self) -> Option<BlobRef> {
         let state = self.blobs.state();
         let (last, old) = (self.last.or(state.last), state.witness);
         drop(state);
         let last = last?;
-        self.take(last);
+        self.add_reference(last);
         old.into_iter().for_each(|old| self.free(old));
         self.witness = Some(last);
         self.witness
     }
 
-    /// The blob that the store is known by has been written elsewhere.
+    /// Records that defragmentation has moved the witness blob to the location `to`. The witness blob is the last blob
+    /// that was written before the store was synced. If startup cannot read that blob, the blob file is an outdated
+    /// copy.
     pub(super) fn witness_moved(&mut self, to: Option<BlobRef>) {
         self.witness = to;
     }
 
-    /// Writes what is still in memory. With `durably`, it survives a crash once the disk's barrier has been awaited.
+    /// Writes the buffered bytes to the blob file. If `durably` is true, also syncs the file.
+    ///
+    /// After a sync, the caller must await `Disk::barrier` before it treats the blobs as durable. On the simulated
+    /// disk, a sync completes only during that call.
     ///
     /// # Errors
-    /// When the disk fails.
+    /// Returns an I/O error if the write or the sync fails.
     pub(in crate::storage) fn write_out(&mut self, durably: bool) -> io::Result<()> {
         self.flush()?;
         if durably && !planted(Bug::BlobsUnsynced) {
@@ -132,27 +146,32 @@ impl BlobChange {
         Ok(())
     }
 
-    /// The transaction has been committed, and synced or not; entries up to `applied` have been applied.
+    /// Updates the blob file's in-memory state after the store transaction has committed.
+    ///
+    /// `synced` is true if the transaction synced the store to disk. `applied` is the applied index that the
+    /// transaction wrote to the store, or `None` if it wrote no applied index.
     pub(in crate::storage) fn committed(mut self, synced: bool, applied: Option<u64>) {
-        self.taken.clear();
+        self.acquired.clear();
         let mut state = self.blobs.state();
         state.freed.append(&mut self.freed);
         state.last = self.last.or(state.last);
         state.witness = self.witness.or(state.witness);
         if let Some(applied) = applied {
-            state.sources.applied(applied);
+            state.entry_locations.release_applied(applied);
         }
         if synced {
-            state.synced();
+            state.on_store_synced();
         }
     }
 
-    /// Keeps what has been written although no row refers to it yet: until another change frees it.
-    pub(in crate::storage) fn hold(mut self) -> Vec<BlobRef> {
+    /// Consumes the change set without freeing the blobs that it has written, and returns references to those blobs.
+    /// The blobs stay allocated even though no table row refers to them yet. A later transaction must release the
+    /// returned references.
+    pub(in crate::storage) fn into_held_refs(mut self) -> Vec<BlobRef> {
         let mut state = self.blobs.state();
         state.last = self.last.or(state.last);
         drop(state);
-        std::mem::take(&mut self.taken)
+        std::mem::take(&mut self.acquired)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -165,16 +184,17 @@ impl BlobChange {
     }
 }
 
-impl Drop for BlobChange {
+impl Drop for BlobChangeSet {
     fn drop(&mut self) {
-        if self.taken.is_empty() {
+        if self.acquired.is_empty() {
             return;
         }
         let mut state = self.blobs.state();
-        // Whoever wrote them may have meant them for good, and there is no telling which ones.
-        state.sources.applied(u64::MAX);
-        for blob in self.taken.drain(..) {
-            state.space.give_back(blob);
+        // Some known entry locations may point to the blobs that are freed here. It is unknown which ones, so drop them
+        // all.
+        state.entry_locations.release_applied(u64::MAX);
+        for blob in self.acquired.drain(..) {
+            state.space.release(blob);
         }
     }
 }

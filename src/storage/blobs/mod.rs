@@ -1,126 +1,146 @@
-//! Large values and log entries, beside the store: a file of their bytes, one blob behind the other. In a page of redb a value of
-//! two thousand bytes would take four thousand, and would be written once for the log and once for its key. Here both refer to the
-//! same bytes.
+//! The blob file, which stores large values and large log entries back to back, outside the redb file. In redb, a
+//! 2,000-byte value would take a 4,000-byte page and would be written twice: once in its log entry and once in its key
+//! version. With the blob file, both rows refer to the same bytes.
 //!
-//! A row whose value lies here begins with a reference ([`BlobRef`]). What no row refers to any more is free once the store that
-//! says so is synced, and nobody reads an older one; then other blobs take its place.
+//! A row whose data is in this file starts with a [`BlobRef`]. A blob's space is reused once no row refers to it, the
+//! removal of those rows has been synced to disk, and no older read transaction can still see them.
 
+mod allocator;
 mod change;
-mod closing;
+mod close_guard;
+mod entry_locations;
 mod packing;
 mod reference;
-mod sources;
-mod space;
 
-pub(super) use change::BlobChange;
-pub(super) use closing::Closing;
-pub(super) use packing::Packing;
+pub(super) use change::BlobChangeSet;
+pub(super) use close_guard::BlobFileSyncGuard;
+pub(super) use packing::BlobDefragmenter;
 pub(super) use reference::{BlobRef, join, split};
 
 use super::StorageError;
+use allocator::BlobAllocator;
 use bytes::Bytes;
+use entry_locations::LogEntryBlobOffsets;
 use raft::eraftpb::Entry;
 use redb::StorageBackend;
-use sources::Sources;
-use space::Space;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// What is smaller stays in its row. Simulated values are short, and some of them are to lie here.
+/// Minimum size in bytes at which a value or log entry is stored in the blob file. The limit is tiny in the simulation
+/// build, so that the short values of simulated clients also exercise the blob file.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Entries of a record of the journal that take so many bytes are written here before it, and it refers to them: a second sync costs
-/// less than writing them twice.
+/// Size in bytes from which a write-ahead log (journal) record stores large log entries by reference. The size is the
+/// sum over all large entries in the record.
+///
+/// At or above this size, the entries' data is written only to the blob file, and the record holds references to it.
+/// This costs an extra sync of the blob file, but for so much data that is cheaper than writing the data to both files.
 pub(super) const BY_REFERENCE_BYTES_MIN: usize = if cfg!(simulated) { 200 } else { 64 << 10 };
 
-/// Once so many bytes have been written, the store is synced: a start applies again what has been written since.
+/// Number of bytes written to the blob file after which the store should be synced. The count restarts at each sync of
+/// the store. This limit bounds the work that a member has to redo after a restart.
 const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
 
-/// The file grows by this, bytes.
+/// Number of bytes by which the blob file grows at a time.
 const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Whether the journal is to refer to `entries` instead of holding them.
-pub(super) fn go_by_reference(entries: &[Entry]) -> bool {
+/// Returns whether the write-ahead log (journal) should store `entries` by reference. That is the case if the entries
+/// are large. Their data is then written only to the blob file, and the journal holds references to it.
+pub(super) fn should_journal_by_reference(entries: &[Entry]) -> bool {
     let large = entries.iter().map(|entry| entry.data.len());
     let large = large.filter(|len| *len >= BLOB_BYTES_MIN);
     large.sum::<usize>() >= BY_REFERENCE_BYTES_MIN
 }
 
-/// The open file; clones share it.
+/// The open blob file, which holds large values and log entries. Clones refer to the same file.
 #[derive(Clone, Debug)]
-pub(super) struct Blobs(Arc<Shared>);
+pub(super) struct BlobFile(Arc<BlobFileInner>);
 
 #[derive(Debug)]
-struct Shared {
+struct BlobFileInner {
     file: Box<dyn StorageBackend>,
-    /// Locked by whoever writes, who is one at a time, and by those who begin to read.
-    state: Mutex<State>,
+    /// Mutable state of the blob file. The store's only writer takes this lock. Creating a `BlobReader` also takes it,
+    /// but only briefly.
+    state: Mutex<BlobFileState>,
 }
 
 #[derive(Debug)]
-struct State {
-    space: Space,
-    /// Bytes that the file has.
+struct BlobFileState {
+    space: BlobAllocator,
+    /// Length of the blob file in bytes.
     len: u64,
-    /// Whether something was written since the last sync.
+    /// Whether the blob file has been written to since it was last synced.
     is_dirty: bool,
-    /// Whether a sync has ever failed.
+    /// Whether a sync of the blob file has ever failed.
     has_failed_sync: bool,
-    /// Bytes written since the store was synced.
+    /// Number of bytes written to the blob file since the store was last synced.
     written: u64,
-    /// The last blob that was written since then, if any was.
+    /// The last blob written since the store was last synced, if any.
     last: Option<BlobRef>,
-    /// The blob by which a start knows the file: the store refers to it.
+    /// The witness blob, which is the last blob that was written before the store was synced. The store saves a
+    /// reference to this blob. An outdated copy of the blob file lacks the blob, so startup reads the blob to detect
+    /// such a copy.
     witness: Option<BlobRef>,
-    /// Entries in memory whose bytes are here.
-    sources: Sources,
-    /// Held by everybody who began to read since the store was synced last.
+    /// Records where the data of unapplied log entries is stored in the blob file. When such an entry is applied, its
+    /// values can refer to that data instead of being written again.
+    entry_locations: LogEntryBlobOffsets,
+    /// Counts the live `BlobReader`s that were created since the store was last synced. Each such reader holds a clone
+    /// of this `Arc`, so the `Arc`'s reference count tracks their number.
     readers: Arc<()>,
-    /// What rows let go of since then.
+    /// Blobs whose rows have been removed since the store was last synced. Their space cannot be reused yet.
     freed: Vec<BlobRef>,
-    /// What they let go of before, with those who may still read it; the oldest first.
+    /// Unused blobs that older readers may still be reading. Their space is reused once those readers have been
+    /// dropped.
+    ///
+    /// Each sync of the store adds one element at the back of the queue. The `Vec` holds the blobs whose removal that
+    /// sync made durable. The strong count of the `Weak` is the number of live readers that were created between the
+    /// previous sync and that sync.
     retired: VecDeque<(Weak<()>, Vec<BlobRef>)>,
 }
 
-/// For somebody who reads an older state of the store: keeps the blobs that it refers to.
+/// Reads blobs from the blob file. A reader protects every blob that was in use when the reader was created. The space
+/// of those blobs is not reused until the reader is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct BlobReader {
-    blobs: Blobs,
-    _held: Arc<()>,
+    blobs: BlobFile,
+    _reader_token: Arc<()>,
 }
 
-impl Blobs {
-    /// Until [`Blobs::begin`] says what is free, all of the file counts as taken.
+impl BlobFile {
+    /// Opens the blob file. Until [`BlobFile::init_allocator`] is called, the whole file is treated as in use, so none
+    /// of its space is reused.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub(super) fn open(file: Box<dyn StorageBackend>) -> io::Result<Blobs> {
+    /// Returns an I/O error if the file length cannot be read.
+    pub(super) fn open(file: Box<dyn StorageBackend>) -> io::Result<BlobFile> {
         let len = file.len()?;
-        let state = State {
-            space: Space::taken(len),
+        let state = BlobFileState {
+            space: BlobAllocator::append_only(len),
             len,
             is_dirty: false,
             has_failed_sync: false,
             written: 0,
             last: None,
             witness: None,
-            sources: Sources::default(),
+            entry_locations: LogEntryBlobOffsets::default(),
             readers: Arc::default(),
             freed: Vec::new(),
             retired: VecDeque::new(),
         };
-        Ok(Blobs(Arc::new(Shared {
+        Ok(BlobFile(Arc::new(BlobFileInner {
             file,
             state: Mutex::new(state),
         })))
     }
 
-    /// Makes sure that this is the file that the store was last synced beside: it has `witness`.
+    /// Checks that the blob file is not an outdated copy. `witness` refers to the last blob that was written before the
+    /// store was synced. An up-to-date blob file contains that blob, and an outdated copy does not.
     ///
     /// # Errors
-    /// [`StorageError::OtherBlobs`], [`StorageError::Failed`] when the disk fails.
-    pub(super) fn recognise(&self, witness: Option<BlobRef>) -> Result<(), StorageError> {
+    /// Returns [`StorageError::OtherBlobs`] if the blob is missing or damaged, and [`StorageError::Failed`] on a disk
+    /// error.
+    pub(super) fn verify_witness(&self, witness: Option<BlobRef>) -> Result<(), StorageError> {
         let Some(blob) = witness else {
             return Ok(());
         };
@@ -137,68 +157,75 @@ impl Blobs {
         }
     }
 
-    /// Takes note of all blobs that the store's rows refer to: the rest of the file is free.
+    /// Marks the blobs in `used` as allocated and the rest of the file as free.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if one of them lies outside of the file.
-    pub(super) fn begin(&self, used: &[BlobRef]) -> Result<(), StorageError> {
+    /// Returns [`StorageError::Corrupt`] if a blob extends beyond the end of the file.
+    pub(super) fn init_allocator(&self, used: &[BlobRef]) -> Result<(), StorageError> {
         let mut state = self.state();
         let len = state.len;
         if let Some(lost) = used.iter().find(|blob| blob.end() > len) {
             return Err(StorageError::corrupt(format!(
-                "it refers to byte {} of the file of large values, which has {len}",
+                "a row refers to byte {} of the file of large values, which has only {len} bytes",
                 lost.end()
             )));
         }
-        // What was let go of while the store was opened is not among them.
+        // Blobs released while the store was being opened are not in `used`, so they must not be freed again.
         (state.freed, state.retired) = (Vec::new(), VecDeque::new());
-        state.sources = Sources::default();
-        state.space = Space::default();
-        used.iter().for_each(|blob| state.space.take(*blob));
+        state.entry_locations = LogEntryBlobOffsets::default();
+        state.space = BlobAllocator::default();
+        used.iter()
+            .for_each(|blob| state.space.add_reference(*blob));
         Ok(())
     }
 
-    /// Takes note of where the entry of `index` lies that `bytes` were read from.
-    pub(super) fn found(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
-        self.state().sources.add(index, bytes, blob);
+    /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
+    /// copy of that data.
+    pub(super) fn register_entry(&self, index: u64, bytes: &Bytes, blob: BlobRef) {
+        self.state().entry_locations.add(index, bytes, blob);
     }
 
-    /// Begins what one transaction of the store changes.
-    pub(super) fn change(&self) -> BlobChange {
-        BlobChange::new(self.clone())
+    /// Returns an empty change set for one store transaction. The change set records which blobs the transaction writes
+    /// and which blobs it stops using.
+    pub(super) fn begin_change(&self) -> BlobChangeSet {
+        BlobChangeSet::new(self.clone())
     }
 
-    /// To be called before the state of the store that refers to them is opened.
+    /// Returns a reader for the blob file. The reader keeps all blobs that are currently in use from being overwritten.
+    /// Create it before opening a redb read transaction, so that it protects every blob that the transaction's rows
+    /// refer to.
     pub(super) fn reader(&self) -> BlobReader {
         BlobReader {
             blobs: self.clone(),
-            _held: Arc::clone(&self.state().readers),
+            _reader_token: Arc::clone(&self.state().readers),
         }
     }
 
-    /// Whether the store should be synced.
-    pub(super) fn are_many(&self) -> bool {
+    /// Returns whether the store should be synced because so much data has been written to the blob file since the
+    /// store's last sync.
+    pub(super) fn is_sync_due(&self) -> bool {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
-    /// Whether an eighth of the file is free, and more than it grows by.
+    /// Returns whether the blob file has much unused space. That is the case if the free space exceeds both an eighth
+    /// of the file size and `GROWTH_BYTES`.
     pub(super) fn has_large_gaps(&self) -> bool {
         let state = self.state();
         state.space.free_bytes() > GROWTH_BYTES.max(state.len / 8)
     }
 
-    /// Size of the file.
+    /// Returns the file size in bytes.
     pub(super) fn size_bytes(&self) -> u64 {
         self.state().len
     }
 
-    /// Appends the bytes of a blob to `to`.
+    /// Reads `blob` from the blob file, verifies its checksum, and appends its bytes to the vector `to`.
     fn read(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         let start = to.len();
         to.resize(start + blob.len as usize, 0);
         let read = self.0.file.read(blob.offset, &mut to[start..]);
         read.map_err(redb::Error::Io)?;
-        if blob.is_of(&to[start..]) {
+        if blob.matches(&to[start..]) {
             return Ok(());
         }
         Err(StorageError::corrupt(format!(
@@ -221,7 +248,7 @@ impl Blobs {
         self.0.file.write(offset, bytes)
     }
 
-    /// Makes durable what has been written.
+    /// Syncs the file if it has unsynced writes.
     fn sync(&self) -> io::Result<()> {
         if std::mem::take(&mut self.state().is_dirty) {
             let synced = self.0.file.sync_data();
@@ -230,11 +257,11 @@ impl Blobs {
         Ok(())
     }
 
-    /// Lets go of the file's end, where no blob lies.
+    /// Truncates the file after its last allocated block.
     ///
     /// # Errors
-    /// When the disk fails.
-    pub(super) fn shorten(&self) -> io::Result<()> {
+    /// Returns an I/O error if the file cannot be truncated.
+    pub(super) fn truncate(&self) -> io::Result<()> {
         let mut state = self.state();
         state.reclaim();
         let len = state.space.trim();
@@ -245,15 +272,16 @@ impl Blobs {
         Ok(())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, BlobFileState> {
         let state = self.0.state.lock();
         state.unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
-    /// The store was synced: what was freed before is free once nobody reads an older state any more.
-    fn synced(&mut self) {
+impl BlobFileState {
+    /// Updates the blob file's in-memory state after the store has been synced. The sync has made the removal of some
+    /// blobs durable. The space of those blobs can be reused as soon as no reader can access them.
+    fn on_store_synced(&mut self) {
         (self.written, self.last) = (0, None);
         let readers = std::mem::take(&mut self.readers);
         let freed = std::mem::take(&mut self.freed);
@@ -262,32 +290,32 @@ impl State {
         self.reclaim();
     }
 
-    /// Frees what nobody can read any more.
+    /// Frees the space of released blobs that no reader can access any more.
     fn reclaim(&mut self) {
         while let Some((_, freed)) = self
             .retired
             .pop_front_if(|(readers, _)| readers.strong_count() == 0)
         {
-            freed.iter().for_each(|blob| self.space.give_back(*blob));
+            freed.iter().for_each(|blob| self.space.release(*blob));
         }
     }
 }
 
 impl BlobReader {
-    /// Bytes of a blob.
+    /// Reads a blob.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when they are not what was written, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] on a checksum mismatch and [`StorageError::Failed`] on a disk error.
     pub(super) fn read(&self, blob: BlobRef) -> Result<Bytes, StorageError> {
         let mut bytes = Vec::with_capacity(blob.len as usize);
         self.read_to(blob, &mut bytes)?;
         Ok(bytes.into())
     }
 
-    /// The same, appended to `to`.
+    /// Reads `blob` from the blob file, and appends its bytes to the vector `to`.
     ///
     /// # Errors
-    /// Those of [`BlobReader::read`].
+    /// Fails in the same cases as [`BlobReader::read`].
     pub(super) fn read_to(&self, blob: BlobRef, to: &mut Vec<u8>) -> Result<(), StorageError> {
         self.blobs.read(blob, to)
     }

@@ -1,36 +1,41 @@
-//! Blobs from the file's end moved into its gaps, while the store is built anew.
+//! Moves blobs from the end of the blob file into its gaps during defragmentation.
 
-use super::{BlobChange, BlobReader, BlobRef, Blobs, join, split};
+use super::{BlobChangeSet, BlobFile, BlobReader, BlobRef, join, split};
 use crate::storage::StorageError;
 use std::collections::BTreeMap;
 
-/// Rows that are copied into another store, with the places of their blobs there.
-pub(in crate::storage) struct Packing {
+/// Shrinks the blob file during defragmentation. It moves blobs from the end of the file into free gaps nearer the
+/// start, and updates the table rows that refer to the moved blobs.
+pub(in crate::storage) struct BlobDefragmenter {
     reader: BlobReader,
-    change: BlobChange,
-    /// Blobs that end behind this byte move.
+    change: BlobChangeSet,
+    /// Offset to which defragmentation tries to shrink the blob file. Each blob that extends beyond this offset is
+    /// moved.
     limit: u64,
-    /// What has moved: from where, how many bytes, and to where.
+    /// The blobs that have been moved so far. The map key is a blob's old offset. The map value is the blob's length
+    /// and its new offset.
     moved: BTreeMap<u64, (u64, u64)>,
 }
 
-impl Packing {
-    pub(in crate::storage) fn new(blobs: &Blobs) -> Packing {
+impl BlobDefragmenter {
+    pub(in crate::storage) fn new(blobs: &BlobFile) -> BlobDefragmenter {
         blobs.state().reclaim();
-        let limit = blobs.state().space.packed();
-        Packing {
+        let limit = blobs.state().space.begin_packing();
+        BlobDefragmenter {
             reader: blobs.reader(),
-            change: blobs.change(),
+            change: blobs.begin_change(),
             limit,
             moved: BTreeMap::new(),
         }
     }
 
-    /// The row that refers to the same bytes in their new place; `None` if they stay, or there are none.
+    /// Moves the blob that `row` refers to, if that blob extends beyond the offset `self.limit`. Returns a copy of the
+    /// row that refers to the blob's new location. Returns `None` if the row has no blob, or if the blob does not have
+    /// to move.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] for bytes that have rotted, [`StorageError::Failed`] when the disk fails.
-    pub(in crate::storage) fn moved(
+    /// Returns [`StorageError::Corrupt`] if the blob is corrupt and [`StorageError::Failed`] on a disk error.
+    pub(in crate::storage) fn relocate(
         &mut self,
         row: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
@@ -40,9 +45,9 @@ impl Packing {
         if blob.end() <= self.limit {
             return Ok(None);
         }
-        let moved = match self.moved_with_another(blob) {
+        let moved = match self.find_in_moved_blob(blob) {
             Some(moved) => {
-                self.change.take(moved);
+                self.change.add_reference(moved);
                 moved
             }
             None => {
@@ -57,15 +62,19 @@ impl Packing {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Likewise for the row by which the store knows the file.
+    /// Moves the witness blob in the same way as [`BlobDefragmenter::relocate`], and also records its new location. `row` is
+    /// the row that refers to the witness blob.
+    ///
+    /// The witness blob is the last blob that was written before the store was synced. If startup cannot read that
+    /// blob, the blob file is an outdated copy.
     ///
     /// # Errors
-    /// Those of [`Packing::moved`].
-    pub(in crate::storage) fn moved_witness(
+    /// Fails in the same cases as [`BlobDefragmenter::relocate`].
+    pub(in crate::storage) fn relocate_witness(
         &mut self,
         row: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        let moved = self.moved(row)?;
+        let moved = self.relocate(row)?;
         if let Some(row) = &moved {
             let (witness, _) = split(row)?;
             self.change.witness_moved(witness);
@@ -73,17 +82,18 @@ impl Packing {
         Ok(moved)
     }
 
-    /// Makes durable what has moved.
+    /// Finishes writing the moved blobs, and syncs the blob file. Returns the change set that records the moves.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
-    pub(in crate::storage) fn finish(mut self) -> Result<BlobChange, StorageError> {
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(in crate::storage) fn finish(mut self) -> Result<BlobChangeSet, StorageError> {
         self.change.write_out(true).map_err(redb::Error::Io)?;
         Ok(self.change)
     }
 
-    /// Where `blob` lies if it is a part of one that has moved.
-    fn moved_with_another(&self, blob: BlobRef) -> Option<BlobRef> {
+    /// Checks whether `blob` lies inside another blob that defragmentation has already moved. If so, returns a
+    /// reference to the bytes of `blob` at their new location.
+    fn find_in_moved_blob(&self, blob: BlobRef) -> Option<BlobRef> {
         let (from, (len, to)) = self.moved.range(..=blob.offset).next_back()?;
         let offset = to + (blob.offset - from);
         (blob.end() <= from + len).then(|| blob.at(offset))

@@ -1,17 +1,18 @@
-//! What a row says instead of bytes that lie beside the store.
+//! Blob references, which a row holds in place of data that is stored in the blob file.
 //!
-//! Such a row begins with a zero byte, which no protobuf message does; then offset (8 bytes), length (4) and XXH3 (8) of the bytes,
-//! all big-endian, and then the row without them.
+//! Such a row starts with a zero byte, which no protobuf message does. The offset (8 bytes), length (4 bytes) and XXH3
+//! checksum (8 bytes) of the data follow, all big-endian, and then the rest of the message.
 
 use crate::storage::StorageError;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// First byte of a row that refers to a blob.
-const MARK: u8 = 0;
+/// First byte of a table row whose data is in the blob file. It distinguishes such a row from a plain protobuf message,
+/// which never starts with a zero byte.
+const REFERENCE_TAG: u8 = 0;
 
 const REFERENCE_BYTES: usize = 1 + 8 + 4 + 8;
 
-/// Where bytes lie, and what they are.
+/// Location and checksum of a blob in the blob file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::storage) struct BlobRef {
     pub(super) offset: u64,
@@ -20,7 +21,8 @@ pub(in crate::storage) struct BlobRef {
 }
 
 impl BlobRef {
-    /// Of `bytes` that lie at `offset`. `None` for more than any message has.
+    /// Creates a reference to `bytes`, which are stored at `offset` in the blob file. Returns `None` if the length of
+    /// `bytes` does not fit in a `u32`. This does not happen in practice, because no protobuf message is that large.
     pub(super) fn new(offset: u64, bytes: &[u8]) -> Option<BlobRef> {
         Some(BlobRef {
             offset,
@@ -29,26 +31,27 @@ impl BlobRef {
         })
     }
 
-    /// The same bytes in another place.
+    /// Returns a reference to the same bytes at a new offset.
     pub(super) fn at(self, offset: u64) -> BlobRef {
         BlobRef { offset, ..self }
     }
 
-    /// Where the next one may begin.
+    /// Returns the offset just past the blob.
     pub(super) fn end(self) -> u64 {
         self.offset.saturating_add(u64::from(self.len))
     }
 
-    /// Whether these are its bytes.
-    pub(super) fn is_of(self, bytes: &[u8]) -> bool {
+    /// Returns whether `bytes` match the blob's checksum.
+    pub(super) fn matches(self, bytes: &[u8]) -> bool {
         self.checksum == xxh3_64(bytes)
     }
 }
 
-/// The row that refers to `blob` and says `rest` besides.
+/// Builds a table row whose large field is stored in the blob file. The row consists of the reference `blob`, followed
+/// by `rest`, which holds the remaining protobuf fields in encoded form.
 pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     let mut row = Vec::with_capacity(REFERENCE_BYTES + rest.len() + 8);
-    row.push(MARK);
+    row.push(REFERENCE_TAG);
     row.extend_from_slice(&blob.offset.to_be_bytes());
     row.extend_from_slice(&blob.len.to_be_bytes());
     row.extend_from_slice(&blob.checksum.to_be_bytes());
@@ -56,12 +59,13 @@ pub(in crate::storage) fn join(blob: BlobRef, rest: &[u8]) -> Vec<u8> {
     row
 }
 
-/// The blob that a row refers to, if it does, and what it says besides.
+/// Splits a table row into two parts. The first part is the row's reference into the blob file, or `None` if the row
+/// holds all its data itself. The second part is the rest of the row, which consists of encoded protobuf fields.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] for a row that is too short.
+/// Returns [`StorageError::Corrupt`] if the reference is truncated.
 pub(in crate::storage) fn split(row: &[u8]) -> Result<(Option<BlobRef>, &[u8]), StorageError> {
-    if row.first() != Some(&MARK) {
+    if row.first() != Some(&REFERENCE_TAG) {
         return Ok((None, row));
     }
     let parts = || {
@@ -75,7 +79,7 @@ pub(in crate::storage) fn split(row: &[u8]) -> Result<(Option<BlobRef>, &[u8]), 
         };
         Some((Some(blob), rest))
     };
-    parts().ok_or_else(|| StorageError::corrupt("a row refers to a large value with too few bytes"))
+    parts().ok_or_else(|| StorageError::corrupt("a row has a truncated reference to a large value"))
 }
 
 #[cfg(test)]
@@ -83,13 +87,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_says_where_its_value_is() {
+    fn blob_reference_round_trips_through_a_row() {
         let blob = BlobRef::new(77, b"value").unwrap();
         let row = join(blob, b"rest");
         assert_eq!(split(&row).unwrap(), (Some(blob), &b"rest"[..]));
         assert_eq!(split(b"\x08rest").unwrap(), (None, &b"\x08rest"[..]));
         assert_eq!(split(b"").unwrap(), (None, &b""[..]));
         assert!(split(&row[..REFERENCE_BYTES - 1]).is_err());
-        assert!(blob.is_of(b"value") && !blob.is_of(b"Value"));
+        assert!(blob.matches(b"value") && !blob.matches(b"Value"));
     }
 }

@@ -1,39 +1,50 @@
-//! Marks: what tells the journal that a store was last synced beside from an older copy of it.
+//! Markers in the write-ahead log (journal) that distinguish the store's current journal from an older copy of it.
 //!
-//! A journal whose generation has no record yet looks like any older one. So before the store is synced, the journal says durably
-//! which generation is to begin. The mark stands behind the records of the generation before, which are still needed, and so far
-//! from the file's beginning that the first record of the next one does not reach it. Until that record is durable, the mark is the
-//! only thing that says whose journal it is.
+//! The journal starts over after each sync of the store, and the records written until the next sync form a
+//! *generation*. While a generation has no record yet, the journal looks like any older copy. A marker that announces
+//! the next generation is therefore written and synced before the store is synced. It is placed after the records of
+//! the previous generation, which are still needed, and far enough from the start that the first new record does not
+//! overwrite it. Until that record is durable, only the marker shows that the journal belongs to the store.
 
-use super::record::{COMMIT_TAG, HEAD_BYTES, record_at, seed};
-use crate::storage::load::Newest;
+use super::record::{COMMIT_TAG, HEADER_BYTES, record_at, seed};
+use crate::storage::load::StoreCommitProgress;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What a mark begins with. No record does: none is so long.
+/// Magic bytes at the start of a `JournalSyncMarker` in the journal file. They cannot be mistaken for the start of a
+/// journal record. A record starts with its length, and these bytes would give a length above the allowed maximum.
 const MAGIC: [u8; 8] = *b"GHJMARK1";
 
-/// Magic, store, generation, and the checksum of these.
+/// Size in bytes of an encoded `JournalSyncMarker`. The encoding consists of magic bytes, the store id, a transaction
+/// number, and a checksum over those three fields.
 pub(super) const MARK_BYTES: usize = 32;
 
-/// Marks begin at multiples of this, bytes, so that a disk tears no two of them.
+/// Alignment in bytes of each `JournalSyncMarker` in the journal file. Each marker thus lies in its own disk block, so
+/// that one torn write cannot damage two markers.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// No mark stands before this byte.
-const FIRST_PLACE: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
+/// Lowest offset in the journal file at which a `JournalSyncMarker` is written. The journal writes records from offset
+/// 0, and this distance normally keeps the first new record from overwriting the marker.
+const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
-/// A mark that was found.
+/// A marker that is written to the journal (the write-ahead log) before each sync of the store. It holds the store's id
+/// and the number of the transaction that is about to be synced. At startup, the member uses these to check that the
+/// journal belongs to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct JournalSyncMarker {
     pub(super) store_id: u64,
-    /// The transaction that was about to be synced.
+    /// Number of the store transaction that this marker announces. The marker is written just before that transaction
+    /// syncs the store. The journal records that follow the sync are called a generation, and this number identifies
+    /// them.
     pub(super) generation: u64,
-    /// Where it stands.
+    /// Offset of the marker in the journal file.
     pub(super) at: u64,
 }
 
-/// The place of a new mark behind the records that end at `end`, elsewhere than at `taken`.
-pub(super) fn place(end: u64, taken: Option<u64>) -> u64 {
-    let at = end.next_multiple_of(BLOCK as u64).max(FIRST_PLACE);
+/// Returns the offset in the journal file at which to write a new `JournalSyncMarker`. `end` is the offset at which the
+/// journal's records end, and `taken` is the offset of the previous marker. The new marker overwrites neither the
+/// records nor the previous marker.
+pub(super) fn next_offset(end: u64, taken: Option<u64>) -> u64 {
+    let at = end.next_multiple_of(BLOCK as u64).max(OFFSET_MIN);
     match taken {
         Some(taken) if taken == at => at + BLOCK as u64,
         _ => at,
@@ -50,15 +61,16 @@ pub(super) fn encode(store_id: u64, generation: u64) -> [u8; MARK_BYTES] {
     mark
 }
 
-/// All marks in the file's `bytes`, also those that later ones have replaced.
-pub(super) fn find(bytes: &[u8]) -> Vec<Mark> {
+/// Returns every valid `JournalSyncMarker` in `bytes`, which holds the contents of the journal file. The result
+/// includes any markers that are left over from earlier syncs of the store.
+pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
     let blocks = bytes.chunks(BLOCK).enumerate();
     let marks = blocks.filter_map(|(number, block)| {
         let number_at = |at: usize| {
             let bytes = block.get(at..)?.first_chunk()?;
             Some(u64::from_be_bytes(*bytes))
         };
-        let mark = Mark {
+        let mark = JournalSyncMarker {
             store_id: number_at(8)?,
             generation: number_at(16)?,
             at: (number * BLOCK) as u64,
@@ -69,26 +81,38 @@ pub(super) fn find(bytes: &[u8]) -> Vec<Mark> {
     marks.collect()
 }
 
-/// Whether the journal has records of a later generation than the store: then that is the older of the two. A mark alone says
-/// nothing, since the power may have failed before the store was synced.
-pub(super) fn has_moved_on(marks: &[Mark], store: Newest, bytes: &[u8]) -> bool {
+/// Returns whether the journal is newer than the store, which means that the store file is an outdated copy.
+///
+/// A marker is written to the journal before each sync of the store. The journal is newer if one of its `marks`
+/// announces a sync that the store lacks, and the journal also has a record written after that sync. The marker alone
+/// is not enough, because the power may have failed after the marker was written but before the store was synced.
+pub(super) fn is_newer_than_store(
+    marks: &[JournalSyncMarker],
+    store: StoreCommitProgress,
+    bytes: &[u8],
+) -> bool {
     let mut later = marks
         .iter()
         .filter(|mark| mark.store_id == store.store_id && mark.generation > store.generation);
-    // Beside a new store lies what is left of another one, or nothing.
+    // Next to a new store, the journal is either empty or left over from another store.
     store.commit > 0
         && later.any(|mark| record_at(seed(mark.store_id, mark.generation), bytes, 0).is_some())
 }
 
-/// How a journal is that does not belong beside the store, for humans.
-pub(super) fn describe(bytes: &[u8], marks: &[Mark], store: Newest) -> &'static str {
+/// Describes how the journal fails to match the store. Returns a phrase such as "is older than". The caller inserts the
+/// phrase into an error message of the form "the journal is older than the store".
+pub(super) fn describe_mismatch(
+    bytes: &[u8],
+    marks: &[JournalSyncMarker],
+    store: StoreCommitProgress,
+) -> &'static str {
     let own = marks.iter().filter(|mark| mark.store_id == store.store_id);
     let marked = own.map(|mark| mark.generation).max();
     if marked.is_none() && !marks.is_empty() {
-        return "belongs to another store than";
+        return "belongs to a different store than";
     }
-    // A record says its number in clear.
-    let first = bytes.get(HEAD_BYTES..).and_then(|message| {
+    // A record's transaction number can be read without knowing its checksum seed.
+    let first = bytes.get(HEADER_BYTES..).and_then(|message| {
         let mut number = message.strip_prefix(&[COMMIT_TAG])?;
         prost::encoding::decode_varint(&mut number).ok()
     });
@@ -104,23 +128,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_found_where_they_are_put_and_any_changed_bit_is_noticed() {
-        let (first, second) = (place(0, None), place(0, Some(place(0, None))));
+    fn journal_sync_marker_round_trips_and_is_invalid_after_any_bit_flip() {
+        let (first, second) = (
+            next_offset(0, None),
+            next_offset(0, Some(next_offset(0, None))),
+        );
         let mut bytes = vec![0; usize::try_from(second).unwrap() + MARK_BYTES];
         for (at, generation) in [(first, 4), (second, 5)] {
             let at = usize::try_from(at).unwrap();
             bytes[at..at + MARK_BYTES].copy_from_slice(&encode(7, generation));
         }
-        let mark = |at, generation| Mark {
+        let mark = |at, generation| JournalSyncMarker {
             store_id: 7,
             generation,
             at,
         };
         assert_eq!(find(&bytes), [mark(first, 4), mark(second, 5)]);
         for bit in 0..MARK_BYTES * 8 {
-            let mut rotten = bytes.clone();
-            rotten[usize::try_from(first).unwrap() + bit / 8] ^= 1 << (bit % 8);
-            assert_eq!(find(&rotten), [mark(second, 5)]);
+            let mut corrupt = bytes.clone();
+            corrupt[usize::try_from(first).unwrap() + bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(find(&corrupt), [mark(second, 5)]);
         }
     }
 }

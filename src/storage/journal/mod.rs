@@ -1,87 +1,116 @@
-//! The journal: entries and hard states, appended and synced record by record, so that a proposal costs the disk one small
-//! write. The store takes the same in at once but is synced only now and then; what it has lost after a crash is in the
-//! journal, and opening the store puts it back.
+//! The write-ahead log (WAL), called the journal. Log entries and hard states are appended and synced record by record,
+//! so that a proposal costs one small disk write. The store receives the same data but is synced only occasionally.
+//! After a crash, startup replays the journal to recover what the store has lost.
 //!
-//! Records stand one behind the other from the file's beginning. Each time the store is synced, a new *generation* begins
-//! there, over the records of the last one; it is named after the store's transaction that was synced. A record is worth
-//! something only in its place and generation: its checksum says so. So the journal ends where a record does not match, be
-//! it torn, of an earlier generation, or nothing yet. Whether that is too early, the counter of commits knows; whether it is another
-//! journal than the one that the store was written beside, the store and a mark (`mark.rs`).
+//! Records are stored back to back from the start of the file. After each sync of the store, the journal starts over at
+//! offset 0 and overwrites its old records. The records written between two syncs form a *generation*, which is
+//! identified by the number of the transaction that synced the store. A record's checksum is valid only at its offset
+//! and in its generation. The journal therefore ends at the first checksum mismatch: a torn record, a record from an
+//! earlier generation, or unwritten space.
+//!
+//! A journal that ends too early is detected by the commit counter, a separate file that holds the number of durable
+//! transactions. A journal that does not belong to the store is detected by the store's metadata and by a marker in the
+//! journal file (`mark.rs`).
 
-mod ahead;
 mod mark;
 mod record;
+mod write_buffer;
 
-pub(super) use ahead::Ahead;
+pub(super) use write_buffer::WriteBuffer;
 
 use super::StorageError;
-use super::load::Newest;
+use super::load::StoreCommitProgress;
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use mark::MARK_BYTES;
 use prost::Message as _;
-use record::{COMMIT_TAG, HEAD_BYTES, RECORD_BYTES_MAX, checksum, record_at, seed};
+use record::{COMMIT_TAG, HEADER_BYTES, RECORD_BYTES_MAX, checksum, record_at, seed};
 use redb::StorageBackend;
 use std::io;
 
-/// Once a generation has grown to this, bytes, the store is synced and the next one begins. What a start may have to put back,
-/// and what the store holds in memory until its sync, grow with it.
-const GENERATION_BYTES_SOFT_MAX: u64 = 16 << 20;
+/// Soft limit on the total size in bytes of the records that the journal collects between two syncs of the store. When
+/// the journal reaches this limit, the store is synced and the journal restarts at offset 0.
+///
+/// The limit bounds the time that startup spends replaying the journal. It also bounds the memory that the store uses
+/// for unsynced changes.
+const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 16 << 20;
 
-/// Likewise for the number of its records: a simulated run is short and wants many generations.
-const GENERATION_RECORDS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
+/// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
+/// limit, the store is synced and the journal restarts at offset 0. The limit is small in the simulation build, so that
+/// even a short simulation reaches it many times.
+const RECORDS_BETWEEN_STORE_SYNCS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 << 20 };
 
-/// The file grows by this, bytes, filled with zeros: a sync of bytes that are on the disk already has nothing else to write.
+/// Number of bytes by which the journal file grows at a time. The new space is filled with zeros, so that later syncs
+/// need not update file system metadata.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Bytes that a start compares with checksums when it looks for records behind a damaged one. Values that clients wrote may look
-/// like many long records, and must not keep a member from starting; the counter of commits still notices what is missing.
+/// Maximum number of bytes that startup checksums while it searches the journal for valid records after a damaged
+/// record.
+///
+/// The journal contains values written by clients, and such a value could imitate the headers of many long records.
+/// Without this limit, checking all of them could keep the member from starting.
+///
+/// Stopping the search early is safe. A separate file counts the durable transactions, so the member still notices if
+/// records are missing.
 const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
-/// Longest file that a start reads into memory, bytes: no journal grows beyond it.
-const BYTES_MAX: u64 = GENERATION_BYTES_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
+/// Maximum size in bytes of a journal file. No valid journal is larger. Startup rejects a larger file, because it has
+/// to read the whole file into memory.
+const BYTES_MAX: u64 =
+    BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
 
 #[derive(Debug)]
 pub(super) struct Journal {
     file: Box<dyn StorageBackend>,
     store_id: u64,
-    /// Of checksums in this generation.
+    /// Seed for the checksums of the journal's records. After each sync of the store, the journal restarts at offset 0
+    /// with a new seed. Older records that remain in the file then fail their checksums.
     seed: u64,
-    /// Where the next record goes.
+    /// Offset in the journal file at which the existing records end. The next record is written there.
     end: u64,
-    /// How many this generation has.
+    /// Number of records written since the journal last restarted at offset 0, which it does after each sync of the
+    /// store.
     records: u64,
-    /// The newest transaction that it knows of: that of its last record, or the one that its generation is named after.
+    /// Transaction number of the journal's newest record. If the journal has no record yet, this is the number of the
+    /// transaction that last synced the store.
     newest: u64,
-    /// Where its newest mark stands, which is all that tells whose journal it is until the generation has a record.
+    /// Offset of the latest sync marker in the journal file. Such a marker is written before each sync of the store
+    /// (see `mark.rs`). Until the first record after the sync is written, the marker is the only evidence that the
+    /// journal belongs to the store.
     marked_at: Option<u64>,
-    /// Whether nothing but the creation of a store has left anything in it.
+    /// Whether the journal had never been used when it was opened. The file then held only what was written when the
+    /// store was created.
     is_blank: bool,
-    /// Bytes that the file has.
+    /// Length of the journal file in bytes.
     len: u64,
     buffer: Vec<u8>,
 }
 
 impl Journal {
-    /// The journal of a store that has come as far as `newest` says; and what it has that the store has lost, in order.
+    /// Opens the journal file. `position` holds the store's id and the number of the store's latest transaction.
+    ///
+    /// Returns the journal, together with the records whose data the store does not contain yet. The records are in the
+    /// order in which they were written.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when a record is damaged that others follow, [`StorageError::OtherJournal`] when it is of another
-    /// moment than the store, [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Corrupt`] if valid records follow a damaged one, [`StorageError::OtherJournal`] if the
+    /// journal does not match the store, and [`StorageError::Failed`] on a disk error.
     pub(super) fn open(
         file: Box<dyn StorageBackend>,
-        newest: Newest,
+        position: StoreCommitProgress,
     ) -> Result<(Journal, Vec<pb::JournalRecord>), StorageError> {
         let len = file.len().map_err(redb::Error::Io)?;
         if len > BYTES_MAX {
-            let what = format!("the journal has {len} bytes, which is more than any can have");
+            let what = format!(
+                "the journal file is {len} bytes long, which exceeds the maximum size of a valid journal"
+            );
             return Err(StorageError::corrupt(what));
         }
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX)];
         file.read(0, &mut bytes).map_err(redb::Error::Io)?;
         let mut journal = Journal {
             file,
-            store_id: newest.store_id,
+            store_id: position.store_id,
             seed: 0,
             end: 0,
             records: 0,
@@ -92,10 +121,10 @@ impl Journal {
             buffer: Vec::new(),
         };
         let marks = mark::find(&bytes);
-        let has_record = bytes.iter().take(HEAD_BYTES).any(|byte| *byte != 0);
+        let has_record = bytes.iter().take(HEADER_BYTES).any(|byte| *byte != 0);
         journal.is_blank = !has_record && marks.iter().all(|mark| mark.generation <= 1);
-        journal.begin(newest.generation);
-        let own = (newest.store_id, newest.generation);
+        journal.restart_after_store_sync(position.generation);
+        let own = (position.store_id, position.generation);
         let own = marks
             .iter()
             .find(|mark| (mark.store_id, mark.generation) == own);
@@ -107,42 +136,47 @@ impl Journal {
             journal.newest = record.commit;
             records.push(record);
         }
-        if journal.goes_on(&bytes) {
+        if journal.has_records_after_end(&bytes) {
             return Err(StorageError::corrupt(format!(
-                "the journal is damaged at byte {}, and goes on behind that",
+                "the journal is damaged at byte {}, and valid records follow",
                 journal.end
             )));
         }
-        let is_known = journal.records > 0 || own.is_some();
-        let has_moved_on = journal.records == 0 && mark::has_moved_on(&marks, newest, &bytes);
-        if !newest.allows(is_known, journal.newest) || has_moved_on {
-            let how = mark::describe(&bytes, &marks, newest);
+        let has_generation = journal.records > 0 || own.is_some();
+        let is_newer = journal.records == 0 && mark::is_newer_than_store(&marks, position, &bytes);
+        if !position.accepts_journal(has_generation, journal.newest) || is_newer {
+            let how = mark::describe_mismatch(&bytes, &marks, position);
             return Err(StorageError::OtherJournal { how });
         }
         if planted(Bug::JournalReplayMissesLast) {
             records.pop();
         }
-        // A store that was closed in good order has what its transactions brought, synced or not.
-        records.retain(|record| record.commit > newest.commit);
+        // A cleanly closed store already contains its transactions, even the unsynced ones.
+        records.retain(|record| record.commit > position.commit);
         Ok((journal, records))
     }
 
-    /// Begins a generation: the disk has all of the store up to transaction `commit`.
-    pub(super) fn begin(&mut self, commit: u64) {
+    /// Restarts the journal at offset 0, and invalidates all records that it holds. Call this after transaction number
+    /// `commit` has synced the store, because the store then contains the data of those records.
+    pub(super) fn restart_after_store_sync(&mut self, commit: u64) {
         self.seed = seed(self.store_id, commit);
         (self.end, self.records, self.newest) = (0, 0, commit);
     }
 
-    /// Says durably that the generation of transaction `commit` is to begin. To be called before the store is synced.
+    /// Writes a sync marker to the journal file, and syncs that file. Call this just before transaction number `commit`
+    /// syncs the store.
+    ///
+    /// The marker holds the store's id and `commit`. At startup, the member uses the marker to check that the journal
+    /// belongs to the store.
     ///
     /// # Errors
-    /// The mark may be there or not.
-    pub(super) fn mark(&mut self, commit: u64) -> io::Result<()> {
-        self.mark_behind(self.end, commit)
+    /// Returns an I/O error if the write or the sync fails. The marker may or may not be on disk then.
+    pub(super) fn write_sync_marker(&mut self, commit: u64) -> io::Result<()> {
+        self.write_mark_after(self.end, commit)
     }
 
-    fn mark_behind(&mut self, end: u64, generation: u64) -> io::Result<()> {
-        let at = mark::place(end, self.marked_at);
+    fn write_mark_after(&mut self, end: u64, generation: u64) -> io::Result<()> {
+        let at = mark::next_offset(end, self.marked_at);
         self.grow_to(at + MARK_BYTES as u64)?;
         self.file
             .write(at, &mark::encode(self.store_id, generation))?;
@@ -151,36 +185,41 @@ impl Journal {
         Ok(())
     }
 
-    /// Number of the newest transaction that it has, or after which its generation is named.
+    /// Returns the transaction number of the journal's newest record. If the journal has no record yet, returns the
+    /// number of the transaction that last synced the store.
     pub(super) fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Whether the store should be synced, so that the next generation can begin.
+    /// Returns whether the journal has reached its maximum size or its maximum number of records. The caller should
+    /// then sync the store, after which the journal restarts empty.
     pub(super) fn is_full(&self) -> bool {
-        self.end >= GENERATION_BYTES_SOFT_MAX || self.records >= GENERATION_RECORDS_MAX
+        self.end >= BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX
+            || self.records >= RECORDS_BETWEEN_STORE_SYNCS_MAX
     }
 
-    /// Appends `record` and syncs it.
+    /// Appends `record` to the journal file, and syncs the file to disk.
     ///
     /// # Errors
-    /// The record may be there or not.
+    /// Returns an I/O error if the write or the sync fails. The record may or may not be on disk then.
     pub(super) fn append(&mut self, record: &pb::JournalRecord) -> io::Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
-        buffer.resize(HEAD_BYTES, 0);
+        buffer.resize(HEADER_BYTES, 0);
         record
             .encode(&mut buffer)
-            .expect("a vector takes what there is memory for");
-        let body = buffer.len() - HEAD_BYTES;
-        let checksum = checksum(self.seed, self.end, &buffer[HEAD_BYTES..]);
-        let length = u32::try_from(body).map_err(|_| io::Error::other("the record is too long"))?;
+            .expect("encoding into a Vec cannot fail");
+        let body = buffer.len() - HEADER_BYTES;
+        let checksum = checksum(self.seed, self.end, &buffer[HEADER_BYTES..]);
+        let length =
+            u32::try_from(body).map_err(|_| io::Error::other("the journal record is too long"))?;
         buffer[..4].copy_from_slice(&length.to_be_bytes());
-        buffer[4..HEAD_BYTES].copy_from_slice(&checksum.to_be_bytes());
+        buffer[4..HEADER_BYTES].copy_from_slice(&checksum.to_be_bytes());
         let end = self.end + buffer.len() as u64;
         if self.records == 0 && self.marked_at.is_some_and(|at| at < end) {
-            // Torn, it would take the mark with it.
-            self.mark_behind(end, self.newest)?;
+            // This record would overwrite the mark, and a torn write would lose both. Write the mark again beyond the
+            // record first.
+            self.write_mark_after(end, self.newest)?;
         }
         self.grow_to(end)?;
         self.file.write(self.end, &buffer)?;
@@ -204,16 +243,18 @@ impl Journal {
         Ok(())
     }
 
-    /// Whether a record stands somewhere behind the first that does not match. Each is written only when the one before is
-    /// durable, so a crash leaves none behind a torn one.
-    fn goes_on(&self, bytes: &[u8]) -> bool {
+    /// Returns whether the journal file has a valid record somewhere after the first invalid record.
+    ///
+    /// Such a record proves that the file is corrupt. Each record is written only after the previous one is durable, so
+    /// a crash can damage only the last record.
+    fn has_records_after_end(&self, bytes: &[u8]) -> bool {
         let end = usize::try_from(self.end).unwrap_or(usize::MAX);
-        // Looking for what a message begins with spares nearly all checksums.
-        let begins = |at: &usize| bytes[at + HEAD_BYTES] == COMMIT_TAG;
-        let places = end + 1..bytes.len().saturating_sub(HEAD_BYTES);
+        // Checking the first byte of the message avoids nearly all checksum computations.
+        let has_tag = |at: &usize| bytes[at + HEADER_BYTES] == COMMIT_TAG;
+        let offsets = end + 1..bytes.len().saturating_sub(HEADER_BYTES);
         let mut left = SEARCHED_BYTES_MAX;
-        for at in places.filter(begins) {
-            let rest = bytes.len() - at - HEAD_BYTES;
+        for at in offsets.filter(has_tag) {
+            let rest = bytes.len() - at - HEADER_BYTES;
             let length = bytes[at..].first_chunk().copied().map(u32::from_be_bytes);
             let length = length.and_then(|length| usize::try_from(length).ok());
             let Some(length) = length.filter(|length| *length <= rest) else {
@@ -230,7 +271,8 @@ impl Journal {
         false
     }
 
-    /// Whether nothing is in it but what the creation of a store may have left.
+    /// Returns whether the journal had never been used when it was opened. The file then held only what was written
+    /// when the store was created.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
     }

@@ -1,41 +1,48 @@
-//! A record of the journal: its length, a checksum that is good for its place and generation alone, and what it says.
+//! Encoding of a write-ahead log (journal) record: its length, a checksum and the protobuf message. The checksum is
+//! valid only at the record's file offset, and only until the journal starts over at the next sync of the store.
 
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
 use prost::Message as _;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Length and checksum of the record behind them.
-pub(super) const HEAD_BYTES: usize = 4 + 8;
+/// Size in bytes of a record header: length and checksum.
+pub(super) const HEADER_BYTES: usize = 4 + 8;
 
-/// First byte of a record's message: the field of its transaction's number, which is never 0.
+/// The byte with which the protobuf message of every journal record starts. It is the protobuf tag of the `commit`
+/// field, which holds the transaction number. Protobuf omits a field whose value is 0, but a transaction number is
+/// never 0, so the tag is always present.
 pub(super) const COMMIT_TAG: u8 = 0x08;
 
-/// Longest record that is believed, bytes: far above what one `Ready` holds.
+/// Maximum accepted size of a journal record, in bytes. A record holds the entries of one raft `Ready`, which are far
+/// smaller than this limit.
 pub(super) const RECORD_BYTES_MAX: usize = 1 << 30;
 
-/// Of the checksums in a generation.
+/// Returns the seed for the checksums of journal records. `generation` is the number of the transaction that last
+/// synced the store. Each sync therefore changes the seed, and records written before the sync no longer match their
+/// checksums.
 pub(super) fn seed(store_id: u64, generation: u64) -> u64 {
     xxh3_64_with_seed(&generation.to_be_bytes(), store_id)
 }
 
-/// The record that stands at `at` of the file's `bytes`, and where the next one would.
+/// Decodes the journal record that starts at offset `at` in `bytes`, the contents of the journal file. Returns the
+/// record and the offset of the next record. Returns `None` if there is no valid record at `at`.
 pub(super) fn record_at(seed: u64, bytes: &[u8], at: u64) -> Option<(pb::JournalRecord, u64)> {
     let rest = bytes.get(usize::try_from(at).ok()?..)?;
     let (length, rest) = rest.split_first_chunk()?;
     let (found, rest) = rest.split_first_chunk()?;
     let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
     let body = rest.get(..length.min(RECORD_BYTES_MAX))?;
-    let sound = checksum(seed, at, body) == u64::from_be_bytes(*found);
-    if !sound && !planted(Bug::JournalTornTailKept) {
+    let is_valid = checksum(seed, at, body) == u64::from_be_bytes(*found);
+    if !is_valid && !planted(Bug::JournalTornTailKept) {
         return None;
     }
     let record = pb::JournalRecord::decode(body).ok()?;
-    // Only a record that says nothing has no length.
-    (length > 0).then_some((record, at + (HEAD_BYTES + length) as u64))
+    // A real record is never empty.
+    (length > 0).then_some((record, at + (HEADER_BYTES + length) as u64))
 }
 
 pub(super) fn checksum(seed: u64, at: u64, body: &[u8]) -> u64 {
-    let place = xxh3_64_with_seed(&at.to_be_bytes(), seed);
-    xxh3_64_with_seed(body, place)
+    let offset_seed = xxh3_64_with_seed(&at.to_be_bytes(), seed);
+    xxh3_64_with_seed(body, offset_seed)
 }

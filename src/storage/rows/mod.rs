@@ -1,7 +1,7 @@
-//! What a row is: a record as bytes, its checksum, and its place among others.
+//! Rows of the store: record encoding, checksums and ordered insertion.
 
+pub(super) mod bulk_insert;
 pub(super) mod entry;
-pub(super) mod in_order;
 pub(super) mod record;
-pub(super) mod sealed;
+pub(super) mod row_checksum;
 pub(super) mod version;

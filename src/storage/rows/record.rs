@@ -1,9 +1,9 @@
-//! Rows to records and back. A row that cannot be read is corruption: only this program writes them.
+//! Conversion between records and rows. Only this program writes rows, so a row that cannot be decoded is corrupt.
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{
-    Alarm, KvRecord, LeaseRecord, MemberRecord, MemberRole, Meta, PasswordHash, Permission,
-    RoleName, TokenKey, TokenRecord, UserName, UserRecord, Version,
+    Alarm, KvRecord, LeaseRecord, MemberRecord, MemberRole, PasswordHash, Permission, RoleName,
+    StateMeta, TokenKey, TokenRecord, UserName, UserRecord, Version,
 };
 use crate::storage::StorageError;
 use crate::wire::{alarm_from_pb, alarm_to_pb, permission_from_pb, permission_to_pb};
@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const TOKEN_KEY_BYTES: usize = 40;
 
-pub(in crate::storage) fn encode_meta(meta: &Meta) -> Vec<u8> {
-    let Meta {
+pub(in crate::storage) fn encode_meta(meta: &StateMeta) -> Vec<u8> {
+    let StateMeta {
         applied_index,
         applied_term,
         kv_revision,
@@ -43,7 +43,7 @@ pub(in crate::storage) fn encode_meta(meta: &Meta) -> Vec<u8> {
     .encode_to_vec()
 }
 
-pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<Meta, StorageError> {
+pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<StateMeta, StorageError> {
     let pb::Meta {
         applied_index,
         applied_term,
@@ -55,8 +55,8 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<Meta, StorageError> 
         epoch_floor,
         digest,
         cluster_version,
-    } = pb::Meta::decode(row).map_err(|e| unreadable("the state row", &e))?;
-    Ok(Meta {
+    } = pb::Meta::decode(row).map_err(|e| decode_error("the state row", &e))?;
+    Ok(StateMeta {
         applied_index,
         applied_term,
         kv_revision,
@@ -82,7 +82,7 @@ pub(in crate::storage) fn encode_user(user: &UserRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_user(row: &[u8]) -> Result<UserRecord, StorageError> {
-    let user = pb::UserRecord::decode(row).map_err(|e| unreadable("a user", &e))?;
+    let user = pb::UserRecord::decode(row).map_err(|e| decode_error("a user", &e))?;
     Ok(UserRecord {
         password: PasswordHash(user.password_hash),
         no_password: user.no_password,
@@ -98,7 +98,7 @@ pub(in crate::storage) fn encode_role(permissions: &[Permission]) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_role(row: &[u8]) -> Result<Vec<Permission>, StorageError> {
-    let role = pb::RoleRecord::decode(row).map_err(|e| unreadable("a role", &e))?;
+    let role = pb::RoleRecord::decode(row).map_err(|e| decode_error("a role", &e))?;
     Ok(role
         .permissions
         .into_iter()
@@ -117,7 +117,7 @@ pub(in crate::storage) fn encode_token(token: &TokenRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, StorageError> {
-    let token = pb::TokenRecord::decode(row).map_err(|e| unreadable("a token", &e))?;
+    let token = pb::TokenRecord::decode(row).map_err(|e| decode_error("a token", &e))?;
     Ok(TokenRecord {
         user: UserName(token.user),
         epoch: token.epoch,
@@ -126,7 +126,8 @@ pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, Storag
     })
 }
 
-/// Login index first, so that rows stand in the order of logins.
+/// Encodes the key of a row in the `tokens` table. The key starts with the log index of the login that created the
+/// token, so the rows are sorted in the order of the logins.
 pub(in crate::storage) fn encode_token_key(key: &TokenKey) -> [u8; TOKEN_KEY_BYTES] {
     let mut row = [0; TOKEN_KEY_BYTES];
     row[..8].copy_from_slice(&key.index.to_be_bytes());
@@ -138,8 +139,12 @@ pub(in crate::storage) fn decode_token_key(row: &[u8]) -> Result<TokenKey, Stora
     let parts = row.split_first_chunk::<8>().and_then(|(index, hash)| {
         Some((u64::from_be_bytes(*index), <[u8; 32]>::try_from(hash).ok()?))
     });
-    let (index, prefix_hash) = parts
-        .ok_or_else(|| StorageError::corrupt(format!("a token key of {} bytes", row.len())))?;
+    let (index, prefix_hash) = parts.ok_or_else(|| {
+        StorageError::corrupt(format!(
+            "a key in table `tokens` has the invalid length {}",
+            row.len()
+        ))
+    })?;
     Ok(TokenKey { index, prefix_hash })
 }
 
@@ -158,7 +163,7 @@ pub(in crate::storage) fn encode_lease(lease: &LeaseRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_lease(row: &[u8]) -> Result<LeaseRecord, StorageError> {
-    let lease = pb::LeaseRecord::decode(row).map_err(|e| unreadable("a lease", &e))?;
+    let lease = pb::LeaseRecord::decode(row).map_err(|e| decode_error("a lease", &e))?;
     Ok(LeaseRecord {
         ttl: lease.ttl,
         remaining_ttl: lease.remaining_ttl,
@@ -187,12 +192,12 @@ pub(in crate::storage) fn encode_member(member: &MemberRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_member(row: &[u8]) -> Result<MemberRecord, StorageError> {
-    let member = pb::MemberRecord::decode(row).map_err(|e| unreadable("a member", &e))?;
+    let member = pb::MemberRecord::decode(row).map_err(|e| decode_error("a member", &e))?;
     let role = match pb::MemberRole::try_from(member.role) {
         Ok(pb::MemberRole::Voter) => MemberRole::Voter,
         Ok(pb::MemberRole::Learner) => MemberRole::Learner,
         Ok(pb::MemberRole::Removed) => MemberRole::Removed,
-        Err(unknown) => return Err(unreadable("a member", &unknown)),
+        Err(unknown) => return Err(decode_error("a member", &unknown)),
     };
     let alarms = member.alarms.into_iter().map(alarm_from_pb).collect();
     let alarms: Option<BTreeSet<Alarm>> = alarms;
@@ -201,11 +206,14 @@ pub(in crate::storage) fn decode_member(row: &[u8]) -> Result<MemberRecord, Stor
         peer_urls: member.peer_urls,
         client_urls: member.client_urls,
         role,
-        alarms: alarms.ok_or_else(|| StorageError::corrupt("a member has an unknown alarm"))?,
+        alarms: alarms.ok_or_else(|| {
+            StorageError::corrupt("a row of table `members` has an unknown alarm type")
+        })?,
     })
 }
 
-/// What raft is to know of the members. It is stored nowhere else, so that the two cannot differ.
+/// Derives raft's `ConfState` from the member records. The `ConfState` is not stored separately, so that it cannot
+/// diverge from them.
 pub(crate) fn conf_state(members: &BTreeMap<u64, MemberRecord>) -> ConfState {
     let (mut voters, mut learners) = (Vec::new(), Vec::new());
     for (id, member) in members {
@@ -231,7 +239,7 @@ pub(in crate::storage) fn encode_kv(record: &KvRecord) -> Vec<u8> {
 }
 
 pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, StorageError> {
-    let record = pb::KvRecord::decode(row).map_err(|e| unreadable("a version of a key", &e))?;
+    let record = pb::KvRecord::decode(row).map_err(|e| decode_error("a key version", &e))?;
     Ok(KvRecord {
         key: record.key,
         value: record.value,
@@ -245,33 +253,34 @@ pub(in crate::storage) fn decode_kv(row: impl bytes::Buf) -> Result<KvRecord, St
 pub(in crate::storage) fn encode_entry(entry: &Entry) -> Vec<u8> {
     entry
         .write_to_bytes()
-        .expect("an entry is smaller than protobuf's 2 GiB, and a Vec takes it all")
+        .expect("an entry is below protobuf's 2 GiB limit, and writing to a Vec cannot fail")
 }
 
 pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, StorageError> {
     let what = || format!("log entry {index}");
     let entry = Entry::parse_from_carllerche_bytes(&Bytes::copy_from_slice(row))
-        .map_err(|e| unreadable(&what(), &e))?;
+        .map_err(|e| decode_error(&what(), &e))?;
     if entry.index == index {
         Ok(entry)
     } else {
         Err(StorageError::corrupt(format!(
-            "{} calls itself {}",
+            "the row that should hold {} holds the entry with index {} instead",
             what(),
             entry.index
         )))
     }
 }
 
-/// An entry that says its index itself.
+/// Decodes a raft log entry that was read from the write-ahead log (journal). Unlike `decode_entry`, it does not check
+/// the entry's index, because the journal does not store entries under their index.
 pub(in crate::storage) fn decode_journaled_entry(bytes: &Bytes) -> Result<Entry, StorageError> {
-    Entry::parse_from_carllerche_bytes(bytes).map_err(|e| unreadable("a journaled entry", &e))
+    Entry::parse_from_carllerche_bytes(bytes).map_err(|e| decode_error("a journaled entry", &e))
 }
 
 pub(in crate::storage) fn decode_hard_state(bytes: &[u8]) -> Result<HardState, StorageError> {
-    HardState::parse_from_bytes(bytes).map_err(|e| unreadable("a journaled hard state", &e))
+    HardState::parse_from_bytes(bytes).map_err(|e| decode_error("a journaled hard state", &e))
 }
 
-pub(in crate::storage) fn unreadable(what: &str, cause: &dyn std::error::Error) -> StorageError {
+pub(in crate::storage) fn decode_error(what: &str, cause: &dyn std::error::Error) -> StorageError {
     StorageError::corrupt(format!("{what} cannot be decoded: {cause}"))
 }

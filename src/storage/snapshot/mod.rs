@@ -1,6 +1,8 @@
-//! The replicated state as rows, for another member: everything in the store but the log and what is this member's own.
-//! The state machine lies in the store, so a snapshot is no file: it is one read transaction, and what is committed later
-//! does not show in it.
+//! Snapshots of the replicated state, which are sent to another member as table rows. A snapshot holds everything in
+//! the store except the raft log and member-specific data.
+//!
+//! The state machine lives in the store, so a snapshot is not a file but a read transaction. Later commits are not
+//! visible in it.
 
 pub(super) mod backup;
 pub(crate) mod part;
@@ -10,23 +12,24 @@ mod staging;
 pub(super) use staging::copy_staged;
 
 use super::blobs::{BlobReader, split};
-use super::guarded::Health;
 use super::load::{self, MetaTable};
-use super::sealed::{RowKey, SealedTable, seal, unseal};
+use super::panic_guard::StoreHealth;
+use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum};
 use super::tables::{KV, LEASES, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2};
-use super::version::whole_row;
-use super::{Opened, Storage, StorageError, record};
-use crate::state::Image;
+use super::version::inline_row;
+use super::{Storage, StorageError, StoreFile, record};
+use crate::state::StateImage;
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use redb::{ReadTransaction, ReadableDatabase as _, TableError};
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// Whose row it is. The order is that of a snapshot's rows, the numbers are those of `gatehousepb.SnapshotTable`.
+/// The table to which a snapshot row belongs. A snapshot sends the tables in the order of these variants. The
+/// discriminants equal the values of the protobuf enum `gatehousepb.SnapshotTable`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RowTable {
-    /// The state row of `meta`.
+pub(crate) enum SnapshotRowTable {
+    /// The row of the `meta` table that holds the state machine's metadata.
     State = 1,
     Users = 2,
     Roles = 3,
@@ -37,66 +40,67 @@ pub(crate) enum RowTable {
     V2 = 8,
 }
 
-impl RowTable {
-    /// Every table, in the order of a snapshot's rows.
-    pub(crate) const ALL: [RowTable; 8] = [
-        RowTable::State,
-        RowTable::Users,
-        RowTable::Roles,
-        RowTable::Tokens,
-        RowTable::Kv,
-        RowTable::Leases,
-        RowTable::Members,
-        RowTable::V2,
+impl SnapshotRowTable {
+    /// All tables, in the order in which a snapshot sends them.
+    pub(crate) const ALL: [SnapshotRowTable; 8] = [
+        SnapshotRowTable::State,
+        SnapshotRowTable::Users,
+        SnapshotRowTable::Roles,
+        SnapshotRowTable::Tokens,
+        SnapshotRowTable::Kv,
+        SnapshotRowTable::Leases,
+        SnapshotRowTable::Members,
+        SnapshotRowTable::V2,
     ];
 }
 
-/// One row with all that it says, checksum included.
+/// One encoded table row of a snapshot, including the row's checksum. The row always contains its whole value, even if
+/// the store keeps that value in the blob file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Row {
-    /// Whose.
-    pub(crate) table: RowTable,
-    /// Its key: text, bytes, or two numbers big-endian.
+pub(crate) struct EncodedSnapshotRow {
+    /// The table that the row belongs to.
+    pub(crate) table: SnapshotRowTable,
+    /// The row's key, encoded as bytes. Depending on the table, it holds text, raw bytes or big-endian numbers.
     pub(crate) key: Bytes,
-    /// Its value.
+    /// The row's value, which is an encoded record followed by a checksum.
     pub(crate) value: Bytes,
 }
 
-/// A place between two rows.
+/// A position between two rows of a snapshot, from which reading resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
-    table: RowTable,
-    /// Behind this key; `None`: before the table's first row.
-    behind: Option<Bytes>,
+pub(crate) struct SnapshotCursor {
+    table: SnapshotRowTable,
+    /// The key of the last row read, or `None` for the start of the table.
+    after: Option<Bytes>,
 }
 
-impl Place {
-    /// Before the first row of all.
-    pub(crate) const START: Place = Place {
-        table: RowTable::State,
-        behind: None,
+impl SnapshotCursor {
+    /// The position before the first row of a snapshot.
+    pub(crate) const START: SnapshotCursor = SnapshotCursor {
+        table: SnapshotRowTable::State,
+        after: None,
     };
 
-    /// Before the first version of a key.
-    const VERSIONS: Place = Place {
-        table: RowTable::Kv,
-        behind: None,
+    /// The cursor position just before the first row of the `kv` table, which holds the key versions.
+    const KV_START: SnapshotCursor = SnapshotCursor {
+        table: SnapshotRowTable::Kv,
+        after: None,
     };
 
-    /// Whether versions of keys may follow.
-    fn is_among_versions(&self) -> bool {
-        self.table == RowTable::Kv
+    /// Returns whether this cursor is in the `kv` table, so that more key versions may follow it.
+    fn is_in_kv_table(&self) -> bool {
+        self.table == SnapshotRowTable::Kv
     }
 }
 
-/// A key that travels.
-pub(super) trait Portable: RowKey {
+/// A table key that can be encoded as bytes for a snapshot.
+pub(super) trait SnapshotRowKey: PrintableTableKey {
     fn pack(key: &Self::SelfType<'_>) -> Bytes;
-    /// `None` for what was never packed.
+    /// Decodes a table key that `pack` has encoded. Returns `None` if `bytes` is not a valid encoding.
     fn unpack(bytes: &[u8]) -> Option<Self::SelfType<'_>>;
 }
 
-impl Portable for &'static str {
+impl SnapshotRowKey for &'static str {
     fn pack(key: &&str) -> Bytes {
         Bytes::copy_from_slice(key.as_bytes())
     }
@@ -106,7 +110,7 @@ impl Portable for &'static str {
     }
 }
 
-impl Portable for &'static [u8] {
+impl SnapshotRowKey for &'static [u8] {
     fn pack(key: &&[u8]) -> Bytes {
         Bytes::copy_from_slice(key)
     }
@@ -116,7 +120,7 @@ impl Portable for &'static [u8] {
     }
 }
 
-impl Portable for i64 {
+impl SnapshotRowKey for i64 {
     fn pack(key: &i64) -> Bytes {
         Bytes::copy_from_slice(&key.to_be_bytes())
     }
@@ -126,7 +130,7 @@ impl Portable for i64 {
     }
 }
 
-impl Portable for u64 {
+impl SnapshotRowKey for u64 {
     fn pack(key: &u64) -> Bytes {
         Bytes::copy_from_slice(&key.to_be_bytes())
     }
@@ -136,7 +140,7 @@ impl Portable for u64 {
     }
 }
 
-impl Portable for (i64, i64) {
+impl SnapshotRowKey for (i64, i64) {
     fn pack((main, sub): &(i64, i64)) -> Bytes {
         let bytes = [main.to_be_bytes(), sub.to_be_bytes()].concat();
         bytes.into()
@@ -151,39 +155,40 @@ impl Portable for (i64, i64) {
     }
 }
 
-/// The replicated state as of one commit.
-pub(crate) struct Snapshot {
+/// A read-only snapshot of the replicated state as of one store transaction.
+pub(crate) struct StoreSnapshot {
     store: ReadTransaction,
     blobs: BlobReader,
-    /// Closing it would end the transaction; dropped after that.
-    _opened: Arc<Opened>,
-    health: Health,
-    /// Last applied index.
+    /// Keeps the redb database open, because closing the database would end the read transaction in the field `store`.
+    /// Rust drops fields in the order of their declaration, so this field must come after `store`.
+    _store_file: Arc<StoreFile>,
+    health: StoreHealth,
+    /// Index of the last log entry that had been applied when the snapshot was taken.
     pub(crate) index: u64,
-    /// Its term.
+    /// Term of the last applied entry.
     pub(crate) term: u64,
-    /// Who the members are.
+    /// The cluster's voters and learners at the time of the snapshot.
     pub(crate) conf_state: ConfState,
 }
 
 impl Storage {
-    /// The replicated state as of now. While it is held, the store cannot reuse the space of what has changed
-    /// since.
+    /// Takes a snapshot of the current replicated state. While the snapshot exists, the store cannot reuse the space of
+    /// rows that are changed or removed.
     ///
     /// # Errors
-    /// [`StorageError`].
-    pub(crate) fn snapshot(&self) -> Result<Snapshot, StorageError> {
-        self.store_ahead()?;
+    /// Returns a [`StorageError`] if the write buffer cannot be flushed or the store cannot be read.
+    pub(crate) fn snapshot(&self) -> Result<StoreSnapshot, StorageError> {
+        self.flush_write_buffer()?;
         self.health.guard(|| {
-            let (opened, blobs) = (self.opened(), self.shared.blobs.reader());
-            let store = opened.database.begin_read()?;
+            let (store_file, blobs) = (self.store_file(), self.shared.blobs.reader());
+            let store = store_file.database.begin_read()?;
             let meta = MetaTable::open(&store)?;
             let state = record::decode_meta(&meta.row(STATE_KEY)?)?;
             let conf_state = record::conf_state(&load::members(&store)?);
-            Ok(Snapshot {
+            Ok(StoreSnapshot {
                 store,
                 blobs,
-                _opened: opened,
+                _store_file: store_file,
                 health: self.health.clone(),
                 index: state.applied_index,
                 term: state.applied_term,
@@ -193,68 +198,71 @@ impl Storage {
     }
 }
 
-impl Snapshot {
-    /// All of the state but the versions of keys.
-    fn without_versions(&self) -> Result<Image, StorageError> {
+impl StoreSnapshot {
+    /// Reads the snapshot's replicated state, except for the key versions in the `kv` table.
+    fn without_versions(&self) -> Result<StateImage, StorageError> {
         self.health.guard(|| {
             let state = MetaTable::open(&self.store)?.row(STATE_KEY)?;
             load::load_without_versions(&self.store, record::decode_meta(&state)?)
         })
     }
 
-    /// The rows from `place` on, at least one if there is any: the first with which they reach `bytes_soft_max` is the
-    /// last. Gives the place behind them, `None` at the end of all.
+    /// Reads the next batch of rows, starting after `cursor`. The batch ends once the total size of its rows reaches
+    /// `bytes_soft_max`. It holds at least one row, unless no rows are left.
+    ///
+    /// Returns the rows and the cursor for the next call. The cursor is `None` at the end of the snapshot.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] for a row that does not match its checksum: it must not travel.
+    /// Returns [`StorageError::Corrupt`] if a row fails its checksum, so that a corrupt row is never sent.
     pub(crate) fn rows(
         &self,
-        place: &Place,
+        cursor: &SnapshotCursor,
         bytes_soft_max: usize,
-    ) -> Result<(Vec<Row>, Option<Place>), StorageError> {
+    ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
         let blobs = Some(&self.blobs);
         self.health
-            .guard(|| self.read_rows(place, bytes_soft_max, blobs))
+            .guard(|| self.read_rows(cursor, bytes_soft_max, blobs))
     }
 
-    /// Rows of the same lengths, without reading large values.
+    /// Reads rows in the same way as [`StoreSnapshot::rows`], but does not read the blob file. Each value that is
+    /// stored there is replaced by zeros of the same length. Use this when only the sizes of the rows are needed.
     ///
     /// # Errors
-    /// Those of [`Snapshot::rows`].
-    fn lengths(
+    /// Fails in the same cases as [`StoreSnapshot::rows`].
+    fn rows_with_zeroed_blobs(
         &self,
-        place: &Place,
+        cursor: &SnapshotCursor,
         bytes_soft_max: usize,
-    ) -> Result<(Vec<Row>, Option<Place>), StorageError> {
+    ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
         self.health
-            .guard(|| self.read_rows(place, bytes_soft_max, None))
+            .guard(|| self.read_rows(cursor, bytes_soft_max, None))
     }
 
     fn read_rows(
         &self,
-        place: &Place,
+        cursor: &SnapshotCursor,
         bytes_soft_max: usize,
         blobs: Option<&BlobReader>,
-    ) -> Result<(Vec<Row>, Option<Place>), StorageError> {
-        let mut batch = Batch {
+    ) -> Result<(Vec<EncodedSnapshotRow>, Option<SnapshotCursor>), StorageError> {
+        let mut batch = SnapshotRowBatch {
             rows: Vec::new(),
             bytes: 0,
             bytes_soft_max,
         };
-        for table in RowTable::ALL {
-            if table < place.table {
+        for table in SnapshotRowTable::ALL {
+            if table < cursor.table {
                 continue;
             }
-            let behind = place.behind.as_deref().filter(|_| table == place.table);
+            let after = cursor.after.as_deref().filter(|_| table == cursor.table);
             match table {
-                RowTable::State => self.state_row(behind, &mut batch)?,
-                RowTable::Users => self.scan(USERS, table, behind, blobs, &mut batch)?,
-                RowTable::Roles => self.scan(ROLES, table, behind, blobs, &mut batch)?,
-                RowTable::Tokens => self.scan(TOKENS, table, behind, blobs, &mut batch)?,
-                RowTable::Kv => self.scan(KV, table, behind, blobs, &mut batch)?,
-                RowTable::Leases => self.scan(LEASES, table, behind, blobs, &mut batch)?,
-                RowTable::Members => self.scan(MEMBERS, table, behind, blobs, &mut batch)?,
-                RowTable::V2 => self.scan(V2, table, behind, blobs, &mut batch)?,
+                SnapshotRowTable::State => self.state_row(after, &mut batch)?,
+                SnapshotRowTable::Users => self.scan(USERS, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Roles => self.scan(ROLES, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Tokens => self.scan(TOKENS, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Kv => self.scan(KV, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Leases => self.scan(LEASES, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::Members => self.scan(MEMBERS, table, after, blobs, &mut batch)?,
+                SnapshotRowTable::V2 => self.scan(V2, table, after, blobs, &mut batch)?,
             }
             if batch.is_full() {
                 break;
@@ -264,39 +272,50 @@ impl Snapshot {
             .rows
             .last()
             .filter(|_| batch.is_full())
-            .map(|last| Place {
+            .map(|last| SnapshotCursor {
                 table: last.table,
-                behind: Some(last.key.clone()),
+                after: Some(last.key.clone()),
             });
         Ok((batch.rows, next))
     }
 
-    /// What of `meta` is the cluster's and not this member's.
-    fn state_row(&self, behind: Option<&[u8]>, batch: &mut Batch) -> Result<(), StorageError> {
-        if behind.is_none()
+    /// Adds the row that holds the state machine's metadata to `batch`. No other row of the `meta` table belongs in a
+    /// snapshot, because the other rows are specific to this member.
+    fn state_row(
+        &self,
+        after: Option<&[u8]>,
+        batch: &mut SnapshotRowBatch,
+    ) -> Result<(), StorageError> {
+        if after.is_none()
             && let Some(row) = self.store.open_table(META)?.get(STATE_KEY)?
         {
-            unseal(META, &STATE_KEY, row.value())?;
+            verify_checksum(META, &STATE_KEY, row.value())?;
             let key = Bytes::from_static(STATE_KEY.as_bytes());
-            batch.push(RowTable::State, key, Bytes::copy_from_slice(row.value()));
+            batch.push(
+                SnapshotRowTable::State,
+                key,
+                Bytes::copy_from_slice(row.value()),
+            );
         }
         Ok(())
     }
 
-    fn scan<K: Portable>(
+    fn scan<K: SnapshotRowKey>(
         &self,
-        definition: SealedTable<K>,
-        table: RowTable,
-        behind: Option<&[u8]>,
+        definition: ChecksummedTable<K>,
+        table: SnapshotRowTable,
+        after: Option<&[u8]>,
         blobs: Option<&BlobReader>,
-        batch: &mut Batch,
+        batch: &mut SnapshotRowBatch,
     ) -> Result<(), StorageError> {
-        let behind = behind.map(|key| K::unpack(key).expect("packed here"));
-        let start = behind.map_or(Bound::Unbounded, Bound::Excluded);
+        let after = after.map(|key| {
+            K::unpack(key).expect("the cursor's key can be decoded, because `pack` encoded it")
+        });
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = match self.store.open_table(definition) {
-            // Only that of the v2 API may be missing; a start has seen the others.
+            // Only the v2 table can be missing. Startup has checked the others.
             Err(TableError::TableDoesNotExist(_)) => return Ok(()),
-            opened => opened?,
+            store_file => store_file?,
         };
         for row in rows.range::<K::SelfType<'_>>((start, Bound::Unbounded))? {
             if batch.is_full() {
@@ -304,11 +323,11 @@ impl Snapshot {
             }
             let (key, value) = row?;
             let (key, value) = (key.value(), value.value());
-            let row = match split(unseal(definition, &key, value)?)? {
+            let row = match split(verify_checksum(definition, &key, value)?)? {
                 (None, _) => Bytes::copy_from_slice(value),
                 (Some(blob), rest) => {
-                    let row = whole_row(rest, blob, blobs)?;
-                    seal(definition, &key, row).into()
+                    let row = inline_row(rest, blob, blobs)?;
+                    append_checksum(definition, &key, row).into()
                 }
             };
             batch.push(table, K::pack(&key), row);
@@ -317,19 +336,19 @@ impl Snapshot {
     }
 }
 
-struct Batch {
-    rows: Vec<Row>,
+struct SnapshotRowBatch {
+    rows: Vec<EncodedSnapshotRow>,
     bytes: usize,
     bytes_soft_max: usize,
 }
 
-impl Batch {
+impl SnapshotRowBatch {
     fn is_full(&self) -> bool {
         !self.rows.is_empty() && self.bytes >= self.bytes_soft_max
     }
 
-    fn push(&mut self, table: RowTable, key: Bytes, value: Bytes) {
+    fn push(&mut self, table: SnapshotRowTable, key: Bytes, value: Bytes) {
         self.bytes += key.len() + value.len();
-        self.rows.push(Row { table, key, value });
+        self.rows.push(EncodedSnapshotRow { table, key, value });
     }
 }

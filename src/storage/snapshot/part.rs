@@ -1,19 +1,22 @@
-//! A part of a snapshot as it travels: rows as protobuf, and the checksum that chains it to the parts before.
+//! Wire format of one part of a snapshot transfer: its rows as protobuf, and a running checksum over this part and all
+//! earlier ones.
 
-pub(crate) use super::{Row, RowTable};
+pub(crate) use super::{EncodedSnapshotRow, SnapshotRowTable};
 use crate::pb::gatehousepb as pb;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Checksum before the first part.
+/// Initial value of the running checksum that covers all rows of a snapshot. A snapshot is sent in several parts, and
+/// the checksum is carried over from each part to the next.
 pub(crate) const CHECKSUM_START: u64 = 0;
 
-/// The checksum after `rows`, given the one before them: it says what all rows so far are, and in which order.
-pub(crate) fn checksum(before: u64, rows: &[Row]) -> u64 {
+/// Adds `rows` to a running checksum, and returns the new checksum. `before` is the checksum of all earlier rows. The
+/// result depends on the contents and the order of all rows so far.
+pub(crate) fn checksum(before: u64, rows: &[EncodedSnapshotRow]) -> u64 {
     let mut hash = Xxh3::with_seed(before);
     for row in rows {
         hash.update(&[row.table as u8]);
         for bytes in [&row.key, &row.value] {
-            // With its length, or a byte could move from the key to the value.
+            // Hash the length too, so that moving a byte from the key to the value changes the checksum.
             hash.update(&(bytes.len() as u64).to_le_bytes());
             hash.update(bytes);
         }
@@ -21,8 +24,8 @@ pub(crate) fn checksum(before: u64, rows: &[Row]) -> u64 {
     hash.digest()
 }
 
-pub(crate) fn rows_to_pb(rows: Vec<Row>) -> Vec<pb::SnapshotRow> {
-    let row = |row: Row| pb::SnapshotRow {
+pub(crate) fn rows_to_pb(rows: Vec<EncodedSnapshotRow>) -> Vec<pb::SnapshotRow> {
+    let row = |row: EncodedSnapshotRow| pb::SnapshotRow {
         table: row.table as i32,
         key: row.key,
         value: row.value,
@@ -30,12 +33,13 @@ pub(crate) fn rows_to_pb(rows: Vec<Row>) -> Vec<pb::SnapshotRow> {
     rows.into_iter().map(row).collect()
 }
 
-/// The rows, unless one of them belongs to no table that this version knows.
-pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<Row>> {
+/// Converts the rows of a snapshot from protobuf. Returns `None` if a row belongs to a table that this Gatehouse
+/// version does not know.
+pub(crate) fn rows_from_pb(rows: Vec<pb::SnapshotRow>) -> Option<Vec<EncodedSnapshotRow>> {
     let row = |row: pb::SnapshotRow| {
-        let known = RowTable::ALL.into_iter();
+        let known = SnapshotRowTable::ALL.into_iter();
         let table = known.clone().find(|table| *table as i32 == row.table)?;
-        Some(Row {
+        Some(EncodedSnapshotRow {
             table,
             key: row.key,
             value: row.value,
@@ -49,8 +53,8 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    fn row(table: RowTable, key: &'static str, value: &'static str) -> Row {
-        Row {
+    fn row(table: SnapshotRowTable, key: &'static str, value: &'static str) -> EncodedSnapshotRow {
+        EncodedSnapshotRow {
             table,
             key: Bytes::from_static(key.as_bytes()),
             value: Bytes::from_static(value.as_bytes()),
@@ -58,8 +62,8 @@ mod tests {
     }
 
     #[test]
-    fn rows_survive_the_way() {
-        let rows: Vec<_> = RowTable::ALL
+    fn snapshot_rows_round_trip_through_protobuf() {
+        let rows: Vec<_> = SnapshotRowTable::ALL
             .into_iter()
             .map(|table| row(table, "k", "v"))
             .collect();
@@ -67,23 +71,23 @@ mod tests {
     }
 
     #[test]
-    fn a_row_of_an_unknown_table_is_refused() {
+    fn snapshot_row_of_unknown_table_is_rejected() {
         for table in [-1, 0, 9] {
-            let stranger = pb::SnapshotRow {
+            let unknown = pb::SnapshotRow {
                 table,
                 ..pb::SnapshotRow::default()
             };
-            assert_eq!(rows_from_pb(vec![stranger]), None);
+            assert_eq!(rows_from_pb(vec![unknown]), None);
         }
     }
 
     #[test]
-    fn the_checksum_tells_rows_their_order_and_what_came_before_apart() {
+    fn snapshot_checksum_depends_on_rows_their_order_and_earlier_parts() {
         let (a, b) = (
-            row(RowTable::Users, "a", "1"),
-            row(RowTable::Users, "b", "2"),
+            row(SnapshotRowTable::Users, "a", "1"),
+            row(SnapshotRowTable::Users, "b", "2"),
         );
-        let of = |before, rows: &[Row]| checksum(before, rows);
+        let of = |before, rows: &[EncodedSnapshotRow]| checksum(before, rows);
         let one = of(CHECKSUM_START, &[a.clone(), b.clone()]);
         assert_eq!(one, of(CHECKSUM_START, &[a.clone(), b.clone()]));
         for other in [
@@ -93,15 +97,15 @@ mod tests {
             of(
                 CHECKSUM_START,
                 &[
-                    row(RowTable::Users, "a1", ""),
-                    row(RowTable::Users, "b", "2"),
+                    row(SnapshotRowTable::Users, "a1", ""),
+                    row(SnapshotRowTable::Users, "b", "2"),
                 ],
             ),
             of(
                 CHECKSUM_START,
                 &[
-                    row(RowTable::Roles, "a", "1"),
-                    row(RowTable::Users, "b", "2"),
+                    row(SnapshotRowTable::Roles, "a", "1"),
+                    row(SnapshotRowTable::Users, "b", "2"),
                 ],
             ),
         ] {

@@ -1,41 +1,44 @@
-//! A backup put into a new store, for a new cluster.
+//! Restores a backup into a new store, for a new cluster.
 
 use super::backup::{BackupError, BackupFile};
-use super::{Portable as _, Row, RowTable};
+use super::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::platform::read_ahead;
-use crate::state::{MemberRecord, Meta};
+use crate::state::{MemberRecord, StateMeta};
 use crate::storage::record::{conf_state, decode_meta, encode_member, encode_meta};
-use crate::storage::sealed::{seal, unseal};
+use crate::storage::row_checksum::{append_checksum, verify_checksum};
 use crate::storage::tables::{MEMBERS, META, STATE_KEY};
-use crate::storage::{Durability, Storage, StorageError, Tables};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables};
 use raft::eraftpb::{HardState, SnapshotMetadata};
 use std::io::{Read, Seek};
 
-/// Why a backup could not become a store.
+/// An error from restoring a backup into a store.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] BackupError),
-    /// The store cannot take it.
+    /// Writing to the store failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
 
 impl Storage {
-    /// Puts the state of `backup` in the place of this store's, as the beginning of a cluster of `members`. It is durable once
-    /// the disk's barrier has been awaited; until then nobody may start with the store.
+    /// Replaces the state of this store with the contents of `backup`. The store then holds the initial state of a new
+    /// cluster that consists of `members`.
+    ///
+    /// The caller must await `Disk::barrier` before it starts a member from the store. On the simulated disk, the
+    /// restored state becomes durable only during that call.
     ///
     /// # Errors
-    /// [`RestoreError`].
+    /// Returns a [`RestoreError`] if the backup cannot be read or the store cannot be written.
     pub(crate) fn restore(
         &self,
         mut backup: BackupFile<impl Read + Seek + Send>,
         members: &[(u64, MemberRecord)],
     ) -> Result<(), RestoreError> {
-        self.change(|tables| {
+        self.write_deferred(|tables| {
             tables.begin_staging()?;
-            let rows: Vec<Row> = members.iter().map(member_row).collect();
+            let rows: Vec<EncodedSnapshotRow> = members.iter().map(member_row).collect();
             tables.stage(&rows)
         })?;
         let mut restored = None;
@@ -43,36 +46,49 @@ impl Storage {
             || backup.rows().transpose(),
             |rows| {
                 let mut rows = rows?;
-                for row in rows.iter_mut().filter(|row| row.table == RowTable::State) {
-                    let meta = decode_meta(unseal(META, &STATE_KEY, &row.value)?)?.restored();
-                    row.value = seal(META, &STATE_KEY, encode_meta(&meta)).into();
+                for row in rows
+                    .iter_mut()
+                    .filter(|row| row.table == SnapshotRowTable::State)
+                {
+                    let meta =
+                        decode_meta(verify_checksum(META, &STATE_KEY, &row.value)?)?.restored();
+                    row.value = append_checksum(META, &STATE_KEY, encode_meta(&meta)).into();
                     restored = Some(meta);
                 }
-                self.change(|tables| tables.stage(&rows))?;
+                self.write_deferred(|tables| tables.stage(&rows))?;
                 Ok::<_, RestoreError>(())
             },
         )?;
-        let meta = restored.ok_or(BackupError::Damaged("it has no state"))?;
-        self.begin_with(meta, members)?;
+        let meta = restored.ok_or(BackupError::Damaged(
+            "the row with the state machine's metadata is missing",
+        ))?;
+        self.install_restored(meta, members)?;
         Ok(())
     }
 
-    /// One transaction of its own, for what means nothing until it is installed: it need not be durable, since a start removes
-    /// whatever is staged.
+    /// Runs `change` in its own transaction, and commits that transaction without a disk sync.
+    ///
+    /// Use this to write the rows of a snapshot that has not been installed yet. Such rows need not be durable, because
+    /// the member deletes them anyway when it restarts.
     ///
     /// # Errors
-    /// Those of `change`, and [`StorageError::Failed`] when the disk fails.
-    pub(crate) fn change(
+    /// Returns the error of `change`, or [`StorageError::Failed`] on a disk error.
+    pub(crate) fn write_deferred(
         &self,
-        change: impl FnOnce(&mut Tables<'_>) -> Result<(), StorageError>,
+        change: impl FnOnce(&mut TransactionTables<'_>) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let transaction = self.begin(Durability::Deferred)?;
+        let transaction = self.begin(CommitDurability::Deferred)?;
         change(&mut transaction.tables())?;
         transaction.commit().map(drop)
     }
 
-    /// Makes what has been staged the state, as if a leader had sent it.
-    fn begin_with(&self, meta: Meta, members: &[(u64, MemberRecord)]) -> Result<(), StorageError> {
+    /// Finishes a restore. The backup's rows have been written to temporary tables, and this function makes those
+    /// tables the store's state. It does so in the same way as when a snapshot from the leader is installed.
+    fn install_restored(
+        &self,
+        meta: StateMeta,
+        members: &[(u64, MemberRecord)],
+    ) -> Result<(), StorageError> {
         let mut snapshot = SnapshotMetadata::default();
         (snapshot.index, snapshot.term) = (meta.applied_index, meta.applied_term);
         snapshot.set_conf_state(conf_state(&members.iter().cloned().collect()));
@@ -81,17 +97,17 @@ impl Storage {
             commit: meta.applied_index,
             ..HardState::default()
         };
-        let transaction = self.begin(Durability::Synced)?;
-        transaction.tables().put_in_place(&snapshot)?;
+        let transaction = self.begin(CommitDurability::Synced)?;
+        transaction.tables().swap_in_staged(&snapshot)?;
         transaction.tables().put_hard_state(&hard_state)?;
         transaction.commit().map(drop)
     }
 }
 
-fn member_row((id, member): &(u64, MemberRecord)) -> Row {
-    Row {
-        table: RowTable::Members,
+fn member_row((id, member): &(u64, MemberRecord)) -> EncodedSnapshotRow {
+    EncodedSnapshotRow {
+        table: SnapshotRowTable::Members,
         key: u64::pack(id),
-        value: seal(MEMBERS, id, encode_member(member)).into(),
+        value: append_checksum(MEMBERS, id, encode_member(member)).into(),
     }
 }

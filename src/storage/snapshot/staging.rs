@@ -1,45 +1,47 @@
-//! A snapshot on its way in. Its rows go into tables of their own, in as many transactions as it takes, and mean nothing:
-//! only the one transaction of the install puts them in the place of what the member had. Whatever a start finds there is
-//! removed, since nobody knows any more what it was to become.
+//! Staging of an incoming snapshot. Its rows are written to temporary tables, the *staging tables*, over any number of
+//! transactions. They have no effect until a single transaction installs them in place of the live tables. Startup
+//! removes any staged rows, because an interrupted transfer cannot be resumed.
 
-use super::{Portable, Row, RowTable};
+use super::{EncodedSnapshotRow, SnapshotRowKey, SnapshotRowTable};
 use crate::planted::{Bug, planted};
-use crate::state::{Image, Meta};
+use crate::state::{StateImage, StateMeta};
 use crate::storage::blobs::{BLOB_BYTES_MIN, split};
-use crate::storage::guarded::Guarded;
-use crate::storage::in_order::put_in_order;
+use crate::storage::bulk_insert::put_in_order;
 use crate::storage::load::{blobs_in, load_image};
+use crate::storage::panic_guard::PanicGuard;
 use crate::storage::record::conf_state;
-use crate::storage::sealed::{CHECKSUM_BYTES, RowKey, SealedTable, copy, seal, unseal};
+use crate::storage::row_checksum::{
+    CHECKSUM_BYTES, ChecksummedTable, PrintableTableKey, append_checksum, copy, verify_checksum,
+};
 use crate::storage::tables::{
     KV, KV_STAGED, LEASES, LOG, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2,
 };
 use crate::storage::version::encode_version;
-use crate::storage::{Durability, Storage, StorageError, Tables, record};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables, record};
 use raft::eraftpb::SnapshotMetadata;
 use redb::{
     ReadTransaction, ReadableDatabase as _, TableDefinition, TableHandle as _, WriteTransaction,
 };
 
-// Their rows are sealed as those of the tables that they are to become.
-const STATE_STAGED: SealedTable<&str> = TableDefinition::new("staged_state");
-const USERS_STAGED: SealedTable<&str> = TableDefinition::new("staged_users");
-const ROLES_STAGED: SealedTable<&str> = TableDefinition::new("staged_roles");
-const TOKENS_STAGED: SealedTable<&[u8]> = TableDefinition::new("staged_tokens");
-const LEASES_STAGED: SealedTable<i64> = TableDefinition::new("staged_leases");
-const MEMBERS_STAGED: SealedTable<u64> = TableDefinition::new("staged_members");
-const V2_STAGED: SealedTable<&[u8]> = TableDefinition::new("staged_v2");
+// Staged rows are checksummed as rows of the tables that they will replace.
+const STATE_STAGED: ChecksummedTable<&str> = TableDefinition::new("staged_state");
+const USERS_STAGED: ChecksummedTable<&str> = TableDefinition::new("staged_users");
+const ROLES_STAGED: ChecksummedTable<&str> = TableDefinition::new("staged_roles");
+const TOKENS_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_tokens");
+const LEASES_STAGED: ChecksummedTable<i64> = TableDefinition::new("staged_leases");
+const MEMBERS_STAGED: ChecksummedTable<u64> = TableDefinition::new("staged_members");
+const V2_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_v2");
 
 impl Storage {
-    /// Removes what a former life had staged.
+    /// Removes the temporary rows of a snapshot that the member received but did not install before it last stopped.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
         let left_over = self.health.guard(|| {
-            let store = self.opened().database.begin_read()?;
+            let store = self.store_file().database.begin_read()?;
             let mut tables = store.list_tables()?;
             Ok(tables.any(|table| table.name() == STATE_STAGED.name()))
         })?;
         if left_over {
-            let transaction = self.begin(Durability::Synced)?;
+            let transaction = self.begin(CommitDurability::Synced)?;
             transaction.tables().clear_staging()?;
             transaction.commit()?;
         }
@@ -47,7 +49,7 @@ impl Storage {
     }
 }
 
-/// Copies what is staged into a store that is built anew.
+/// Copies the temporary tables of an incoming snapshot into the new store file during defragmentation.
 pub(in crate::storage) fn copy_staged(
     from: &ReadTransaction,
     to: &WriteTransaction,
@@ -62,35 +64,38 @@ pub(in crate::storage) fn copy_staged(
     copy(from, to, KV_STAGED, KV)
 }
 
-impl Tables<'_> {
-    /// Begins to stage a snapshot, in place of any other.
+impl TransactionTables<'_> {
+    /// Prepares the temporary tables for an incoming snapshot, and discards any earlier snapshot that was not
+    /// installed.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn begin_staging(&mut self) -> Result<(), StorageError> {
         if !planted(Bug::SnapshotStagingKept) {
             self.clear_staging()?;
         }
-        // A table exists once it has been opened for writing, and the install needs them all.
+        // Opening a table for writing creates it, and the install needs all of them to exist.
         self.health.guard(|| {
-            drop(Guarded::new(self.transaction.open_table(STATE_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(USERS_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(ROLES_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(TOKENS_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(KV_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(LEASES_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(MEMBERS_STAGED)?));
-            drop(Guarded::new(self.transaction.open_table(V2_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(STATE_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(USERS_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(ROLES_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(TOKENS_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(KV_STAGED)?));
+            drop(PanicGuard::new(self.transaction.open_table(LEASES_STAGED)?));
+            drop(PanicGuard::new(
+                self.transaction.open_table(MEMBERS_STAGED)?,
+            ));
+            drop(PanicGuard::new(self.transaction.open_table(V2_STAGED)?));
             Ok(())
         })
     }
 
-    /// Removes what has been staged.
+    /// Removes the temporary tables of an incoming snapshot.
     ///
     /// # Errors
-    /// [`StorageError::Failed`] when the disk fails.
+    /// Returns [`StorageError::Failed`] on a disk error.
     pub(crate) fn clear_staging(&mut self) -> Result<(), StorageError> {
-        self.let_go_of_table(KV_STAGED, KV)?;
+        self.release_table_blobs(KV_STAGED, KV)?;
         self.health.guard(|| {
             self.transaction.delete_table(STATE_STAGED)?;
             self.transaction.delete_table(USERS_STAGED)?;
@@ -104,38 +109,39 @@ impl Tables<'_> {
         })
     }
 
-    /// Stages rows.
+    /// Writes `rows` of an incoming snapshot to the temporary tables, where they have no effect until the snapshot is
+    /// installed.
     ///
     /// # Errors
-    /// [`StorageError::NotARow`] for a key that no table has and for a row that was not sealed under its key,
-    /// [`StorageError::Failed`] when the disk fails.
-    pub(crate) fn stage(&mut self, rows: &[Row]) -> Result<(), StorageError> {
+    /// Returns [`StorageError::NotARow`] if a row has an invalid key or checksum, and [`StorageError::Failed`] on a
+    /// disk error.
+    pub(crate) fn stage(&mut self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
         for group in rows.chunk_by(|one, other| one.table == other.table) {
             match group[0].table {
-                RowTable::State => self.stage_in(STATE_STAGED, META, group)?,
-                RowTable::Users => self.stage_in(USERS_STAGED, USERS, group)?,
-                RowTable::Roles => self.stage_in(ROLES_STAGED, ROLES, group)?,
-                RowTable::Tokens => self.stage_in(TOKENS_STAGED, TOKENS, group)?,
-                RowTable::Kv => self.stage_versions(group)?,
-                RowTable::Leases => self.stage_in(LEASES_STAGED, LEASES, group)?,
-                RowTable::Members => self.stage_in(MEMBERS_STAGED, MEMBERS, group)?,
-                RowTable::V2 => self.stage_in(V2_STAGED, V2, group)?,
+                SnapshotRowTable::State => self.stage_in(STATE_STAGED, META, group)?,
+                SnapshotRowTable::Users => self.stage_in(USERS_STAGED, USERS, group)?,
+                SnapshotRowTable::Roles => self.stage_in(ROLES_STAGED, ROLES, group)?,
+                SnapshotRowTable::Tokens => self.stage_in(TOKENS_STAGED, TOKENS, group)?,
+                SnapshotRowTable::Kv => self.stage_versions(group)?,
+                SnapshotRowTable::Leases => self.stage_in(LEASES_STAGED, LEASES, group)?,
+                SnapshotRowTable::Members => self.stage_in(MEMBERS_STAGED, MEMBERS, group)?,
+                SnapshotRowTable::V2 => self.stage_in(V2_STAGED, V2, group)?,
             }
         }
         Ok(())
     }
 
-    fn stage_in<K: Portable>(
+    fn stage_in<K: SnapshotRowKey>(
         &self,
-        staged: SealedTable<K>,
-        table: SealedTable<K>,
-        rows: &[Row],
+        staged: ChecksummedTable<K>,
+        table: ChecksummedTable<K>,
+        rows: &[EncodedSnapshotRow],
     ) -> Result<(), StorageError> {
         self.health.guard(|| {
-            let mut staged = Guarded::new(self.transaction.open_table(staged)?);
+            let mut staged = PanicGuard::new(self.transaction.open_table(staged)?);
             let checked = rows.iter().map(|row| {
                 let key = K::unpack(&row.key).ok_or(StorageError::NotARow)?;
-                unseal(table, &key, &row.value).map_err(|_| StorageError::NotARow)?;
+                verify_checksum(table, &key, &row.value).map_err(|_| StorageError::NotARow)?;
                 Ok((key, &row.value))
             });
             let checked: Vec<_> = checked.collect::<Result<_, StorageError>>()?;
@@ -143,23 +149,24 @@ impl Tables<'_> {
         })
     }
 
-    /// Likewise for versions of keys, whose large values go beside the store.
-    fn stage_versions(&self, rows: &[Row]) -> Result<(), StorageError> {
-        let is_small = |row: &Row| row.value.len() < BLOB_BYTES_MIN;
+    /// Writes the key versions of an incoming snapshot to the temporary table that will replace the `kv` table. Large
+    /// values are written to the blob file instead of into the rows.
+    fn stage_versions(&self, rows: &[EncodedSnapshotRow]) -> Result<(), StorageError> {
+        let is_small = |row: &EncodedSnapshotRow| row.value.len() < BLOB_BYTES_MIN;
         if rows.iter().all(is_small) {
             return self.stage_in(KV_STAGED, KV, rows);
         }
-        let stored = |row: &Row| {
+        let stored = |row: &EncodedSnapshotRow| {
             let key = <(i64, i64)>::unpack(&row.key).ok_or(StorageError::NotARow)?;
-            let sound = unseal(KV, &key, &row.value).and_then(split);
-            let Ok((None, _)) = sound else {
+            let verified = verify_checksum(KV, &key, &row.value).and_then(split);
+            let Ok((None, _)) = verified else {
                 return Err(StorageError::NotARow);
             };
             let version = row.value.slice(..row.value.len() - CHECKSUM_BYTES);
             let version = record::decode_kv(version).map_err(|_| StorageError::NotARow)?;
             let stored = encode_version(&version, &mut self.blobs.borrow_mut())?;
-            Ok(Row {
-                value: seal(KV, &key, stored).into(),
+            Ok(EncodedSnapshotRow {
+                value: append_checksum(KV, &key, stored).into(),
                 ..row.clone()
             })
         };
@@ -168,61 +175,66 @@ impl Tables<'_> {
         self.stage_in(KV_STAGED, KV, &stored)
     }
 
-    /// Frees what the rows of a table refer to that is about to go.
-    fn let_go_of_table<K: RowKey>(
+    /// Releases every blob that a row of `table` refers to. Call this before deleting the table.
+    fn release_table_blobs<K: PrintableTableKey>(
         &self,
-        table: SealedTable<K>,
-        sealed_as: SealedTable<K>,
+        table: ChecksummedTable<K>,
+        checksum_table: ChecksummedTable<K>,
     ) -> Result<(), StorageError> {
         let blobs = self.health.guard(|| {
-            let table = Guarded::new(self.transaction.open_table(table)?);
-            blobs_in(&*table, sealed_as)
+            let table = PanicGuard::new(self.transaction.open_table(table)?);
+            blobs_in(&*table, checksum_table)
         })?;
         let mut change = self.blobs.borrow_mut();
         blobs.into_iter().for_each(|blob| change.free(blob));
         Ok(())
     }
 
-    /// Puts what has been staged in the place of the replicated state, and an empty log behind it. Gives the new state,
-    /// read back from the tables.
+    /// Installs a received snapshot, whose rows have been collected in temporary tables. Those rows replace the store's
+    /// replicated state, and the raft log is emptied. Returns the new state, as read back from the store.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when it is not the state of `snapshot`'s index or cannot be read; the transaction must
-    /// then be dropped.
-    pub(crate) fn install(&mut self, snapshot: &SnapshotMetadata) -> Result<Image, StorageError> {
-        let meta = self.put_in_place(snapshot)?;
+    /// Returns [`StorageError::Corrupt`] if the received state cannot be read or does not match `snapshot`. The caller
+    /// must then drop the transaction.
+    pub(crate) fn install(
+        &mut self,
+        snapshot: &SnapshotMetadata,
+    ) -> Result<StateImage, StorageError> {
+        let meta = self.swap_in_staged(snapshot)?;
         let read = || load_image(self.transaction, meta, &mut Vec::new());
         let read = self.health.guard(read);
-        let (image, kept) = read?;
+        let (image, kv_bytes) = read?;
         if conf_state(&image.members) != *snapshot.get_conf_state() {
             return Err(StorageError::corrupt(
-                "a snapshot names other members than its state",
+                "the members in a snapshot's raft metadata differ from the members in its data",
             ));
         }
-        self.kept.set(kept);
+        self.kv_bytes.set(kv_bytes);
         Ok(image)
     }
 
-    /// The same for whoever needs nothing of the new state but what is said of it in a few numbers.
+    /// Replaces the store's replicated state with a received snapshot, whose rows are staged in temporary tables.
+    /// Unlike [`TransactionTables::install`], it does not read the whole new state back. It returns only the state machine's
+    /// new metadata.
     ///
     /// # Errors
-    /// Those of [`Tables::install`].
-    pub(in crate::storage) fn put_in_place(
+    /// Fails in the same cases as [`TransactionTables::install`].
+    pub(in crate::storage) fn swap_in_staged(
         &mut self,
         snapshot: &SnapshotMetadata,
-    ) -> Result<Meta, StorageError> {
-        // A table that is open can be neither renamed nor removed.
+    ) -> Result<StateMeta, StorageError> {
+        // An open table can be neither renamed nor deleted.
         (self.meta, self.log, self.kv) = (None, None, None);
         let state = self.staged_state()?;
         let meta = record::decode_meta(&state)?;
         if (meta.applied_index, meta.applied_term) != (snapshot.index, snapshot.term) {
             return Err(StorageError::corrupt(format!(
-                "a snapshot of index {} holds the state of index {}",
+                "a snapshot's raft metadata has index {}, but its data has applied index {}",
                 snapshot.index, meta.applied_index
             )));
         }
-        self.let_go_of_table(KV, KV)?;
-        self.let_go_of_table(LOG, LOG)?;
+        self.release_table_blobs(KV, KV)?;
+        self.release_table_blobs(LOG, LOG)?;
         self.health.guard(|| {
             let transaction = self.transaction;
             transaction.delete_table(STATE_STAGED)?;
@@ -234,29 +246,31 @@ impl Tables<'_> {
             self.replace(MEMBERS, MEMBERS_STAGED)?;
             self.replace(V2, V2_STAGED)?;
             transaction.delete_table(LOG)?;
-            drop(Guarded::new(transaction.open_table(LOG)?));
+            drop(PanicGuard::new(transaction.open_table(LOG)?));
             Ok(())
         })?;
         self.put_meta_row(STATE_KEY, &state)?;
         self.put_log_start(snapshot.index + 1, snapshot.term)?;
-        // Whoever reads the new state opens them.
+        // Close the tables again, so that the caller can open them to read the new state.
         (self.meta, self.log, self.kv) = (None, None, None);
         Ok(meta)
     }
 
     fn staged_state(&self) -> Result<Vec<u8>, StorageError> {
         self.health.guard(|| {
-            let staged = Guarded::new(self.transaction.open_table(STATE_STAGED)?);
+            let staged = PanicGuard::new(self.transaction.open_table(STATE_STAGED)?);
             let row = redb::ReadableTable::get(&*staged, STATE_KEY)?;
-            let row = row.ok_or_else(|| StorageError::corrupt("a snapshot without its state"))?;
-            Ok(unseal(META, &STATE_KEY, row.value())?.to_vec())
+            let row = row.ok_or_else(|| {
+                StorageError::corrupt("a snapshot lacks the row with the state machine's metadata")
+            })?;
+            Ok(verify_checksum(META, &STATE_KEY, row.value())?.to_vec())
         })
     }
 
-    fn replace<K: RowKey>(
+    fn replace<K: PrintableTableKey>(
         &self,
-        table: SealedTable<K>,
-        staged: SealedTable<K>,
+        table: ChecksummedTable<K>,
+        staged: ChecksummedTable<K>,
     ) -> Result<(), StorageError> {
         self.transaction.delete_table(table)?;
         self.transaction.rename_table(staged, table)?;

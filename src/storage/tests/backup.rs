@@ -1,26 +1,32 @@
-//! What a backup holds is what a new cluster has, whatever form it has on the way.
+//! Tests of backup and restore: a restored cluster has the state that was backed up.
 
-use super::{IDENTITY, Memory, apply, ops};
-use crate::bolt::{Pages, Tree};
+use super::{IDENTITY, SharedMemoryBackend, apply, ops};
+use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::mvccpb;
 use crate::state::v2;
 use crate::state::{
-    DeleteRange, Image, KvRevision, LeaseGrant, LeaseRecord, Meta, Op, PasswordHash, Permission,
-    PermissionKind, Put, RawRange, State, UserAdd, UserRecord, Values as _, whole_roles,
+    DeleteRange, KvRevision, LeaseGrant, LeaseRecord, Op, PasswordHash, Permission, PermissionKind,
+    Put, RawRange, State, StateImage, StateMeta, UserAdd, UserRecord, ValueSource as _,
+    merge_role_rows,
 };
-use crate::storage::{Backup, BackupError, BackupFile, Storage};
+use crate::storage::{BackupError, BackupFile, BackupStream, Storage};
 use bytes::Bytes;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
-fn new_store() -> (Storage, Image) {
-    let (store, journal) = (Memory::default(), Memory::default());
-    let (storage, loaded) = Storage::open(store, journal, Memory::default(), &IDENTITY, 0).unwrap();
+fn new_store() -> (Storage, StateImage) {
+    let (store, journal) = (
+        SharedMemoryBackend::default(),
+        SharedMemoryBackend::default(),
+    );
+    let (storage, loaded) =
+        Storage::open(store, journal, SharedMemoryBackend::default(), &IDENTITY, 0).unwrap();
     (storage, loaded.image)
 }
 
-/// Everything that a backup has to hold: versions of all kinds, leases, and a role that does not fit into one row.
+/// Returns test operations that create every kind of data that a backup must hold. The data includes all kinds of key
+/// versions and some leases. It also includes a role that is stored in several table rows.
 fn history() -> Vec<Op> {
     let key = |key: &str| Bytes::copy_from_slice(key.as_bytes());
     let put = |name: &str, length: usize, lease| {
@@ -63,17 +69,17 @@ fn history() -> Vec<Op> {
     auth.extend(["a", "b", "c", "d"].map(grant));
     let mut others = ops();
     let enable = others.iter().position(|op| *op == Op::AuthEnable);
-    let enable = enable.expect("nobody may change anything behind it");
+    let enable = enable.expect("the operations include AuthEnable");
     others.splice(enable..enable, auth);
     history.extend(others);
     history
 }
 
 #[test]
-fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
+fn restored_backup_contains_all_state_except_tokens_and_members_and_v2_data() {
     let (storage, image) = new_store();
     let before = apply(&storage, image, history()).image();
-    let mut backup = Backup::new(storage.snapshot().unwrap()).unwrap();
+    let mut backup = BackupStream::new(storage.snapshot().unwrap()).unwrap();
     let (mut file, length) = (Vec::new(), backup.left());
     while let Some(piece) = backup.read().unwrap() {
         assert!(!piece.is_empty());
@@ -86,7 +92,7 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
     let file = BackupFile::open(Cursor::new(file)).unwrap();
     restored.restore(file, IDENTITY.members).unwrap();
     let after = restored.image().unwrap();
-    let Meta {
+    let StateMeta {
         auth_revision,
         applied_index,
         ..
@@ -107,9 +113,12 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
         };
         (id, lease)
     };
-    assert_eq!(whole_roles(after.roles.clone()), whole_roles(before.roles));
-    let expected = Image {
-        meta: Meta {
+    assert_eq!(
+        merge_role_rows(after.roles.clone()),
+        merge_role_rows(before.roles)
+    );
+    let expected = StateImage {
+        meta: StateMeta {
             generation: after.meta.generation,
             digest: after.meta.digest,
             ..before.meta.restored()
@@ -120,8 +129,8 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
         leases: before.leases.into_iter().map(lease).collect(),
         members: IDENTITY.members.iter().cloned().collect(),
         history: before.history,
-        // Neither do etcd's snapshots have it.
-        v2: v2::Image::default(),
+        // Like etcd's snapshots, a backup has no v2 data.
+        v2: v2::V2StateImage::default(),
     };
     assert_eq!(after, expected);
     let values = |storage: &Storage| {
@@ -131,63 +140,72 @@ fn a_new_cluster_has_the_state_but_for_tokens_and_members() {
         kept.map(|(at, _)| read(at)).collect::<Vec<_>>()
     };
     assert_eq!(values(&restored), values(&storage));
-    // The state can be built, and says of itself what is stored.
+    // The restored image yields a state whose metadata matches the stored one.
     assert_eq!(State::restore(after.clone()).meta(), after.meta);
 }
 
-/// The database of an etcd with these versions of key `k`, by revision: puts, deletions (`Some(false)`), and marks that revisions were
-/// left out (`None`).
+/// Builds an etcd database file that holds the history of a single key, `k`. Each element of `versions` is a revision
+/// together with the change made in it:
+///
+/// - `Some(true)` is a put.
+/// - `Some(false)` is a deletion.
+/// - `None` is the marker row that `etcdutl snapshot restore --bump-revision` writes.
 fn database(versions: &[(i64, Option<bool>)], compaction: i64, format: u32) -> Vec<u8> {
-    let place = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
-    let mut pages = Pages::new(4096);
-    let mut own = Tree::default();
+    let revision_key = |main: i64| [&main.to_be_bytes()[..], b"_", &[0; 8]].concat();
+    let mut pages = PageWriter::new(4096);
+    let mut own = TreeBuilder::default();
     own.row(b"format", &format.to_be_bytes(), &mut pages);
     let own = own.finish(&mut pages);
-    let mut keys = Tree::default();
+    let mut keys = TreeBuilder::default();
     for (main, version) in versions {
         let mut row = mvccpb::KeyValue {
             key: Bytes::from_static(b"k"),
             ..mvccpb::KeyValue::default()
         };
-        let mut place = place(*main);
+        let mut revision_key = revision_key(*main);
         match version {
             Some(true) => {
                 (row.create_revision, row.mod_revision, row.version) = (*main, *main, 1);
             }
-            Some(false) => place.push(b't'),
+            Some(false) => revision_key.push(b't'),
             None => row.key.clear(),
         }
-        keys.row(&place, &row.encode_to_vec(), &mut pages);
+        keys.row(&revision_key, &row.encode_to_vec(), &mut pages);
     }
     let keys = keys.finish(&mut pages);
-    let mut meta = Tree::default();
-    meta.row(b"finishedCompactRev", &place(1), &mut pages);
-    meta.row(b"scheduledCompactRev", &place(compaction), &mut pages);
+    let mut meta = TreeBuilder::default();
+    meta.row(b"finishedCompactRev", &revision_key(1), &mut pages);
+    meta.row(
+        b"scheduledCompactRev",
+        &revision_key(compaction),
+        &mut pages,
+    );
     let meta = meta.finish(&mut pages);
-    let mut names = Tree::default();
+    let mut names = TreeBuilder::default();
     for (name, root) in [("gatehouse", own), ("key", keys), ("meta", meta)] {
         names.bucket(name.as_bytes(), root, &mut pages);
     }
     let root = names.finish(&mut pages);
-    let mut file = Pages::first_two(4096, root, pages.count());
+    let mut file = PageWriter::first_two(4096, root, pages.count());
     file.extend(pages.take());
     file
 }
 
 #[test]
-fn versions_that_etcd_has_given_up_do_not_count() {
-    let (put, deletion, left_out) = (Some(true), Some(false), None);
-    // Versions, the compaction that was asked for, what is kept, and the compacted and the newest revision.
-    type Row<'a> = (&'a [(i64, Option<bool>)], i64, &'a [i64], [i64; 2]);
-    let rows: [Row<'_>; 7] = [
+fn restore_skips_key_versions_that_etcd_has_compacted() {
+    let (put, deletion, bump) = (Some(true), Some(false), None);
+    // Columns: the versions, the scheduled compaction, the revisions that are kept, and the resulting compacted and
+    // latest revision.
+    type TestCase<'a> = (&'a [(i64, Option<bool>)], i64, &'a [i64], [i64; 2]);
+    let rows: [TestCase<'_>; 7] = [
         (&[(2, put), (3, put), (4, put)], 1, &[2, 3, 4], [1, 4]),
         (&[(2, put), (3, put), (4, put)], 3, &[3, 4], [3, 4]),
         (&[(2, put), (3, deletion), (4, put)], 3, &[3, 4], [3, 4]),
         (&[(2, put), (3, deletion), (4, put)], 4, &[4], [4, 4]),
         (&[(2, put), (3, deletion)], 3, &[3], [3, 3]),
-        (&[(2, put), (3, put), (900, left_out)], 1, &[3], [900, 900]),
+        (&[(2, put), (3, put), (900, bump)], 1, &[3], [900, 900]),
         (
-            &[(2, put), (900, left_out), (901, put)],
+            &[(2, put), (900, bump), (901, put)],
             900,
             &[2, 901],
             [900, 901],
@@ -207,29 +225,30 @@ fn versions_that_etcd_has_given_up_do_not_count() {
 }
 
 #[test]
-fn a_gap_or_a_later_format_is_refused() {
+fn backup_is_rejected_if_it_skips_a_revision_or_has_a_newer_format() {
     let put = Some(true);
     for (versions, format, reason) in [
         (
             [(2, put), (4, put)],
             1,
-            "it is damaged: a revision is missing",
+            "the file is damaged: a revision is missing",
         ),
         (
             [(2, put), (3, put)],
             99,
-            "it has format 99, and this version reads format 6",
+            "the backup has format 99, but this version reads format 6",
         ),
     ] {
         let file = Cursor::new(database(&versions, 1, format));
-        let refused = BackupFile::open(file).unwrap().remarks();
-        assert_eq!(refused.unwrap_err().to_string(), reason);
+        let rejected = BackupFile::open(file).unwrap().remarks();
+        assert_eq!(rejected.unwrap_err().to_string(), reason);
     }
 }
 
-/// Without its checksum, a file says nothing of damage but what its own parts say of each other.
+/// The test removes the SHA-256 checksum from the end of the snapshot. The checksum would otherwise reveal all damage
+/// at once, and the code that parses the file would never see damaged data.
 #[test]
-fn a_damaged_database_of_etcd_is_an_error_or_harmless_but_never_a_panic() {
+fn reading_a_damaged_etcd_snapshot_never_panics() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/etcd/3.6.db");
     let mut file = std::fs::read(path).unwrap();
     file.truncate(file.len() / 512 * 512);
@@ -242,14 +261,16 @@ fn a_damaged_database_of_etcd_is_an_error_or_harmless_but_never_a_panic() {
         Ok(rows)
     };
     assert!(read(&file).unwrap() > 10);
-    let mut refused = 0;
-    let places: Vec<usize> = (0..file.len()).filter(|place| file[*place] != 0).collect();
-    for place in places.into_iter().step_by(7) {
+    let mut rejected = 0;
+    let offsets: Vec<usize> = (0..file.len())
+        .filter(|offset| file[*offset] != 0)
+        .collect();
+    for offset in offsets.into_iter().step_by(7) {
         for change in [0x01, 0x80, 0xff] {
-            file[place] ^= change;
-            refused += usize::from(read(&file).is_err());
-            file[place] ^= change;
+            file[offset] ^= change;
+            rejected += usize::from(read(&file).is_err());
+            file[offset] ^= change;
         }
     }
-    assert!(refused > 100, "{refused}");
+    assert!(rejected > 100, "{rejected}");
 }

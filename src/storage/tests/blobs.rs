@@ -1,10 +1,10 @@
-//! Large values and log entries lie beside the store, once, and their room is used again.
+//! Tests of the blob file: large values and log entries are stored once, and their space is reused.
 
-use super::journal::Files;
+use super::journal::InMemoryMemberFiles;
 use super::{append, entries};
-use crate::state::{KvRecord, KvRevision, Meta, Values as _, Write};
+use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite, ValueSource as _};
 use crate::storage::blobs::{BLOB_BYTES_MIN, BY_REFERENCE_BYTES_MIN};
-use crate::storage::{Durability, Place as SnapshotPlace, Storage, StorageError};
+use crate::storage::{CommitDurability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
@@ -15,8 +15,9 @@ fn at(main: i64) -> KvRevision {
     KvRevision { main, sub: 0 }
 }
 
-/// A log entry in which a value begins at byte 10, and what applying it writes.
-fn put(index: u64, fill: u8) -> (Entry, Write) {
+/// Builds a log entry that imitates the put of a large value. The value consists of `fill` bytes, and starts at byte 10
+/// of the entry's data. Returns the entry, and the store write that applying it would produce.
+fn put(index: u64, fill: u8) -> (Entry, StoreWrite) {
     let mut data = vec![fill; LARGE + 20];
     data[..10].fill(0);
     let data = Bytes::from(data);
@@ -32,50 +33,57 @@ fn put(index: u64, fill: u8) -> (Entry, Write) {
         ..Entry::default()
     };
     let main = i64::try_from(index).unwrap() + 1;
-    (entry, Write::Kv(at(main), version))
+    (entry, StoreWrite::Kv(at(main), version))
 }
 
-/// Appends such an entry; gives what applying it writes.
-pub(super) fn append_put(storage: &Storage, index: u64) -> Write {
+/// Appends a log entry for the put of a large value at `index`. Returns the store write that applying this entry would
+/// produce.
+pub(super) fn append_put(storage: &Storage, index: u64) -> StoreWrite {
     let (entry, write) = put(index, u8::try_from(index).unwrap());
     append(storage, &[entry], index - 1, index - 1);
     write
 }
 
-pub(super) fn apply(storage: &Storage, writes: &[Write], index: u64) {
-    let meta = Meta {
+pub(super) fn apply(storage: &Storage, writes: &[StoreWrite], index: u64) {
+    let meta = StateMeta {
         applied_index: index,
         applied_term: 1,
         kv_revision: i64::try_from(index).unwrap() + 1,
-        ..Meta::default()
+        ..StateMeta::default()
     };
-    storage.wrote(writes);
+    storage.buffer_writes(writes);
     let hard_state = HardState {
         commit: index,
         ..HardState::default()
     };
-    storage.applied(Some(meta), &hard_state).unwrap();
+    storage
+        .buffer_applied_state(Some(meta), &hard_state)
+        .unwrap();
 }
 
 pub(super) fn sync(storage: &Storage) {
-    storage.begin(Durability::Synced).unwrap().commit().unwrap();
+    storage
+        .begin(CommitDurability::Synced)
+        .unwrap()
+        .commit()
+        .unwrap();
 }
 
-fn used(files: &Files) -> usize {
+fn used(files: &InMemoryMemberFiles) -> usize {
     let mut bytes = vec![0; usize::try_from(files.blobs.len().unwrap()).unwrap()];
     files.blobs.read(0, &mut bytes).unwrap();
     bytes.iter().filter(|byte| **byte != 0).count()
 }
 
 #[test]
-fn an_entry_and_its_value_share_their_bytes_in_one_transaction_and_in_two() {
+fn applied_value_reuses_the_blob_of_its_log_entry() {
     for stored_between in [false, true] {
-        let files = Files::default();
+        let files = InMemoryMemberFiles::default();
         let (storage, _) = files.open();
         let (entry, write) = put(1, 7);
         append(&storage, std::slice::from_ref(&entry), 0, 0);
         if stored_between {
-            storage.store_ahead().unwrap();
+            storage.flush_write_buffer().unwrap();
         }
         apply(&storage, &[write], 1);
         sync(&storage);
@@ -89,8 +97,8 @@ fn an_entry_and_its_value_share_their_bytes_in_one_transaction_and_in_two() {
 }
 
 #[test]
-fn room_is_used_again_but_not_under_those_who_read() {
-    let files = Files::default();
+fn space_of_a_removed_blob_is_not_reused_while_a_reader_needs_it() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let mut early = None;
     for index in 1..=200 {
@@ -98,7 +106,7 @@ fn room_is_used_again_but_not_under_those_who_read() {
         append(&storage, &[entry], index - 1, index - 1);
         let mut writes = vec![write];
         if index > 1 {
-            writes.push(Write::KvGone(at(i64::try_from(index).unwrap())));
+            writes.push(StoreWrite::KvGone(at(i64::try_from(index).unwrap())));
         }
         apply(&storage, &writes, index);
         if index == 20 {
@@ -106,9 +114,9 @@ fn room_is_used_again_but_not_under_those_who_read() {
             early = Some((storage.reader().unwrap(), storage.snapshot().unwrap()));
         }
         if index > 5 {
-            let transaction = storage.begin(Durability::Synced).unwrap();
-            let gone = index - 5..index - 4;
-            transaction.tables().truncate(gone, 1).unwrap();
+            let transaction = storage.begin(CommitDurability::Synced).unwrap();
+            let removed = index - 5..index - 4;
+            transaction.tables().truncate(removed, 1).unwrap();
             transaction.commit().unwrap();
         }
     }
@@ -121,11 +129,11 @@ fn room_is_used_again_but_not_under_those_who_read() {
     for index in 201..=400 {
         let (entry, write) = put(index, 3);
         append(&storage, &[entry], index - 1, index - 1);
-        let gone = Write::KvGone(at(i64::try_from(index).unwrap()));
-        apply(&storage, &[write, gone], index);
-        let transaction = storage.begin(Durability::Synced).unwrap();
-        let gone = index - 5..index - 4;
-        transaction.tables().truncate(gone, 1).unwrap();
+        let removed = StoreWrite::KvGone(at(i64::try_from(index).unwrap()));
+        apply(&storage, &[write, removed], index);
+        let transaction = storage.begin(CommitDurability::Synced).unwrap();
+        let removed = index - 5..index - 4;
+        transaction.tables().truncate(removed, 1).unwrap();
         transaction.commit().unwrap();
     }
     let after = files.blobs.len().unwrap();
@@ -135,11 +143,11 @@ fn room_is_used_again_but_not_under_those_who_read() {
 }
 
 #[test]
-fn what_a_dropped_transaction_wrote_takes_no_room() {
-    let files = Files::default();
+fn rolled_back_transaction_frees_the_blobs_that_it_wrote() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for _ in 0..500 {
-        let transaction = storage.begin(Durability::Synced).unwrap();
+        let transaction = storage.begin(CommitDurability::Synced).unwrap();
         let (entry, _) = put(1, 9);
         transaction.tables().append(&[entry], 0).unwrap();
         drop(transaction);
@@ -154,8 +162,8 @@ fn what_a_dropped_transaction_wrote_takes_no_room() {
 }
 
 #[test]
-fn a_value_that_rots_is_an_error_and_a_lost_file_is_noticed_at_the_start() {
-    let files = Files::default();
+fn corrupt_blob_and_missing_blob_file_are_both_detected() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let (entry, write) = put(1, 7);
     append(&storage, &[entry], 0, 0);
@@ -168,14 +176,14 @@ fn a_value_that_rots_is_an_error_and_a_lost_file_is_noticed_at_the_start() {
     assert!(error.to_string().contains("checksum"), "{error}");
     drop(storage);
     let mut files = files.crashed();
-    files.blobs = super::journal::Durable::default();
-    let refused = files.try_open().map(drop).unwrap_err().to_string();
-    assert!(refused.contains("the file of large values"), "{refused}");
+    files.blobs = super::journal::PowerCutTestFile::default();
+    let rejected = files.try_open().map(drop).unwrap_err().to_string();
+    assert!(rejected.contains("the file of large values"), "{rejected}");
 }
 
 #[test]
-fn entries_that_are_replaced_leave_their_room() {
-    let files = Files::default();
+fn overwritten_log_entries_free_their_blobs() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=50, 1), 0, 0);
     let before = files.blobs.len().unwrap();
@@ -188,27 +196,29 @@ fn entries_that_are_replaced_leave_their_room() {
 }
 
 #[test]
-fn a_store_built_anew_packs_large_values_as_well() {
-    let files = Files::default();
+fn defragmentation_shrinks_the_blob_file() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=100 {
         let (entry, write) = put(index, 1 + u8::try_from(index).unwrap());
         append(&storage, &[entry], index - 1, index - 1);
         apply(&storage, &[write], index);
     }
-    // All but every tenth go, and the log but for its last two.
+    // Remove all versions except every tenth, and all log entries except the last two.
     let main = |index: u64| i64::try_from(index).unwrap() + 1;
-    let gone = (1..=100).filter(|index| index % 10 != 0);
-    let gone: Vec<_> = gone.map(|index| Write::KvGone(at(main(index)))).collect();
-    apply(&storage, &gone, 100);
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let removed = (1..=100).filter(|index| index % 10 != 0);
+    let removed: Vec<_> = removed
+        .map(|index| StoreWrite::KvGone(at(main(index))))
+        .collect();
+    apply(&storage, &removed, 100);
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().truncate(1..99, 1).unwrap();
     transaction.commit().unwrap();
     let before = files.blobs.len().unwrap();
-    let new = super::journal::Durable::default();
-    let rebuilt = storage.rebuild(new.clone()).unwrap();
-    storage.go_on_in(rebuilt);
-    storage.shorten().unwrap();
+    let new = super::journal::PowerCutTestFile::default();
+    let defragmented = storage.defragment_into(new.clone()).unwrap();
+    storage.switch_to(defragmented);
+    storage.truncate_blob_file().unwrap();
     let after = files.blobs.len().unwrap();
     assert!(after < before / 5, "{before} {after}");
     let kept = |storage: &Storage| {
@@ -226,10 +236,12 @@ fn a_store_built_anew_packs_large_values_as_well() {
     kept(&storage);
 }
 
-/// Whoever applies an entry refers to its bytes instead of writing them, and building the store anew moves them.
+/// When a large put is applied, its value is not written again. The stored value points into the blob that holds the
+/// log entry. In this test, defragmentation moves that blob before the entry is applied, so the value must point to the
+/// blob's new location.
 #[test]
-fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
-    let files = Files::default();
+fn large_value_stays_intact_when_defragmentation_moves_its_unapplied_log_entry() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let mut writes = Vec::new();
     for index in 1..=20 {
@@ -239,15 +251,15 @@ fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
     }
     let last = writes.pop().unwrap();
     apply(&storage, &writes, 19);
-    let gone: Vec<_> = (2..=20).map(|main| Write::KvGone(at(main))).collect();
-    apply(&storage, &gone, 19);
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let removed: Vec<_> = (2..=20).map(|main| StoreWrite::KvGone(at(main))).collect();
+    apply(&storage, &removed, 19);
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().truncate(1..20, 1).unwrap();
     transaction.commit().unwrap();
-    let new = super::journal::Durable::default();
-    let rebuilt = storage.rebuild(new.clone()).unwrap();
-    storage.go_on_in(rebuilt);
-    storage.shorten().unwrap();
+    let new = super::journal::PowerCutTestFile::default();
+    let defragmented = storage.defragment_into(new.clone()).unwrap();
+    storage.switch_to(defragmented);
+    storage.truncate_blob_file().unwrap();
     apply(&storage, &[last], 20);
     for index in 21..=60 {
         let (entry, write) = put(index, 200);
@@ -260,11 +272,11 @@ fn an_entry_that_is_applied_after_the_store_was_built_anew_keeps_its_value() {
 }
 
 #[test]
-fn entries_that_the_journal_replaces_at_a_start_are_let_go_of_once() {
-    let files = Files::default();
+fn journal_replay_does_not_double_free_blobs_of_overwritten_log_entries() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     transaction.tables().append(&entries(3..=4, 2), 6).unwrap();
     let hard_state = HardState::default();
     transaction.tables().put_hard_state(&hard_state).unwrap();
@@ -279,8 +291,8 @@ fn entries_that_the_journal_replaces_at_a_start_are_let_go_of_once() {
 }
 
 #[test]
-fn the_journal_refers_to_many_large_entries_instead_of_holding_them() {
-    let files = Files::default();
+fn journal_stores_large_entry_batches_as_references_into_the_blob_file() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let count = (BY_REFERENCE_BYTES_MIN / LARGE + 1) as u64;
     let (entries, writes): (Vec<_>, Vec<_>) = (1..=count).map(|index| put(index, 7)).unzip();
@@ -293,7 +305,7 @@ fn the_journal_refers_to_many_large_entries_instead_of_holding_them() {
     files.journal.read(0, &mut journal).unwrap();
     assert!(!journal.windows(LARGE).any(|bytes| bytes == [7; LARGE]));
     let killed = files.crashed();
-    // The member goes on, and then the power fails.
+    // Let the member continue, then cut the power.
     apply(&storage, &writes, count);
     sync(&storage);
     assert_eq!(used(&files), (LARGE + 10) * entries.len(), "stored once");

@@ -1,31 +1,31 @@
-//! What a crash takes from the store, the journal gives back.
+//! Tests of the write-ahead log (journal): replay recovers what the store loses in a crash.
 
-use super::{IDENTITY, Memory, append, entries};
-use crate::storage::{Durability, Loaded, Storage, StorageError};
+use super::{IDENTITY, SharedMemoryBackend, append, entries};
+use crate::storage::{CommitDurability, LoadedStore, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 use redb::StorageBackend as _;
 
-/// What a member has on its disk.
+/// The three files of one member, held in memory: the store, the journal and the blob file.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Files {
-    pub(super) store: Durable,
-    pub(super) journal: Durable,
-    pub(super) blobs: Durable,
+pub(super) struct InMemoryMemberFiles {
+    pub(super) store: PowerCutTestFile,
+    pub(super) journal: PowerCutTestFile,
+    pub(super) blobs: PowerCutTestFile,
 }
 
-impl Files {
-    pub(super) fn open(&self) -> (Storage, Loaded) {
+impl InMemoryMemberFiles {
+    pub(super) fn open(&self) -> (Storage, LoadedStore) {
         self.try_open().unwrap()
     }
 
-    pub(super) fn try_open(&self) -> Result<(Storage, Loaded), StorageError> {
+    pub(super) fn try_open(&self) -> Result<(Storage, LoadedStore), StorageError> {
         let (store, journal) = (self.store.clone(), self.journal.clone());
         Storage::open(store, journal, self.blobs.clone(), &IDENTITY, 0)
     }
 
-    /// What a power cut leaves.
-    pub(super) fn crashed(&self) -> Files {
-        Files {
+    /// Simulates a power cut. Returns a copy of the member's files that contains only the data that has been synced.
+    pub(super) fn crashed(&self) -> InMemoryMemberFiles {
+        InMemoryMemberFiles {
             store: self.store.crashed(),
             journal: self.journal.crashed(),
             blobs: self.blobs.crashed(),
@@ -33,44 +33,44 @@ impl Files {
     }
 }
 
-/// Memory of which a crash leaves what has been synced.
+/// An in-memory file for tests that simulate a power cut. The power cut discards all data that has not been synced.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Durable {
-    view: Memory,
+pub(super) struct PowerCutTestFile {
+    visible: SharedMemoryBackend,
     synced: std::sync::Arc<std::sync::Mutex<Vec<u8>>>,
 }
 
-impl Durable {
+impl PowerCutTestFile {
     fn bytes(&self) -> Vec<u8> {
-        let mut bytes = vec![0; usize::try_from(self.view.len().unwrap()).unwrap()];
-        self.view.read(0, &mut bytes).unwrap();
+        let mut bytes = vec![0; usize::try_from(self.visible.len().unwrap()).unwrap()];
+        self.visible.read(0, &mut bytes).unwrap();
         bytes
     }
 
-    /// What a power cut leaves.
-    fn crashed(&self) -> Durable {
+    /// Simulates a power cut. Returns a copy of this file that contains only the data that has been synced.
+    fn crashed(&self) -> PowerCutTestFile {
         let synced = self.synced.lock().unwrap().clone();
-        let view = Memory::default();
+        let view = SharedMemoryBackend::default();
         view.set_len(synced.len() as u64).unwrap();
         view.write(0, &synced).unwrap();
-        Durable {
-            view,
+        PowerCutTestFile {
+            visible: view,
             synced: std::sync::Arc::new(std::sync::Mutex::new(synced)),
         }
     }
 }
 
-impl redb::StorageBackend for Durable {
+impl redb::StorageBackend for PowerCutTestFile {
     fn len(&self) -> std::io::Result<u64> {
-        self.view.len()
+        self.visible.len()
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
-        self.view.read(offset, out)
+        self.visible.read(offset, out)
     }
 
     fn set_len(&self, len: u64) -> std::io::Result<()> {
-        self.view.set_len(len)
+        self.visible.set_len(len)
     }
 
     fn sync_data(&self) -> std::io::Result<()> {
@@ -79,7 +79,7 @@ impl redb::StorageBackend for Durable {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> std::io::Result<()> {
-        self.view.write(offset, data)
+        self.visible.write(offset, data)
     }
 }
 
@@ -92,12 +92,12 @@ pub(super) fn journaled(storage: &Storage, new: &[Entry], term: u64) -> u64 {
 }
 
 #[test]
-fn what_only_the_journal_has_is_there_after_a_crash_in_its_order() {
-    let files = Files::default();
+fn journaled_entries_are_replayed_in_order_after_a_crash() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     journaled(&storage, &entries(1..=6, 1), 1);
-    // Replaces the end of what has been journaled, in a transaction that is not synced either.
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    // Overwrite the tail of the journaled entries, in a transaction that does not sync the store either.
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     transaction.tables().append(&entries(5..=5, 2), 6).unwrap();
     let hard_state = HardState {
         term: 2,
@@ -108,22 +108,25 @@ fn what_only_the_journal_has_is_there_after_a_crash_in_its_order() {
     let newest = journaled(&storage, &entries(6..=7, 2), 2);
     let files = files.crashed();
     drop(storage);
-    // Twice: the first start has taken the journal into the store.
+    // Open twice. The first start replays the journal into the store, and the second must find the same state.
     for _ in 0..2 {
         let (storage, loaded) = files.open();
         assert_eq!((loaded.last_index, loaded.hard_state.term), (7, 2));
         assert_eq!(loaded.terms, [(1, 1), (5, 2)]);
-        assert!(loaded.commit > newest, "the counter of commits knows it");
+        assert!(
+            loaded.commit > newest,
+            "the commit number must exceed that of the last journal record"
+        );
         drop(storage);
     }
 }
 
 #[test]
-fn a_store_that_is_closed_in_good_order_still_needs_what_only_the_journal_has() {
-    let files = Files::default();
+fn entries_only_in_the_journal_are_replayed_after_a_clean_shutdown() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=2, 1), 0, 0);
-    let transaction = storage.begin(Durability::Journaled).unwrap();
+    let transaction = storage.begin(CommitDurability::Journaled).unwrap();
     transaction.tables().append(&entries(3..=3, 1), 2).unwrap();
     let hard_state = HardState::default();
     transaction.tables().put_hard_state(&hard_state).unwrap();
@@ -134,36 +137,36 @@ fn a_store_that_is_closed_in_good_order_still_needs_what_only_the_journal_has() 
 }
 
 #[test]
-fn a_journal_ends_where_a_record_is_torn_or_of_an_earlier_generation() {
-    let files = Files::default();
+fn journal_replay_stops_at_the_first_damaged_or_outdated_record() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
     }
-    // Synced, so that the next record stands where the first one did, and the others behind it as before.
+    // Sync the store, so that the next record overwrites the first one and the older records remain after it.
     append(&storage, &entries(5..=5, 1), 4, 0);
     journaled(&storage, &entries(6..=6, 1), 1);
-    let sound = files.crashed();
+    let intact = files.crashed();
     drop(storage);
-    assert_eq!(sound.open().1.last_index, 6);
+    assert_eq!(intact.open().1.last_index, 6);
     for byte in [0, 5, 20, 100] {
         let torn = files.crashed();
-        let mut was = [0];
-        torn.journal.read(byte, &mut was).unwrap();
-        torn.journal.write(byte, &[was[0] ^ 1]).unwrap();
+        let mut original = [0];
+        torn.journal.read(byte, &mut original).unwrap();
+        torn.journal.write(byte, &[original[0] ^ 1]).unwrap();
         let opened = torn.open().1;
         assert_eq!(opened.last_index, 5, "byte {byte}");
     }
 }
 
 #[test]
-fn a_full_journal_or_too_much_ahead_asks_for_a_transaction() {
-    let (storage, _) = Files::default().open();
+fn journal_append_is_declined_when_entries_do_not_fit_in_write_buffer() {
+    let (storage, _) = InMemoryMemberFiles::default().open();
     let many = entries(1..=513, 1);
     assert_eq!(
         storage.journal(&many, &HardState::default()).unwrap(),
         None,
-        "more than may be ahead"
+        "the entries exceed the write buffer"
     );
     journaled(&storage, &many[..500], 1);
     assert!(
@@ -177,34 +180,37 @@ fn a_full_journal_or_too_much_ahead_asks_for_a_transaction() {
 }
 
 #[test]
-fn the_transaction_of_a_start_does_not_stand_for_one_that_is_lost() {
-    let files = Files::default();
+fn recovered_transaction_number_excludes_the_transaction_made_at_startup() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let newest = journaled(&storage, &entries(1..=1, 1), 1);
-    let rotten = files.crashed();
+    let corrupt = files.crashed();
     drop(storage);
-    rotten.journal.write(20, &[0xff]).unwrap();
-    let (_, loaded) = rotten.open();
-    assert_eq!((loaded.found, loaded.commit), (newest - 1, newest));
+    corrupt.journal.write(20, &[0xff]).unwrap();
+    let (_, loaded) = corrupt.open();
+    assert_eq!(
+        (loaded.recovered_commit, loaded.commit),
+        (newest - 1, newest)
+    );
 }
 
 #[test]
-fn a_damaged_record_that_others_follow_is_no_torn_one() {
-    let files = Files::default();
+fn damaged_journal_record_followed_by_valid_ones_is_reported_as_corrupt() {
+    let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {
         journaled(&storage, &entries(index..=index, 1), 1);
     }
-    // Length, checksum and message of the first.
+    // Damage the length, checksum and message of the first record in turn.
     for byte in [0, 3, 5, 12, 40] {
-        let rotten = files.crashed();
-        let mut was = [0];
-        rotten.journal.read(byte, &mut was).unwrap();
-        rotten.journal.write(byte, &[was[0] ^ 0x11]).unwrap();
-        let refused = rotten.try_open().map(drop);
-        let text = refused.unwrap_err().to_string();
+        let corrupt = files.crashed();
+        let mut original = [0];
+        corrupt.journal.read(byte, &mut original).unwrap();
+        corrupt.journal.write(byte, &[original[0] ^ 0x11]).unwrap();
+        let rejected = corrupt.try_open().map(drop);
+        let text = rejected.unwrap_err().to_string();
         assert!(
-            text.contains("damaged at byte 0, and goes on"),
+            text.contains("damaged at byte 0, and valid records follow"),
             "byte {byte}: {text}"
         );
     }

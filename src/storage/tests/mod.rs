@@ -1,20 +1,21 @@
-//! What is stored is what is found again, and somebody else's store is refused.
+//! Tests of the store: data survives reopening, and a store that is corrupt or belongs to another member is rejected.
+//! The file is long because it also holds the fixtures that its submodules share.
 
 mod backup;
 mod blobs;
 mod journal;
-mod moments;
+mod mismatched_files;
 #[cfg(simulated)]
 mod power_cuts;
 
 use super::tables::FORMAT;
 use super::tables::FORMAT_KEY;
-use super::{Durability, Identity, Loaded, Storage, StorageError};
+use super::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage, StorageError};
 use crate::platform::Disk;
 use crate::state::{
-    Authenticate, Caller, Command, Image, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
-    Permission, PermissionKind, Put, RawRange, State, TokenKind, TokenLimits, UserAdd, Values as _,
-    Version, Write, v2,
+    Authenticate, Caller, Command, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
+    Permission, PermissionKind, Put, RawRange, State, StateImage, StoreWrite, TokenKind,
+    TokenLimits, UserAdd, ValueSource as _, Version, v2,
 };
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
@@ -23,7 +24,7 @@ use std::io::{Seek as _, SeekFrom, Write as _};
 use std::path::PathBuf;
 use tempfile::TempDir;
 
-const IDENTITY: Identity<'_> = Identity {
+const IDENTITY: ExpectedStoreIdentity<'_> = ExpectedStoreIdentity {
     version: Version::OLDEST,
     cluster_id: 7,
     member_id: 1,
@@ -32,24 +33,27 @@ const IDENTITY: Identity<'_> = Identity {
         (2, MemberRecord::UNKNOWN),
         (3, MemberRecord::UNKNOWN),
     ],
-    may_begin: true,
+    may_create: true,
     new_store_id: 99,
 };
 const CACHE_BYTES: usize = 1 << 20;
 const PAGE_BYTES: usize = 4096;
 
-struct Place(TempDir);
+struct TempStore(TempDir);
 
-impl Place {
-    fn new() -> Place {
-        Place(TempDir::new().unwrap())
+impl TempStore {
+    fn new() -> TempStore {
+        TempStore(TempDir::new().unwrap())
     }
 
     fn file(&self) -> PathBuf {
         self.0.path().join("store")
     }
 
-    fn open_as(&self, identity: Identity<'_>) -> Result<(Storage, Loaded), StorageError> {
+    fn open_as(
+        &self,
+        identity: ExpectedStoreIdentity<'_>,
+    ) -> Result<(Storage, LoadedStore), StorageError> {
         let disk = Disk::file(self.file());
         let opened = Storage::open(
             disk.backend().unwrap(),
@@ -58,11 +62,11 @@ impl Place {
             &identity,
             CACHE_BYTES,
         )?;
-        disk.keep().unwrap();
+        disk.mark_initialised().unwrap();
         Ok(opened)
     }
 
-    fn open(&self) -> (Storage, Loaded) {
+    fn open(&self) -> (Storage, LoadedStore) {
         self.open_as(IDENTITY).unwrap()
     }
 }
@@ -78,7 +82,7 @@ fn entries(indexes: std::ops::RangeInclusive<u64>, term: u64) -> Vec<Entry> {
 }
 
 fn append(storage: &Storage, new: &[Entry], last_index: u64, commit: u64) {
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     let mut tables = transaction.tables();
     tables.append(new, last_index).unwrap();
     tables
@@ -92,30 +96,30 @@ fn append(storage: &Storage, new: &[Entry], last_index: u64, commit: u64) {
 }
 
 #[test]
-fn a_new_store_has_its_members_and_nothing_else() {
-    let place = Place::new();
+fn new_store_is_empty_except_for_the_initial_cluster_members() {
+    let dir = TempStore::new();
     for _ in 0..2 {
-        let (_, loaded) = place.open();
+        let (_, loaded) = dir.open();
         assert_eq!(loaded.conf_state.voters, [1, 2, 3]);
         assert_eq!((loaded.first_index, loaded.last_index), (1, 0));
-        let image = Image {
+        let image = StateImage {
             members: IDENTITY.members.iter().cloned().collect(),
-            ..Image::default()
+            ..StateImage::default()
         };
         assert_eq!(loaded.image, image);
     }
 }
 
 #[test]
-fn a_store_of_another_cluster_is_refused() {
-    let place = Place::new();
-    place.open();
-    let refused = place.open_as(Identity {
+fn store_of_another_cluster_is_rejected() {
+    let dir = TempStore::new();
+    dir.open();
+    let rejected = dir.open_as(ExpectedStoreIdentity {
         cluster_id: 8,
         ..IDENTITY
     });
     assert!(matches!(
-        refused,
+        rejected,
         Err(StorageError::ForeignCluster {
             found: 7,
             expected: 8
@@ -124,15 +128,15 @@ fn a_store_of_another_cluster_is_refused() {
 }
 
 #[test]
-fn a_store_of_another_member_is_refused() {
-    let place = Place::new();
-    place.open();
-    let refused = place.open_as(Identity {
+fn store_of_another_member_is_rejected() {
+    let dir = TempStore::new();
+    dir.open();
+    let rejected = dir.open_as(ExpectedStoreIdentity {
         member_id: 2,
         ..IDENTITY
     });
     assert!(matches!(
-        refused,
+        rejected,
         Err(StorageError::ForeignMember {
             found: 1,
             expected: 2
@@ -141,68 +145,68 @@ fn a_store_of_another_member_is_refused() {
 }
 
 #[test]
-fn a_store_is_known_by_its_members_name_or_url_when_the_cluster_has_grown() {
+fn member_may_reopen_its_store_if_its_name_or_peer_url_is_unchanged() {
     let member = |name: &str, url: &str| MemberRecord {
         name: name.to_owned(),
         peer_urls: vec![url.to_owned()],
         ..MemberRecord::default()
     };
-    let place = Place::new();
+    let dir = TempStore::new();
     let first = [(1, member("m1", "http://a:2380"))];
-    let opened = place.open_as(Identity {
+    let opened = dir.open_as(ExpectedStoreIdentity {
         members: &first,
         ..IDENTITY
     });
     drop(opened.unwrap());
-    for (name, url, is_it) in [
+    for (name, url, is_accepted) in [
         ("m1", "http://a:2380", true),
         ("m1", "http://moved:2380", true),
         ("renamed", "http://a:2380", true),
         ("m2", "http://b:2380", false),
     ] {
         let now = [(5, member(name, url)), (6, member("new", "http://c:2380"))];
-        let opened = place.open_as(Identity {
+        let opened = dir.open_as(ExpectedStoreIdentity {
             cluster_id: 8,
             member_id: 5,
             members: &now,
             ..IDENTITY
         });
-        assert_eq!(opened.is_ok(), is_it, "{name} {url}");
+        assert_eq!(opened.is_ok(), is_accepted, "{name} {url}");
     }
 }
 
 #[test]
-fn a_store_of_a_newer_format_is_refused_before_anything_else_is_read() {
-    let place = Place::new();
-    let (storage, _) = place.open();
-    let transaction = storage.begin(Durability::Synced).unwrap();
+fn too_new_store_format_error_takes_priority_over_cluster_id_mismatch() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction
         .tables()
         .put_meta_row(FORMAT_KEY, &(FORMAT + 1).to_be_bytes())
         .unwrap();
     transaction.commit().unwrap();
     drop(storage);
-    let refused = place.open_as(Identity {
+    let rejected = dir.open_as(ExpectedStoreIdentity {
         cluster_id: 8,
         ..IDENTITY
     });
-    let refused = refused.map(drop).unwrap_err();
+    let rejected = rejected.map(drop).unwrap_err();
     assert!(matches!(
-        refused,
+        rejected,
         StorageError::NewerVersion { found, known: FORMAT, writer: Version::CURRENT } if found == FORMAT + 1
     ));
-    let (text, version) = (refused.to_string(), Version::CURRENT.to_string());
+    let (text, version) = (rejected.to_string(), Version::CURRENT.to_string());
     assert_eq!(text.matches(&version).count(), 2, "{text}");
 }
 
 #[test]
-fn a_conflicting_tail_is_replaced() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn appending_conflicting_log_entries_replaces_the_rest_of_the_log() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 2);
     append(&storage, &entries(3..=4, 2), 6, 2);
     drop(storage);
-    let (storage, loaded) = place.open();
+    let (storage, loaded) = dir.open();
     assert_eq!(loaded.last_index, 4);
     assert_eq!(loaded.terms, [(1, 1), (3, 2)]);
     let terms: Vec<_> = storage
@@ -215,9 +219,9 @@ fn a_conflicting_tail_is_replaced() {
 }
 
 #[test]
-fn entries_are_read_up_to_a_size_but_never_none() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn log_read_respects_size_limit_but_returns_at_least_one_entry() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 0);
     let count = |max_bytes| storage.entries(2, 7, max_bytes).unwrap().len();
     assert_eq!(count(0), 1);
@@ -230,81 +234,82 @@ fn entries_are_read_up_to_a_size_but_never_none() {
 }
 
 #[test]
-fn what_was_not_committed_is_gone() {
-    let place = Place::new();
-    let (storage, _) = place.open();
-    let transaction = storage.begin(Durability::Synced).unwrap();
+fn dropped_transaction_is_rolled_back() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().append(&entries(1..=3, 1), 0).unwrap();
     drop(transaction);
     assert!(storage.entries(1, 2, u64::MAX).is_err());
     drop(storage);
-    assert_eq!(place.open().1.last_index, 0);
+    assert_eq!(dir.open().1.last_index, 0);
 }
 
-fn truncate(storage: &Storage, gone: std::ops::Range<u64>, term: u64) {
-    let transaction = storage.begin(Durability::Synced).unwrap();
-    transaction.tables().truncate(gone, term).unwrap();
+fn truncate(storage: &Storage, indices: std::ops::Range<u64>, term: u64) {
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
+    transaction.tables().truncate(indices, term).unwrap();
     transaction.commit().unwrap();
 }
 
 fn apply_up_to(storage: &Storage, index: u64, term: u64) {
-    let meta = crate::state::Meta {
+    let meta = crate::state::StateMeta {
         applied_index: index,
         applied_term: term,
-        ..crate::state::Meta::default()
+        ..crate::state::StateMeta::default()
     };
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().put_state(&meta).unwrap();
     transaction.commit().unwrap();
 }
 
 #[test]
-fn a_truncated_log_is_found_again_with_the_term_before_it() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn term_of_last_truncated_log_entry_survives_reopening_the_store() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 3);
     append(&storage, &entries(4..=6, 2), 3, 6);
     apply_up_to(&storage, 5, 2);
     truncate(&storage, 1..3, 1);
     drop(storage);
-    let (storage, loaded) = place.open();
+    let (storage, loaded) = dir.open();
     assert_eq!((loaded.first_index, loaded.last_index), (3, 6));
     assert_eq!(loaded.terms, [(2, 1), (4, 2)]);
     truncate(&storage, 3..5, 2);
     drop(storage);
-    let (_, loaded) = place.open();
+    let (_, loaded) = dir.open();
     assert_eq!((loaded.first_index, loaded.terms), (5, vec![(4, 2)]));
 }
 
 #[test]
-fn a_log_that_begins_beyond_what_was_applied_is_corrupt() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn store_with_gap_between_applied_index_and_log_start_is_reported_corrupt() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 6);
     apply_up_to(&storage, 2, 1);
     truncate(&storage, 1..4, 1);
     drop(storage);
-    let refused = place.open_as(IDENTITY).map(drop).unwrap_err();
+    let rejected = dir.open_as(IDENTITY).map(drop).unwrap_err();
     assert!(
-        refused.to_string().contains("the log begins at 4"),
-        "{refused}"
+        rejected.to_string().contains("the log begins at 4"),
+        "{rejected}"
     );
 }
 
 #[test]
-fn a_store_that_was_committed_beyond_its_log_is_corrupt() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn store_with_commit_index_beyond_its_last_log_entry_is_reported_corrupt() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 4);
     drop(storage);
     assert!(matches!(
-        place.open_as(IDENTITY),
+        dir.open_as(IDENTITY),
         Err(StorageError::Corrupt { .. })
     ));
 }
 
-/// Applies entries that nobody refuses, in a store that has none yet. All of it is durable afterwards.
-fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
+/// Appends one log entry for each of `ops` to `storage`, applies the operations, and syncs the store. The store's log
+/// must be empty beforehand, and every operation must succeed. Returns the resulting state.
+fn apply(storage: &Storage, image: StateImage, ops: Vec<Op>) -> State {
     let mut state = State::restore(image);
     let count = ops.len() as u64;
     append(storage, &entries(1..=count, 1), 0, count);
@@ -325,32 +330,35 @@ fn apply(storage: &Storage, image: Image, ops: Vec<Op>) -> State {
             "entry {index}: {:?}",
             applied.result
         );
-        storage.wrote(&applied.writes);
+        storage.buffer_writes(&applied.writes);
         let hard_state = HardState {
             commit: count,
             ..HardState::default()
         };
-        storage.applied(Some(state.meta()), &hard_state).unwrap();
+        storage
+            .buffer_applied_state(Some(state.meta()), &hard_state)
+            .unwrap();
     }
-    // What waits becomes durable with the next synced transaction.
+    // A synced transaction flushes the write buffer and makes it durable.
     append(storage, &[], count, count);
     state
 }
 
 #[test]
-fn a_reopened_store_restores_the_same_state() {
-    let place = Place::new();
-    let (storage, loaded) = place.open();
+fn reopened_store_restores_the_same_state() {
+    let dir = TempStore::new();
+    let (storage, loaded) = dir.open();
     let state = apply(&storage, loaded.image, ops());
     let first = *state.image().history.keys().next().unwrap();
     let value = storage.reader().unwrap().value(first).unwrap();
     drop(storage);
-    let (storage, loaded) = place.open();
+    let (storage, loaded) = dir.open();
     assert_eq!(State::restore(loaded.image), state);
     assert_eq!(storage.reader().unwrap().value(first).unwrap(), value);
 }
 
-/// At least one write of every kind, and one removal.
+/// Returns state machine operations for tests. Applying all of them produces every kind of `StoreWrite` at least once,
+/// including a write that removes a row.
 fn ops() -> Vec<Op> {
     let put = |key: &str, value: &str| {
         Op::Put(Put {
@@ -397,13 +405,13 @@ fn ops() -> Vec<Op> {
             prefix_hash: [9; 32],
             limits: TokenLimits::default(),
         }),
-        v2_write(v2::Method::Put, "/a/b"),
-        v2_write(v2::Method::Put, "/c"),
-        v2_write(v2::Method::Delete, "/c"),
+        v2_write(v2::V2WriteMethod::Put, "/a/b"),
+        v2_write(v2::V2WriteMethod::Put, "/c"),
+        v2_write(v2::V2WriteMethod::Delete, "/c"),
     ]
 }
 
-fn v2_write(method: v2::Method, path: &str) -> Op {
+fn v2_write(method: v2::V2WriteMethod, path: &str) -> Op {
     let path = v2::Path::new(path).unwrap();
     Op::V2(Box::new(v2::Command {
         caller: v2::Caller::Guest,
@@ -412,42 +420,46 @@ fn v2_write(method: v2::Method, path: &str) -> Op {
 }
 
 #[test]
-fn a_store_without_anything_of_the_v2_api_has_no_table_for_it() {
-    let place = Place::new();
-    let (storage, loaded) = place.open();
+fn v2_table_is_created_only_by_the_first_v2_write() {
+    let dir = TempStore::new();
+    let (storage, loaded) = dir.open();
     let state = apply(&storage, loaded.image, vec![Op::RoleAdd("r".into())]);
     let tables = || {
-        let store = storage.opened().database.begin_read().unwrap();
+        let store = storage.store_file().database.begin_read().unwrap();
         store.list_tables().unwrap().count()
     };
     let snapshot = storage.snapshot().unwrap();
-    let (rows, _) = snapshot.rows(&super::Place::START, usize::MAX).unwrap();
+    let (rows, _) = snapshot
+        .rows(&super::SnapshotCursor::START, usize::MAX)
+        .unwrap();
     assert!(
         rows.iter()
-            .all(|row| row.table != super::part::RowTable::V2)
+            .all(|row| row.table != super::part::SnapshotRowTable::V2)
     );
     assert_eq!(storage.image().unwrap(), state.image());
     let before = tables();
-    let row = Write::V2(v2::Row::Meta(v2::Meta::default()));
-    storage.change(|tables| tables.put_writes(&[row])).unwrap();
+    let row = StoreWrite::V2(v2::V2Row::Meta(v2::V2StateMeta::default()));
+    storage
+        .write_deferred(|tables| tables.put_writes(&[row]))
+        .unwrap();
     assert_eq!(tables(), before + 1);
 }
 
 #[test]
-fn opening_a_damaged_store_is_an_error_or_harmless_but_never_a_panic() {
-    let place = Place::new();
-    let (storage, _) = place.open();
+fn opening_a_damaged_store_never_panics() {
+    let dir = TempStore::new();
+    let (storage, _) = dir.open();
     append(&storage, &entries(1..=200, 1), 0, 200);
     drop(storage);
-    let sound = std::fs::read(place.file()).unwrap();
-    let mut refused = 0;
-    for page in 0..sound.len() / PAGE_BYTES {
+    let intact = std::fs::read(dir.file()).unwrap();
+    let mut rejected = 0;
+    for page in 0..intact.len() / PAGE_BYTES {
         let bytes = page * PAGE_BYTES..(page + 1) * PAGE_BYTES;
-        if sound[bytes.clone()].iter().all(|byte| *byte == 0) {
+        if intact[bytes.clone()].iter().all(|byte| *byte == 0) {
             continue;
         }
         for damage in [0x01, 0x5a, 0xff] {
-            let mut damaged = sound.clone();
+            let mut damaged = intact.clone();
             damaged[bytes.clone()].fill(damage);
             let disk = redb::backends::InMemoryBackend::new();
             disk.set_len(damaged.len() as u64).unwrap();
@@ -459,64 +471,65 @@ fn opening_a_damaged_store_is_an_error_or_harmless_but_never_a_panic() {
                 &IDENTITY,
                 CACHE_BYTES,
             ) {
-                Err(_) => refused += 1,
+                Err(_) => rejected += 1,
                 Ok(opened) => drop(opened),
             }
         }
     }
-    assert!(refused > 0, "some damage must have been noticed");
+    assert!(rejected > 0, "at least some of the damage must be detected");
 }
 
 #[test]
-fn a_creation_that_was_cut_short_is_done_again() {
-    let place = Place::new();
-    // As redb leaves it between its two syncs: a header without its magic number, and no page. The file has its own name
-    // only when the creation is complete.
-    let mut file = std::fs::File::create(place.file().with_extension("new")).unwrap();
+fn store_whose_creation_was_interrupted_is_created_again() {
+    let dir = TempStore::new();
+    // Recreate the state between redb's two syncs: a header without the magic number, and no pages. The file gets its
+    // final name only once the creation is complete.
+    let mut file = std::fs::File::create(dir.file().with_extension("new")).unwrap();
     file.set_len(1 << 20).unwrap();
     file.seek(SeekFrom::Start(9)).unwrap();
     file.write_all(&[3; 200]).unwrap();
     drop(file);
-    assert_eq!(place.open().1.last_index, 0);
+    assert_eq!(dir.open().1.last_index, 0);
 }
 
 #[test]
-fn a_store_without_its_magic_number_is_not_made_anew() {
-    let place = Place::new();
-    drop(place.open());
+fn store_file_without_magic_number_is_rejected_instead_of_being_recreated() {
+    let dir = TempStore::new();
+    drop(dir.open());
     let mut file = std::fs::File::options()
         .write(true)
-        .open(place.file())
+        .open(dir.file())
         .unwrap();
     file.write_all(&[0; 9]).unwrap();
     drop(file);
     assert!(matches!(
-        place.open_as(IDENTITY),
+        dir.open_as(IDENTITY),
         Err(StorageError::Corrupt { .. })
     ));
 }
 
 #[test]
-fn a_journal_longer_than_any_can_be_is_refused_and_not_read() {
-    let place = Place::new();
-    drop(place.open());
-    let journal = place.file().with_extension("journal");
+fn oversized_journal_file_is_rejected_without_being_read() {
+    let dir = TempStore::new();
+    drop(dir.open());
+    let journal = dir.file().with_extension("journal");
     let journal = std::fs::File::options().write(true).open(journal).unwrap();
     journal.set_len(1 << 40).unwrap();
-    let refused = place.open_as(IDENTITY).err().unwrap().to_string();
+    let rejected = dir.open_as(IDENTITY).err().unwrap().to_string();
     assert!(
-        refused.contains("the journal has 1099511627776 bytes"),
-        "{refused}"
+        rejected.contains("the journal file has 1099511627776 bytes"),
+        "{rejected}"
     );
 }
 
-/// Memory that somebody else can change.
+/// An in-memory redb storage backend. A test can keep a clone of it, and use the clone to modify the bytes while the
+/// store is open.
 #[derive(Clone, Debug, Default)]
-struct Memory(std::sync::Arc<redb::backends::InMemoryBackend>);
+struct SharedMemoryBackend(std::sync::Arc<redb::backends::InMemoryBackend>);
 
-impl Memory {
-    /// Changes one byte of every copy of `needle`.
-    fn rot(&self, needle: &[u8]) {
+impl SharedMemoryBackend {
+    /// Corrupts the file by flipping one bit in every occurrence of the bytes `needle`.
+    fn corrupt(&self, needle: &[u8]) {
         let mut bytes = vec![0; usize::try_from(self.0.len().unwrap()).unwrap()];
         self.0.read(0, &mut bytes).unwrap();
         let copies = bytes.windows(needle.len()).enumerate();
@@ -526,7 +539,7 @@ impl Memory {
     }
 }
 
-impl redb::StorageBackend for Memory {
+impl redb::StorageBackend for SharedMemoryBackend {
     fn len(&self) -> std::io::Result<u64> {
         self.0.len()
     }
@@ -549,11 +562,14 @@ impl redb::StorageBackend for Memory {
 }
 
 #[test]
-fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
-    let (memory, blobs) = (Memory::default(), Memory::default());
+fn read_of_a_row_corrupted_at_runtime_fails_and_reports_the_corruption() {
+    let (memory, blobs) = (
+        SharedMemoryBackend::default(),
+        SharedMemoryBackend::default(),
+    );
     let (storage, _) = Storage::open(
         memory.clone(),
-        Memory::default(),
+        SharedMemoryBackend::default(),
         blobs.clone(),
         &IDENTITY,
         0,
@@ -566,15 +582,19 @@ fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
         value: Bytes::from_static(b"a value"),
         ..KvRecord::default()
     };
-    // redb keeps the pages it read last, whatever the size of its cache, so there must be many others.
+    // redb keeps its most recently read pages whatever its cache size, so many other rows are needed to evict this one.
     let others = (3..800).map(|main| KvRevision { main, sub: 0 });
     let large = KvRecord {
         value: Bytes::from(vec![1; 3000]),
         ..KvRecord::default()
     };
-    let mut writes = vec![Write::Kv(at, version.clone())];
-    writes.extend(others.clone().map(|other| Write::Kv(other, large.clone())));
-    let transaction = storage.begin(Durability::Synced).unwrap();
+    let mut writes = vec![StoreWrite::Kv(at, version.clone())];
+    writes.extend(
+        others
+            .clone()
+            .map(|other| StoreWrite::Kv(other, large.clone())),
+    );
+    let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().put_writes(&writes).unwrap();
     transaction.commit().unwrap();
     let reader = storage.reader().unwrap();
@@ -584,16 +604,16 @@ fn a_row_that_rots_while_it_is_served_is_an_error_and_is_reported() {
         assert_eq!(reader.value(other).unwrap(), large.value);
     }
 
-    memory.rot(&version.key);
+    memory.corrupt(&version.key);
     let error = reader.value(at).unwrap_err().to_string();
     assert!(error.contains("row 2.0 of table `kv`"), "{error}");
     let reported = storage.take_failure();
     assert!(matches!(reported, Some(StorageError::Corrupt { .. })));
-    // So does whoever applies entries.
+    // A new reader, such as the one that apply uses, fails too.
     assert!(storage.reader().unwrap().value(at).is_err());
 
-    memory.rot(&[7; 100]);
-    blobs.rot(&[7; 100]);
+    memory.corrupt(&[7; 100]);
+    blobs.corrupt(&[7; 100]);
     let error = storage.entries(1, 4, u64::MAX).unwrap_err().to_string();
     assert!(error.contains("does not match its checksum"), "{error}");
 }

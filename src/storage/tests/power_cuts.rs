@@ -1,31 +1,35 @@
-//! The power fails at any operation of the disk, at starts too: the store opens again, with everything that was made durable, and
-//! never takes its own files for those of somebody else or of another moment.
+//! Cuts the power at random disk operations, including during startup. The store must reopen with everything that was
+//! durable, and must never reject its own files as foreign or mismatched.
 
 use super::{IDENTITY, entries};
 use crate::platform::{Disk, SimDisk};
-use crate::storage::{Durability, Storage, StorageError};
+use crate::storage::{CommitDurability, Storage, StorageError};
 use raft::eraftpb::{Entry, HardState};
 
 const SEEDS: u64 = 300;
 const BOOTS: u64 = 12;
 
-/// What the world was promised, and how a run went.
+/// State of the power cut test for one seed. It holds the random number generator, the index up to which log entries
+/// must survive, and a count of successful starts.
 #[derive(Default)]
-struct Run {
-    drawn: u64,
-    /// Index of the last entry that is durable.
+struct PowerCutTestState {
+    rng_state: u64,
+    /// Index of the last log entry that is known to be durable. It must survive a power cut.
     durable: u64,
-    /// Boots in which the store opened.
+    /// Number of simulated starts of the member in which the store was opened successfully.
     opened: u64,
 }
 
-impl Run {
+impl PowerCutTestState {
     fn below(&mut self, limit: u64) -> u64 {
-        self.drawn = xxhash_rust::xxh3::xxh3_64(&self.drawn.to_be_bytes());
-        self.drawn % limit
+        self.rng_state = xxhash_rust::xxh3::xxh3_64(&self.rng_state.to_be_bytes());
+        self.rng_state % limit
     }
 
-    /// Entries behind `last`, now and then so long that their record reaches beyond the mark.
+    /// Generates a batch of log entries that follow index `last`.
+    ///
+    /// Some batches are deliberately large. The journal file (the write-ahead log) contains a marker that shows which
+    /// store it belongs to, and the journal record of a large batch reaches the offset of that marker.
     fn entries(&mut self, last: u64) -> Vec<Entry> {
         let count = match self.below(8) {
             0 => 200,
@@ -34,14 +38,18 @@ impl Run {
         entries(last + 1..=last + count, 1)
     }
 
-    /// Opens the store and writes until the power fails, or for a while.
+    /// Simulates one run of a member. Opens the store, and writes a random number of batches of log entries. Stops
+    /// early if the simulated power fails.
     async fn boot(&mut self, disk: &Disk) -> Result<(), StorageError> {
         let (store, journal, blobs) = (disk.backend(), disk.journal(), disk.blobs());
         let failed = |error| StorageError::from(redb::Error::Io(error));
         let (store, journal) = (store.map_err(failed)?, journal.map_err(failed)?);
         let blobs = blobs.map_err(failed)?;
         let (storage, loaded) = Storage::open(store, journal, blobs, &IDENTITY, 0)?;
-        assert!(loaded.last_index >= self.durable, "entries are lost");
+        assert!(
+            loaded.last_index >= self.durable,
+            "durable entries were lost"
+        );
         let mut last = loaded.last_index;
         disk.barrier().await.map_err(failed)?;
         (self.durable, self.opened) = (last, self.opened + 1);
@@ -49,8 +57,8 @@ impl Run {
             let new = self.entries(last);
             let hard_state = HardState::default();
             let durability = match self.below(4) {
-                0 => Durability::Synced,
-                _ => Durability::Journaled,
+                0 => CommitDurability::Synced,
+                _ => CommitDurability::Journaled,
             };
             let journaled = match self.below(2) {
                 0 => None,
@@ -71,29 +79,29 @@ impl Run {
 }
 
 async fn one_run(seed: u64) -> (u64, u64) {
-    let power = SimDisk::new(seed);
-    let disk = Disk::simulated(power.clone());
-    let mut run = Run {
-        drawn: seed,
-        ..Run::default()
+    let sim_disk = SimDisk::new(seed);
+    let disk = Disk::simulated(sim_disk.clone());
+    let mut run = PowerCutTestState {
+        rng_state: seed,
+        ..PowerCutTestState::default()
     };
     for boot in 0..BOOTS {
         let fuse = run.below(250);
-        power.set_fuse(Some(fuse).filter(|_| boot + 1 < BOOTS));
+        sim_disk.set_fuse(Some(fuse).filter(|_| boot + 1 < BOOTS));
         if let Err(error) = run.boot(&disk).await {
-            assert!(power.has_no_power(), "seed {seed}, boot {boot}: {error}");
+            assert!(sim_disk.has_no_power(), "seed {seed}, boot {boot}: {error}");
         }
         match run.below(4) {
-            // Only the process ends.
-            0 => power.cut_power(),
-            _ => power.crash(),
+            // Kill only the process, so that no data is lost.
+            0 => sim_disk.cut_power(),
+            _ => sim_disk.crash(),
         }
     }
     (run.durable, run.opened)
 }
 
 #[test]
-fn a_store_opens_again_wherever_the_power_failed() {
+fn store_reopens_after_a_power_cut_at_any_operation() {
     let (mut durable, mut opened) = (0, 0);
     for seed in 0..SEEDS {
         let config = madsim::Config::default();
@@ -101,13 +109,13 @@ fn a_store_opens_again_wherever_the_power_failed() {
         durable += run.0;
         opened += run.1;
     }
-    // Neither too early nor too late.
+    // Check that the power cuts left enough progress for the test to be meaningful.
     assert!(
         durable > SEEDS * 50,
         "only {durable} entries became durable"
     );
     assert!(
         opened > SEEDS * BOOTS / 3,
-        "only {opened} boots got through"
+        "only {opened} boots opened the store"
     );
 }

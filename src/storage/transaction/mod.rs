@@ -1,24 +1,24 @@
-//! The one write transaction: what belongs together becomes durable together.
+//! The write transaction, which makes related changes durable atomically.
 
-mod journaled;
+mod buffered_writes;
 mod replay;
 
-use super::blobs::{BlobChange, Blobs, go_by_reference, join, split};
+use super::blobs::{BlobChangeSet, BlobFile, join, should_journal_by_reference, split};
+use super::bulk_insert::put_in_order;
 use super::entry::entry_row;
-use super::guarded::{Guarded, Health};
-use super::in_order::put_in_order;
-use super::journal::{Ahead, Journal};
-use super::sealed::{RowKey, SealedTable, seal, unseal};
+use super::journal::{Journal, WriteBuffer};
+use super::panic_guard::{PanicGuard, StoreHealth};
+use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum};
 use super::tables::{
     BLOBS_KEY, CLUSTER_KEY, COMMIT_KEY, FIRST_INDEX_KEY, FORMAT, FORMAT_KEY, GENERATION_KEY,
     HARD_STATE_KEY, JOURNALED_KEY, KV, LEASES, LOG, MEMBER_KEY, MEMBERS, META, ROLES, STATE_KEY,
     STORE_ID_KEY, TOKENS, USERS, V2, VERSION_KEY,
 };
 use super::version::{encode_version, size_of_version};
-use super::{Identity, StorageError, record};
+use super::{ExpectedStoreIdentity, StorageError, record};
 use crate::pb::gatehousepb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{Meta, Version, Write};
+use crate::state::{StateMeta, StoreWrite, Version};
 use crate::wire::row_to_bytes;
 use raft::eraftpb::{Entry, HardState};
 use redb::{Database, Table, WriteTransaction};
@@ -26,115 +26,127 @@ use std::cell::{Cell, RefCell};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Whether a commit waits for the disk.
+/// Selects which files a store transaction syncs when it commits, and therefore when its changes become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Durability {
-    /// The store is synced; survives a crash once the disk's barrier has been awaited.
+pub(crate) enum CommitDurability {
+    /// The commit syncs the store's file, which makes all its changes durable.
+    ///
+    /// On a real disk, the sync is complete when the commit returns. On the simulated disk, the sync completes only
+    /// during `Disk::barrier`. The caller must therefore always await `Disk::barrier` before it relies on the commit.
     Synced,
-    /// New entries and the hard state are synced in the journal, and survive a crash once the disk's barrier has been
-    /// awaited; all else is as if deferred. Where the journal is full, the store is synced instead.
+    /// The commit writes its new log entries and its hard state to the write-ahead log (journal), and syncs only the
+    /// journal. All its other changes become durable with the next sync of the store. If the journal is full, the
+    /// commit syncs the store instead.
+    ///
+    /// The caller must await `Disk::barrier` before it treats the synced data as durable. On the simulated disk, a sync
+    /// completes only during that call.
     Journaled,
-    /// Visible at once, durable with the next synced commit: for what can be had again from the log.
+    /// The commit does not sync any file. Its changes are visible immediately, but they become durable only when a
+    /// later transaction syncs the store. Use this for data that can be rebuilt from the raft log.
     Deferred,
 }
 
-/// An open write transaction. Dropping it undoes everything.
-pub(crate) struct Transaction {
-    inner: Guarded<WriteTransaction>,
-    durability: Durability,
-    /// What goes into the journal, if anything does.
+/// An open write transaction of the store. Dropping it rolls it back.
+pub(crate) struct StoreTransaction {
+    inner: PanicGuard<WriteTransaction>,
+    durability: CommitDurability,
+    /// The journal record being built, used only with `Durability::Journaled`.
     record: RefCell<pb::JournalRecord>,
-    /// As in [`Shared`], with what this transaction does.
-    kept: Cell<u64>,
-    /// What it writes beside the store.
-    blobs: RefCell<BlobChange>,
-    /// Up to where entries have been applied, if it says so.
+    /// Total size in bytes of all key versions, including the changes of this transaction.
+    kv_bytes: Cell<u64>,
+    /// The changes that this transaction makes to the blob file.
+    blobs: RefCell<BlobChangeSet>,
+    /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
-    shared: Shared,
-    health: Health,
+    shared: SharedTransactionState,
+    health: StoreHealth,
 }
 
-/// What all transactions of a store share.
+/// State shared by all write transactions of a store.
 #[derive(Clone)]
-pub(super) struct Shared {
-    /// Number of the newest transaction.
-    pub(super) newest: Arc<AtomicU64>,
-    /// Bytes of all versions of keys.
-    pub(super) kept: Arc<AtomicU64>,
-    /// Locked by whoever writes, who is one at a time.
+pub(super) struct SharedTransactionState {
+    /// Sequence number of the latest store transaction. It is not raft's commit index.
+    pub(super) last_commit: Arc<AtomicU64>,
+    /// Total size in bytes of all key versions.
+    pub(super) kv_bytes: Arc<AtomicU64>,
+    /// The write-ahead log, called the journal. The store has only one writer, and no other code takes this lock.
     pub(super) journal: Arc<Mutex<Journal>>,
-    /// What waits for the next transaction.
-    pub(super) ahead: Arc<Mutex<Ahead>>,
-    /// Large values.
-    pub(super) blobs: Blobs,
+    /// In-memory buffer whose contents the next transaction writes to the store. It holds new log entries, and the
+    /// writes that applying entries has produced.
+    pub(super) write_buffer: Arc<Mutex<WriteBuffer>>,
+    /// The blob file, which holds large values.
+    pub(super) blobs: BlobFile,
 }
 
-impl Shared {
-    /// Whether a start would have much to do if the store were not synced soon.
+impl SharedTransactionState {
+    /// Returns whether the store should be synced now. That is the case when the journal or the blob file has received
+    /// much data since the last sync. Syncing then limits the work that the next startup has to redo.
     pub(super) fn is_sync_due(&self) -> bool {
-        self.journal().is_full() || self.blobs.are_many()
+        self.journal().is_full() || self.blobs.is_sync_due()
     }
 
     pub(super) fn journal(&self) -> MutexGuard<'_, Journal> {
-        // After a panic the store is given up, and nothing is written any more.
+        // After a panic the store is poisoned and nothing more is written, so a poisoned lock is harmless.
         self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn ahead(&self) -> MutexGuard<'_, Ahead> {
-        self.ahead.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn write_buffer(&self) -> MutexGuard<'_, WriteBuffer> {
+        self.write_buffer
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Transaction {
+impl StoreTransaction {
     pub(super) fn begin(
         database: &Database,
-        durability: Durability,
-        shared: Shared,
-        health: Health,
-    ) -> Result<Transaction, StorageError> {
-        let mut inner = Guarded::new(database.begin_write()?);
+        durability: CommitDurability,
+        shared: SharedTransactionState,
+        health: StoreHealth,
+    ) -> Result<StoreTransaction, StorageError> {
+        let mut inner = PanicGuard::new(database.begin_write()?);
         let is_full = shared.is_sync_due();
         let durability = match durability {
-            Durability::Journaled if is_full => Durability::Synced,
+            CommitDurability::Journaled if is_full => CommitDurability::Synced,
             other => other,
         };
         inner.set_durability(match durability {
-            Durability::Synced => redb::Durability::Immediate,
-            Durability::Journaled | Durability::Deferred => redb::Durability::None,
+            CommitDurability::Synced => redb::Durability::Immediate,
+            CommitDurability::Journaled | CommitDurability::Deferred => redb::Durability::None,
         })?;
-        // What waits is counted again when it is stored.
-        let waits = shared.ahead().counted;
-        let kept = Cell::new(shared.kept.load(Ordering::Relaxed) - waits);
-        let transaction = Transaction {
+        // Subtract the buffered versions, because they are counted again when they are stored.
+        let buffered_bytes = shared.write_buffer().kv_bytes;
+        let kv_bytes = Cell::new(shared.kv_bytes.load(Ordering::Relaxed) - buffered_bytes);
+        let transaction = StoreTransaction {
             inner,
             durability,
             record: RefCell::default(),
-            kept,
-            blobs: RefCell::new(shared.blobs.change()),
+            kv_bytes,
+            blobs: RefCell::new(shared.blobs.begin_change()),
             applied: Cell::default(),
             shared,
             health,
         };
-        transaction.catch_up()?;
+        transaction.store_write_buffer()?;
         Ok(transaction)
     }
 
-    /// Stores what has been waiting for a transaction.
-    fn catch_up(&self) -> Result<(), StorageError> {
-        // Of that, what must be in the journal is.
-        let mut tables = Tables {
+    /// Writes the log entries and state changes that are waiting in the in-memory write buffer to this transaction.
+    fn store_write_buffer(&self) -> Result<(), StorageError> {
+        // Skip the journal, because it already holds the buffered entries.
+        let mut tables = TransactionTables {
             record: None,
             ..self.tables()
         };
-        tables.put_ahead(&self.shared.ahead())
+        tables.put_write_buffer(&self.shared.write_buffer())
     }
 
-    /// The tables, to be dropped before [`Transaction::commit`].
-    pub(crate) fn tables(&self) -> Tables<'_> {
-        Tables {
+    /// Returns a handle for writing to the tables. Drop the handle before calling [`StoreTransaction::commit`].
+    pub(crate) fn tables(&self) -> TransactionTables<'_> {
+        TransactionTables {
             transaction: &self.inner,
-            record: (self.durability == Durability::Journaled).then_some(&self.record),
-            kept: &self.kept,
+            record: (self.durability == CommitDurability::Journaled).then_some(&self.record),
+            kv_bytes: &self.kv_bytes,
             blobs: &self.blobs,
             applied: &self.applied,
             health: &self.health,
@@ -144,15 +156,17 @@ impl Transaction {
         }
     }
 
-    /// Makes everything visible, and durable as asked for. Blocks on the disk. Gives the transaction's number.
+    /// Commits the transaction with the durability that was chosen when it began. Returns the transaction's sequence
+    /// number. Blocks on disk I/O.
     ///
     /// # Errors
-    /// [`StorageError::Failed`]: whether the transaction took effect is then unknown until the store is opened again.
+    /// Returns [`StorageError::Failed`] on a disk error. Whether the transaction took effect is then unknown until the
+    /// store is reopened.
     pub(crate) fn commit(self) -> Result<u64, StorageError> {
-        let number = self.shared.newest.load(Ordering::Relaxed) + 1;
+        let number = self.shared.last_commit.load(Ordering::Relaxed) + 1;
         let mut tables = self.tables();
         tables.put_number(COMMIT_KEY, number)?;
-        if self.durability == Durability::Synced {
+        if self.durability == CommitDurability::Synced {
             tables.put_number(GENERATION_KEY, number)?;
             let witness = self.blobs.borrow_mut().new_witness();
             if let Some(witness) = witness {
@@ -160,86 +174,90 @@ impl Transaction {
             }
         }
         let journaled = match self.durability {
-            Durability::Synced | Durability::Journaled => number,
-            Durability::Deferred => self.shared.journal().newest(),
+            CommitDurability::Synced | CommitDurability::Journaled => number,
+            CommitDurability::Deferred => self.shared.journal().newest(),
         };
         tables.put_number(JOURNALED_KEY, journaled)?;
         drop(tables);
-        let Transaction {
+        let StoreTransaction {
             inner,
             durability,
             record,
-            kept,
+            kv_bytes,
             blobs,
             applied,
             shared,
             health,
         } = self;
         let mut blobs = blobs.into_inner();
-        let is_synced = durability == Durability::Synced;
-        // First, so that neither store nor journal ever refers to what is not there.
-        let written = blobs.write_out(durability != Durability::Deferred);
+        let is_synced = durability == CommitDurability::Synced;
+        // Write the blobs first, so that neither the store nor the journal ever refers to missing data.
+        let written = blobs.write_out(durability != CommitDurability::Deferred);
         written.map_err(redb::Error::Io)?;
-        if durability == Durability::Journaled {
+        if durability == CommitDurability::Journaled {
             let mut record = record.into_inner();
             record.commit = number;
             let appended = shared.journal().append(&record);
             appended.map_err(redb::Error::Io)?;
         }
         if is_synced {
-            let marked = shared.journal().mark(number);
+            let marked = shared.journal().write_sync_marker(number);
             marked.map_err(redb::Error::Io)?;
         }
         health.guard(|| Ok(inner.into_inner().commit()?))?;
         blobs.committed(is_synced, applied.get());
         if is_synced {
-            shared.journal().begin(number);
+            shared.journal().restart_after_store_sync(number);
         }
-        *shared.ahead() = Ahead::default();
-        shared.newest.store(number, Ordering::Relaxed);
-        shared.kept.store(kept.get(), Ordering::Relaxed);
+        *shared.write_buffer() = WriteBuffer::default();
+        shared.last_commit.store(number, Ordering::Relaxed);
+        shared.kv_bytes.store(kv_bytes.get(), Ordering::Relaxed);
         Ok(number)
     }
 }
 
-pub(super) type Bytewise<'t, K> = Guarded<Table<'t, K, &'static [u8]>>;
+pub(super) type GuardedTable<'t, K> = PanicGuard<Table<'t, K, &'static [u8]>>;
 
-/// The tables of an open transaction. The busy ones stay open, since opening one costs a look-up.
-pub(crate) struct Tables<'t> {
+/// Handle through which an open write transaction modifies the store's tables. The handle keeps frequently used tables
+/// open, because opening a redb table costs a lookup each time.
+pub(crate) struct TransactionTables<'t> {
     pub(super) transaction: &'t WriteTransaction,
     record: Option<&'t RefCell<pb::JournalRecord>>,
-    /// Bytes of all versions of keys.
-    pub(super) kept: &'t Cell<u64>,
-    pub(super) blobs: &'t RefCell<BlobChange>,
+    /// Total size in bytes of all key versions.
+    pub(super) kv_bytes: &'t Cell<u64>,
+    pub(super) blobs: &'t RefCell<BlobChangeSet>,
     applied: &'t Cell<Option<u64>>,
-    pub(super) health: &'t Health,
-    pub(super) meta: Option<Bytewise<'t, &'static str>>,
-    pub(super) log: Option<Bytewise<'t, u64>>,
-    pub(super) kv: Option<Bytewise<'t, (i64, i64)>>,
+    pub(super) health: &'t StoreHealth,
+    pub(super) meta: Option<GuardedTable<'t, &'static str>>,
+    pub(super) log: Option<GuardedTable<'t, u64>>,
+    pub(super) kv: Option<GuardedTable<'t, (i64, i64)>>,
 }
 
-impl<'t> Tables<'t> {
-    /// Marks a new store.
-    pub(super) fn create(&mut self, identity: &Identity<'_>) -> Result<(), StorageError> {
+impl<'t> TransactionTables<'t> {
+    /// Initialises a new store with its cluster id and member id, the cluster's initial members, and empty tables.
+    pub(super) fn create(
+        &mut self,
+        identity: &ExpectedStoreIdentity<'_>,
+    ) -> Result<(), StorageError> {
         self.put_format()?;
         self.put_number(CLUSTER_KEY, identity.cluster_id)?;
         self.put_number(MEMBER_KEY, identity.member_id)?;
         self.put_number(STORE_ID_KEY, identity.new_store_id)?;
         self.put_number(FIRST_INDEX_KEY, 1)?;
         self.put_hard_state(&HardState::default())?;
-        self.put_state(&Meta {
+        self.put_state(&StateMeta {
             version: identity.version,
-            ..Meta::default()
+            ..StateMeta::default()
         })?;
-        // A table exists once it has been opened for writing; readers rely on that.
+        // Opening a table for writing creates it, and readers rely on these tables existing.
         self.health.guard(|| {
-            opened(&mut self.log, LOG, self.transaction)?;
-            opened(&mut self.kv, KV, self.transaction)?;
-            drop(Guarded::new(self.transaction.open_table(USERS)?));
-            drop(Guarded::new(self.transaction.open_table(ROLES)?));
-            drop(Guarded::new(self.transaction.open_table(TOKENS)?));
-            drop(Guarded::new(self.transaction.open_table(LEASES)?));
-            drop(Guarded::new(self.transaction.open_table(MEMBERS)?));
+            get_or_open(&mut self.log, LOG, self.transaction)?;
+            get_or_open(&mut self.kv, KV, self.transaction)?;
+            drop(PanicGuard::new(self.transaction.open_table(USERS)?));
+            drop(PanicGuard::new(self.transaction.open_table(ROLES)?));
+            drop(PanicGuard::new(self.transaction.open_table(TOKENS)?));
+            drop(PanicGuard::new(self.transaction.open_table(LEASES)?));
+            drop(PanicGuard::new(self.transaction.open_table(MEMBERS)?));
             Ok(())
         })?;
         for (id, member) in identity.members {
@@ -248,14 +266,14 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Says how the store is written, and by which version.
+    /// Writes the current store format version and the version of this Gatehouse build to the `meta` table.
     pub(super) fn put_format(&mut self) -> Result<(), StorageError> {
         self.put_meta_row(FORMAT_KEY, &FORMAT.to_be_bytes())?;
         let version = Version::CURRENT.number();
         self.put_meta_row(VERSION_KEY, &version.to_be_bytes())
     }
 
-    /// Stores term, vote and commit index.
+    /// Stores raft's hard state, which consists of the term, the vote and the commit index.
     pub(crate) fn put_hard_state(&mut self, hard_state: &HardState) -> Result<(), StorageError> {
         let encoded = encode_raft(hard_state);
         self.put_meta_row(HARD_STATE_KEY, &encoded)?;
@@ -265,15 +283,17 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Stores what is small of the state.
-    pub(crate) fn put_state(&mut self, meta: &Meta) -> Result<(), StorageError> {
+    /// Stores the state machine's metadata, including the applied index.
+    pub(crate) fn put_state(&mut self, meta: &StateMeta) -> Result<(), StorageError> {
         self.applied.set(Some(meta.applied_index));
         self.put_meta_row(STATE_KEY, &record::encode_meta(meta))
     }
 
-    /// Appends `entries` to a log that ends at `last_index`. Where they overlap, the old entries belong to a term that
-    /// lost: everything from the first new index on goes. Gives the first index that was left over behind the new entries
-    /// and removed, if any was; the last one is `last_index`.
+    /// Appends `entries` to the raft log, which currently ends at `last_index`. If the log already has entries at or
+    /// after the index of the first new entry, all of those are discarded.
+    ///
+    /// If the log is now shorter than before, returns the first index that it no longer contains. Otherwise returns
+    /// `None`.
     pub(crate) fn append(
         &mut self,
         entries: &[Entry],
@@ -282,10 +302,13 @@ impl<'t> Tables<'t> {
         let Some(first) = entries.first() else {
             return Ok(None);
         };
-        assert!(first.index <= last_index + 1, "the log has no gap");
+        assert!(
+            first.index <= last_index + 1,
+            "appended entries must not leave a gap in the raft log"
+        );
         self.health.guard(|| {
-            let log = opened(&mut self.log, LOG, self.transaction)?;
-            let by_reference = go_by_reference(entries);
+            let log = get_or_open(&mut self.log, LOG, self.transaction)?;
+            let by_reference = should_journal_by_reference(entries);
             let rows = entries.iter().map(|entry| {
                 let row = entry_row(entry, &mut self.blobs.borrow_mut())?;
                 if let Some(record) = self.record {
@@ -295,11 +318,11 @@ impl<'t> Tables<'t> {
                     };
                     record.borrow_mut().entries.push(journaled.into());
                 }
-                Ok((entry.index, seal(LOG, &entry.index, row)))
+                Ok((entry.index, append_checksum(LOG, &entry.index, row)))
             });
             let rows: Vec<_> = rows.collect::<Result<_, StorageError>>()?;
-            let let_go = |index: &u64, row: &[u8]| let_go_of_entry(self.blobs, *index, row);
-            put_in_order(log, rows, let_go)?;
+            let release = |index: &u64, row: &[u8]| release_entry_blob(self.blobs, *index, row);
+            put_in_order(log, rows, release)?;
             let left_over = first.index + entries.len() as u64..=last_index;
             if planted(Bug::ConflictingTailKept) {
                 return Ok(None);
@@ -307,64 +330,67 @@ impl<'t> Tables<'t> {
             let first_left_over = left_over.clone().next();
             for stale in left_over {
                 if let Some(row) = log.remove(stale)? {
-                    let_go(&stale, row.value());
+                    release(&stale, row.value());
                 }
             }
             Ok(first_left_over)
         })
     }
 
-    /// Stores what has been waiting for a transaction.
-    fn put_ahead(&mut self, ahead: &Ahead) -> Result<(), StorageError> {
-        // Rows refer to it instead.
-        let held = ahead.held.iter();
+    /// Writes everything in `buffer` to the tables of this transaction.
+    fn put_write_buffer(&mut self, buffer: &WriteBuffer) -> Result<(), StorageError> {
+        // Release the journal's blob references, because the log rows take their own.
+        let held = buffer.held_blobs.iter();
         held.for_each(|blob| self.blobs.borrow_mut().free(*blob));
-        if let Some(first) = ahead.entries.first() {
-            self.append(&ahead.entries, first.index - 1)?;
+        if let Some(first) = buffer.entries.first() {
+            self.append(&buffer.entries, first.index - 1)?;
         }
-        if let Some(hard_state) = &ahead.hard_state {
+        if let Some(hard_state) = &buffer.hard_state {
             self.put_hard_state(hard_state)?;
         }
-        self.put_writes(&ahead.writes)?;
-        ahead.state.iter().try_for_each(|meta| self.put_state(meta))
+        self.put_writes(&buffer.writes)?;
+        buffer
+            .state
+            .iter()
+            .try_for_each(|meta| self.put_state(meta))
     }
 
-    /// Stores what applying an entry wrote, in order.
-    pub(crate) fn put_writes(&mut self, writes: &[Write]) -> Result<(), StorageError> {
+    /// Writes the changes that applied log entries have produced to the store's tables, in the given order.
+    pub(crate) fn put_writes(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
         self.put_versions(writes)?;
         for write in writes {
             match write {
-                Write::Kv(..) => {} // Stored already.
-                Write::KvGone(at) => {
+                StoreWrite::Kv(..) => {} // Already stored by `put_versions`.
+                StoreWrite::KvGone(at) => {
                     self.health.guard(|| {
-                        let table = opened(&mut self.kv, KV, self.transaction)?;
+                        let table = get_or_open(&mut self.kv, KV, self.transaction)?;
                         let key = (at.main, at.sub);
                         if let Some(row) = table.remove(key)? {
-                            let_go_of_version(self.blobs, self.kept, key, row.value());
+                            release_version(self.blobs, self.kv_bytes, key, row.value());
                         }
                         Ok(())
                     })?;
                 }
-                Write::User(name, user) => {
+                StoreWrite::User(name, user) => {
                     let row = user.as_ref().map(record::encode_user);
                     self.put_row(USERS, &name.as_str(), row)?;
                 }
-                Write::Role(name, permissions) => {
+                StoreWrite::Role(name, permissions) => {
                     let row = permissions.as_deref().map(record::encode_role);
                     self.put_row(ROLES, &name.as_str(), row)?;
                 }
-                Write::Lease(id, lease) => {
+                StoreWrite::Lease(id, lease) => {
                     let row = lease.as_ref().map(record::encode_lease);
                     self.put_row(LEASES, id, row)?;
                 }
-                Write::Member(id, member) => {
+                StoreWrite::Member(id, member) => {
                     self.put_row(MEMBERS, id, Some(record::encode_member(member)))?;
                 }
-                Write::V2(row) => {
+                StoreWrite::V2(row) => {
                     let (key, row) = row_to_bytes(row);
                     self.put_row(V2, &&key[..], row)?;
                 }
-                Write::Token(key, token) => {
+                StoreWrite::Token(key, token) => {
                     let row = token.as_ref().map(record::encode_token);
                     self.put_row(TOKENS, &&record::encode_token_key(key)[..], row)?;
                 }
@@ -373,40 +399,41 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Stores the versions of keys among `writes`.
-    fn put_versions(&mut self, writes: &[Write]) -> Result<(), StorageError> {
-        let is_version = |write: &Write| matches!(write, Write::Kv(..));
+    /// Writes the new key versions among `writes` to the `kv` table. Other kinds of writes are skipped.
+    fn put_versions(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
+        let is_version = |write: &StoreWrite| matches!(write, StoreWrite::Kv(..));
         if !writes.iter().any(is_version) {
             return Ok(());
         }
         let versions = writes.iter().filter_map(|write| match write {
-            Write::Kv(at, version) => Some(((at.main, at.sub), version)),
+            StoreWrite::Kv(at, version) => Some(((at.main, at.sub), version)),
             _ => None,
         });
         let rows = versions.map(|(key, version)| {
             let row = encode_version(version, &mut self.blobs.borrow_mut())?;
             let (blob, _) = split(&row)?;
-            self.kept.set(self.kept.get() + size_of_version(&row, blob));
-            Ok((key, seal(KV, &key, row)))
+            self.kv_bytes
+                .set(self.kv_bytes.get() + size_of_version(&row, blob));
+            Ok((key, append_checksum(KV, &key, row)))
         });
         let rows: Vec<_> = rows.collect::<Result<_, StorageError>>()?;
         self.health.guard(|| {
-            let table = opened(&mut self.kv, KV, self.transaction)?;
+            let table = get_or_open(&mut self.kv, KV, self.transaction)?;
             put_in_order(table, rows, |key, row| {
-                let_go_of_version(self.blobs, self.kept, *key, row);
+                release_version(self.blobs, self.kv_bytes, *key, row);
             })
         })
     }
 
-    fn put_row<K: RowKey>(
+    fn put_row<K: PrintableTableKey>(
         &self,
-        table: SealedTable<K>,
+        table: ChecksummedTable<K>,
         key: &K::SelfType<'_>,
         row: Option<Vec<u8>>,
     ) -> Result<(), StorageError> {
-        let row = row.map(|row| seal(table, key, row));
+        let row = row.map(|row| append_checksum(table, key, row));
         self.health.guard(|| {
-            let mut table = Guarded::new(self.transaction.open_table(table)?);
+            let mut table = PanicGuard::new(self.transaction.open_table(table)?);
             match &row {
                 Some(row) => table.insert(key, row.as_slice())?,
                 None => table.remove(key)?,
@@ -420,54 +447,57 @@ impl<'t> Tables<'t> {
     }
 
     pub(super) fn put_meta_row(&mut self, key: &str, row: &[u8]) -> Result<(), StorageError> {
-        let row = seal(META, &key, row.to_vec());
+        let row = append_checksum(META, &key, row.to_vec());
         self.health.guard(|| {
-            opened(&mut self.meta, META, self.transaction)?.insert(key, row.as_slice())?;
+            get_or_open(&mut self.meta, META, self.transaction)?.insert(key, row.as_slice())?;
             Ok(())
         })
     }
 }
 
-/// Frees what the removed row of a log entry referred to. That of a damaged row stays taken until the next start.
-pub(super) fn let_go_of_entry(blobs: &RefCell<BlobChange>, index: u64, row: &[u8]) {
-    let row = unseal(LOG, &index, row).and_then(split);
+/// Releases the blob of a log entry that has been removed from the `log` table. `row` is the removed row. If the row is
+/// damaged, its blob reference cannot be read, so the blob stays allocated until the member restarts.
+pub(super) fn release_entry_blob(blobs: &RefCell<BlobChangeSet>, index: u64, row: &[u8]) {
+    let row = verify_checksum(LOG, &index, row).and_then(split);
     if let Ok((Some(blob), _)) = row {
         blobs.borrow_mut().free(blob);
     }
 }
 
-/// Likewise for a version of a key, which counts among those that are `kept` no more.
-pub(super) fn let_go_of_version(
-    blobs: &RefCell<BlobChange>,
-    kept: &Cell<u64>,
+/// Updates the space accounting after a key version has been removed from the `kv` table. Subtracts the version's size
+/// from `kv_bytes`. If the version's value is in the blob file, also releases that blob.
+pub(super) fn release_version(
+    blobs: &RefCell<BlobChangeSet>,
+    kv_bytes: &Cell<u64>,
     key: (i64, i64),
     row: &[u8],
 ) {
-    let Ok(row) = unseal(KV, &key, row) else {
+    let Ok(row) = verify_checksum(KV, &key, row) else {
         return;
     };
     let blob = split(row).map_or(None, |(blob, _)| blob);
-    let gone = size_of_version(row, blob);
-    kept.set(kept.get().saturating_sub(gone));
+    let removed_bytes = size_of_version(row, blob);
+    kv_bytes.set(kv_bytes.get().saturating_sub(removed_bytes));
     if let Some(blob) = blob {
         blobs.borrow_mut().free(blob);
     }
 }
 
-/// `table`, opened unless it is already.
-pub(super) fn opened<'a, 't, K: RowKey>(
-    table: &'a mut Option<Bytewise<'t, K>>,
-    definition: SealedTable<K>,
+/// Returns the open table that is cached in `table`. If `table` is `None`, first opens the table `definition` in
+/// `transaction` and caches it.
+pub(super) fn get_or_open<'a, 't, K: PrintableTableKey>(
+    table: &'a mut Option<GuardedTable<'t, K>>,
+    definition: ChecksummedTable<K>,
     transaction: &'t WriteTransaction,
-) -> Result<&'a mut Bytewise<'t, K>, StorageError> {
+) -> Result<&'a mut GuardedTable<'t, K>, StorageError> {
     match table {
         Some(table) => Ok(table),
-        none => Ok(none.insert(Guarded::new(transaction.open_table(definition)?))),
+        none => Ok(none.insert(PanicGuard::new(transaction.open_table(definition)?))),
     }
 }
 
 pub(super) fn encode_raft(message: &impl protobuf::Message) -> Vec<u8> {
-    message
-        .write_to_bytes()
-        .expect("a small message without required fields always encodes")
+    message.write_to_bytes().expect(
+        "encoding cannot fail, because the protobuf message is small and has no required fields",
+    )
 }

@@ -1,32 +1,37 @@
-//! What the store had lost when it was opened, put back from the journal.
+//! Replays the write-ahead log (journal) at startup, to recover what the store has lost.
 
 use crate::pb::gatehousepb as pb;
 use crate::storage::blobs::split;
 use crate::storage::tables::BLOBS_KEY;
-use crate::storage::{Durability, Storage, StorageError, Tables, load, record};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables, load, record};
 use bytes::Bytes;
 use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Puts `records` into the store, in one synced transaction. Without any, too, one is made: each start begins a generation
-    /// of the journal, so that no older copy of the store can be taken for the one that a journal goes on with. `has_witness` says
-    /// whether the store knows its large values by one of them.
+    /// Applies the journal's `records` to the store in one transaction, and syncs the store.
+    ///
+    /// The transaction is committed even if `records` is empty. Every startup therefore restarts the journal, so that
+    /// the journal no longer matches an earlier copy of the store.
+    ///
+    /// `has_witness` is true if the store has a valid reference to its witness blob. That is the last blob written
+    /// before a sync of the store, and startup reads it to detect an outdated blob file. If `has_witness` is false, the
+    /// stored reference is cleared.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] for records that do not follow on what the store holds.
+    /// Returns [`StorageError::Corrupt`] if there is a gap between the store's raft log and the entries in the records.
     pub(in crate::storage) fn replay(
         &self,
         records: &[pb::JournalRecord],
         has_witness: bool,
     ) -> Result<(), StorageError> {
-        let mut last_index = load::last_index(&self.opened().database)?;
-        let transaction = self.begin(Durability::Synced)?;
+        let mut last_index = load::last_index(&self.store_file().database)?;
+        let transaction = self.begin(CommitDurability::Synced)?;
         let mut tables = transaction.tables();
-        // The store may be one of an earlier version.
+        // The store may have been written by an older server version.
         tables.put_format()?;
         if !has_witness {
-            // One that an earlier version has left there may be gone from the file.
+            // Clear any witness left by an older server version, because its blob may no longer be in the file.
             tables.put_meta_row(BLOBS_KEY, &[])?;
         }
         for record in records {
@@ -34,29 +39,35 @@ impl Storage {
         }
         drop(tables);
         if let Some(last) = records.last() {
-            // The counter of commits may know of it, so the store must not go back behind it.
-            self.shared.newest.store(last.commit, Ordering::Relaxed);
+            // The commit counter may have recorded this number, so the store's number must not fall below it.
+            self.shared
+                .last_commit
+                .store(last.commit, Ordering::Relaxed);
         }
         transaction.commit()?;
         Ok(())
     }
 
-    /// Does what the transaction of `record` did to a log that ends at `last_index`. Gives the new end.
+    /// Applies one journal record to the store. `last_index` is the last index of the raft log before the record is
+    /// applied. Returns the last index afterwards.
     fn replay_one(
         &self,
         record: &pb::JournalRecord,
-        tables: &mut Tables<'_>,
+        tables: &mut TransactionTables<'_>,
         last_index: u64,
     ) -> Result<u64, StorageError> {
         tables.put_hard_state(&record::decode_hard_state(&record.hard_state)?)?;
-        let entries = record.entries.iter().map(|entry| self.journaled(entry));
+        let entries = record
+            .entries
+            .iter()
+            .map(|entry| self.read_journaled_entry(entry));
         let entries = entries.collect::<Result<Vec<_>, _>>()?;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(last_index);
         };
         if first.index > last_index + 1 {
             return Err(StorageError::corrupt(format!(
-                "the journal goes on with entry {}, the log ends at {last_index}",
+                "the journal's next log entry has index {}, but the log in the store ends at index {last_index}",
                 first.index
             )));
         }
@@ -64,14 +75,17 @@ impl Storage {
         Ok(last.index)
     }
 
-    /// The entry that the journal holds, or refers to.
-    fn journaled(&self, entry: &Bytes) -> Result<Entry, StorageError> {
+    /// Decodes one raft log entry from a journal record. If the record holds only a reference to the entry's data,
+    /// reads that data from the blob file.
+    fn read_journaled_entry(&self, entry: &Bytes) -> Result<Entry, StorageError> {
         let (Some(blob), rest) = split(entry)? else {
             return record::decode_journaled_entry(entry);
         };
         let mut entry = record::decode_journaled_entry(&Bytes::copy_from_slice(rest))?;
         entry.data = self.shared.blobs.reader().read(blob)?;
-        self.shared.blobs.found(entry.index, &entry.data, blob);
+        self.shared
+            .blobs
+            .register_entry(entry.index, &entry.data, blob);
         Ok(entry)
     }
 }

@@ -1,12 +1,12 @@
-//! Log entries about the v2 API. Passwords come here as hashes.
+//! Protobuf conversions for v2 commands in log entries. Passwords are already hashed at this point.
 
 use super::row::{names_from_pb, names_to_pb, role_from_pb, role_to_pb};
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_v2_request::{Caller as PbCaller, Op as PbOp};
 use crate::pb::gatehousepb::v2_auth_write::What;
 use crate::state::v2::{
-    AuthChange, AuthWrite, Caller, Command, Conditions, KeyWrite, Method, Op, Path, Put,
-    RoleChange, UserChange, UserWrite,
+    AuthChange, AuthWrite, Caller, Command, KeyWrite, Op, Path, RecordChange, RoleChange,
+    UserChange, UserWrite, V2WriteConditions, V2WriteMethod,
 };
 use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
@@ -36,7 +36,8 @@ pub(in crate::wire) fn command_to_pb(command: &Command) -> pb::InternalV2Request
     }
 }
 
-/// The command, unless this version does not understand it.
+/// Converts a command of etcd's v2 API from protobuf. Returns `None` if the command is invalid, or if this Gatehouse
+/// version does not know it.
 pub(in crate::wire) fn command_from_pb(request: pb::InternalV2Request) -> Option<Command> {
     let caller = match request.caller {
         None => Caller::Guest,
@@ -64,9 +65,9 @@ pub(in crate::wire) fn command_from_pb(request: pb::InternalV2Request) -> Option
 
 fn write_to_pb(write: &KeyWrite) -> pb::V2Write {
     let method = match write.method {
-        Method::Put => pb::V2Method::Put,
-        Method::Post => pb::V2Method::Post,
-        Method::Delete => pb::V2Method::Delete,
+        V2WriteMethod::Put => pb::V2Method::Put,
+        V2WriteMethod::Post => pb::V2Method::Post,
+        V2WriteMethod::Delete => pb::V2Method::Delete,
     };
     pb::V2Write {
         method: method as i32,
@@ -85,9 +86,9 @@ fn write_to_pb(write: &KeyWrite) -> pb::V2Write {
 
 fn write_from_pb(write: pb::V2Write) -> Option<KeyWrite> {
     let method = match pb::V2Method::try_from(write.method).ok()? {
-        pb::V2Method::Put => Method::Put,
-        pb::V2Method::Post => Method::Post,
-        pb::V2Method::Delete => Method::Delete,
+        pb::V2Method::Put => V2WriteMethod::Put,
+        pb::V2Method::Post => V2WriteMethod::Post,
+        pb::V2Method::Delete => V2WriteMethod::Delete,
     };
     Some(KeyWrite {
         method,
@@ -98,7 +99,7 @@ fn write_from_pb(write: pb::V2Write) -> Option<KeyWrite> {
         recursive: write.recursive,
         expires: write.expires,
         refresh: write.refresh,
-        conditions: Conditions {
+        conditions: V2WriteConditions {
             exists: write.previous_exists,
             value: write.previous_value,
             index: write.previous_index,
@@ -132,7 +133,7 @@ fn change_to_pb(change: &AuthChange) -> PbOp {
 
 fn user_change_from_pb(change: pb::V2PutUser) -> UserChange {
     let names = |names: Vec<String>| -> Vec<RoleName> { names.into_iter().map(RoleName).collect() };
-    // Entries that do not say whether they name roles do if there are any.
+    // An entry without the `names_roles` flag counts as naming roles if its list is not empty.
     let names_roles = change.names_roles || !change.roles.is_empty();
     UserChange {
         name: UserName(change.name),
@@ -165,7 +166,7 @@ fn auth_write_to_pb(write: &AuthWrite) -> pb::V2AuthWrite {
                 put: put as i32,
                 user_record: user.map(|user| pb::V2User {
                     password_hash: user.password.0.clone(),
-                    password_index: 0, // Known where it is applied.
+                    password_index: 0, // Assigned when the entry is applied.
                     roles: user.roles.as_deref().map(names_to_pb),
                 }),
                 role_record: None,
@@ -201,18 +202,18 @@ fn auth_write_from_pb(write: pb::V2AuthWrite) -> Option<AuthWrite> {
     })
 }
 
-fn put_to_pb<T>(put: &Put<T>) -> (pb::V2Put, Option<&T>) {
+fn put_to_pb<T>(put: &RecordChange<T>) -> (pb::V2Put, Option<&T>) {
     match put {
-        Put::Create(record) => (pb::V2Put::Create, Some(record)),
-        Put::Update(record) => (pb::V2Put::Update, Some(record)),
-        Put::Delete => (pb::V2Put::Delete, None),
+        RecordChange::Create(record) => (pb::V2Put::Create, Some(record)),
+        RecordChange::Update(record) => (pb::V2Put::Update, Some(record)),
+        RecordChange::Delete => (pb::V2Put::Delete, None),
     }
 }
 
-fn put_from_pb<T>(put: pb::V2Put, record: Option<T>) -> Option<Put<T>> {
+fn put_from_pb<T>(put: pb::V2Put, record: Option<T>) -> Option<RecordChange<T>> {
     Some(match put {
-        pb::V2Put::Create => Put::Create(record?),
-        pb::V2Put::Update => Put::Update(record?),
-        pb::V2Put::Delete => Put::Delete,
+        pb::V2Put::Create => RecordChange::Create(record?),
+        pb::V2Put::Update => RecordChange::Update(record?),
+        pb::V2Put::Delete => RecordChange::Delete,
     })
 }

@@ -1,4 +1,4 @@
-//! Whatever the state machine can say of the v2 API survives the way into the log and the store, and back.
+//! Tests that v2 commands and rows round-trip through their protobuf encodings.
 
 use super::entry::{command_from_pb, command_to_pb};
 use super::{row_from_bytes, row_to_bytes};
@@ -12,7 +12,8 @@ use proptest::sample::select;
 
 fn path() -> impl Strategy<Value = Path> {
     let name = vec(select(b"a_b\xc3\xff".to_vec()), 1..4);
-    vec(name, 0..4).prop_map(|names| Path::new(names.join(&b'/')).expect("no dots"))
+    vec(name, 0..4)
+        .prop_map(|names| Path::new(names.join(&b'/')).expect("generated segments contain no dots"))
 }
 
 fn bytes() -> impl Strategy<Value = Bytes> {
@@ -36,11 +37,11 @@ fn role() -> impl Strategy<Value = Role> {
     (list(), list()).prop_map(|(read, write)| Role { read, write })
 }
 
-fn node() -> impl Strategy<Value = Node> {
+fn node() -> impl Strategy<Value = V2TreeNode> {
     let content = option::of(bytes());
     (content, any::<(u64, u64)>(), any::<Option<i64>>()).prop_map(
-        |(value, (created, modified), expires)| Node {
-            content: value.map_or(Content::Directory, Content::Value),
+        |(value, (created, modified), expires)| V2TreeNode {
+            content: value.map_or(V2NodeContent::Directory, V2NodeContent::Value),
             created,
             modified,
             expires,
@@ -49,7 +50,11 @@ fn node() -> impl Strategy<Value = Node> {
 }
 
 fn write() -> impl Strategy<Value = Op> {
-    let method = select(vec![Method::Put, Method::Post, Method::Delete]);
+    let method = select(vec![
+        V2WriteMethod::Put,
+        V2WriteMethod::Post,
+        V2WriteMethod::Delete,
+    ]);
     let conditions = (any::<Option<bool>>(), bytes(), any::<u64>());
     let flags = any::<[bool; 4]>();
     (
@@ -72,7 +77,7 @@ fn write() -> impl Strategy<Value = Op> {
                     recursive,
                     expires,
                     refresh,
-                    conditions: Conditions {
+                    conditions: V2WriteConditions {
                         exists,
                         value: previous,
                         index,
@@ -118,11 +123,11 @@ fn change() -> impl Strategy<Value = AuthChange> {
 
 fn put<T: Clone + std::fmt::Debug>(
     record: impl Strategy<Value = T>,
-) -> impl Strategy<Value = Put<T>> {
+) -> impl Strategy<Value = RecordChange<T>> {
     (record, 0..3).prop_map(|(record, kind)| match kind {
-        0 => Put::Create(record),
-        1 => Put::Update(record),
-        _ => Put::Delete,
+        0 => RecordChange::Create(record),
+        1 => RecordChange::Update(record),
+        _ => RecordChange::Delete,
     })
 }
 
@@ -153,8 +158,8 @@ fn command() -> impl Strategy<Value = Command> {
     (caller, op).prop_map(|(caller, op)| Command { caller, op })
 }
 
-fn row() -> impl Strategy<Value = Row> {
-    let meta = any::<(u64, bool, u64)>().prop_map(|(index, auth_enabled, told_from)| Meta {
+fn row() -> impl Strategy<Value = V2Row> {
+    let meta = any::<(u64, bool, u64)>().prop_map(|(index, auth_enabled, told_from)| V2StateMeta {
         index,
         auth_enabled,
         told_from,
@@ -166,45 +171,45 @@ fn row() -> impl Strategy<Value = Row> {
         roles,
     });
     let action = select(vec![
-        Action::Set,
-        Action::Create,
-        Action::Update,
-        Action::CompareAndSwap,
-        Action::Delete,
-        Action::CompareAndDelete,
-        Action::Expire,
+        V2EventAction::Set,
+        V2EventAction::Create,
+        V2EventAction::Update,
+        V2EventAction::CompareAndSwap,
+        V2EventAction::Delete,
+        V2EventAction::CompareAndDelete,
+        V2EventAction::Expire,
     ]);
     let event = (action, path(), node(), option::of(node()));
-    let event = event.prop_map(|(action, path, node, previous)| Event {
+    let event = event.prop_map(|(action, path, node, previous)| V2KeyEvent {
         action,
         path,
         node,
         previous,
     });
     prop_oneof![
-        meta.prop_map(Row::Meta),
-        (path(), node()).prop_map(|(path, node)| Row::Node(path, Some(node))),
-        (name(), user).prop_map(|(name, user)| Row::User(name, Some(user))),
-        (".{0,4}", role()).prop_map(|(name, role)| Row::Role(RoleName(name), Some(role))),
-        (any::<u64>(), event).prop_map(|(index, event)| Row::Event(index, Some(event))),
+        meta.prop_map(V2Row::Meta),
+        (path(), node()).prop_map(|(path, node)| V2Row::Node(path, Some(node))),
+        (name(), user).prop_map(|(name, user)| V2Row::User(name, Some(user))),
+        (".{0,4}", role()).prop_map(|(name, role)| V2Row::Role(RoleName(name), Some(role))),
+        (any::<u64>(), event).prop_map(|(index, event)| V2Row::Event(index, Some(event))),
     ]
 }
 
 proptest! {
     #[test]
-    fn commands_survive_the_log(command in command()) {
+    fn v2_commands_round_trip_through_protobuf(command in command()) {
         prop_assert_eq!(command_from_pb(command_to_pb(&command)), Some(command));
     }
 
     #[test]
-    fn rows_survive_the_store(row in row()) {
+    fn v2_rows_round_trip_through_their_stored_encoding(row in row()) {
         let (key, value) = row_to_bytes(&row);
-        prop_assert_eq!(row_from_bytes(&key, &value.expect("it is there")), Some(row));
+        prop_assert_eq!(row_from_bytes(&key, &value.expect("generated rows are never deletions")), Some(row));
     }
 
     #[test]
-    fn what_is_no_row_is_none(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
-        // It may be one by chance; what matters is that there is an answer.
+    fn decoding_arbitrary_bytes_as_a_v2_row_never_panics(key in vec(any::<u8>(), 0..6), value in vec(any::<u8>(), 0..12)) {
+        // Random bytes may form a valid row, so this checks only that decoding does not panic.
         let _ = row_from_bytes(&key, &value);
     }
 }

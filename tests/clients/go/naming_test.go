@@ -17,7 +17,7 @@ import (
 
 const service = "app/naming/service"
 
-// serve starts a gRPC server of some service, here that for health, and tells its address.
+// serve starts a gRPC server with the health service, as an example service, and returns its address.
 func serve(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,8 +29,8 @@ func serve(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// answering tells who answers the next call of the service.
-func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) string {
+// respondingServer calls the service once and returns the address of the server that responded.
+func respondingServer(ctx context.Context, t *testing.T, connection *grpc.ClientConn) string {
 	t.Helper()
 	var from peer.Peer
 	_, err := grpc_health_v1.NewHealthClient(connection).
@@ -39,9 +39,9 @@ func answering(ctx context.Context, t *testing.T, connection *grpc.ClientConn) s
 	return from.Addr.String()
 }
 
-// Servers enter themselves under the service's name, and its callers find them there, as they come and go.
-func TestResolver(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+// Servers register under the name of a service, and the resolver tracks them as they are added and removed.
+func TestResolverTracksEndpointChanges(t *testing.T) {
+	ctx, client := testContext(t), loginAs(t, "writer")
 	registry, err := endpoints.NewManager(client, service)
 	must(t, "endpoint manager", err)
 	first, second := serve(t), serve(t)
@@ -49,7 +49,7 @@ func TestResolver(t *testing.T) {
 	must(t, "grant", err)
 	must(t, "add", registry.AddEndpoint(ctx, service+"/first", endpoints.Endpoint{Addr: first}, clientv3.WithLease(lease.ID)))
 
-	builder, err := resolver.NewBuilder(as(t, "writer"))
+	builder, err := resolver.NewBuilder(loginAs(t, "writer"))
 	must(t, "resolver", err)
 	connection, err := grpc.NewClient("etcd:///"+service,
 		grpc.WithResolvers(builder),
@@ -57,18 +57,18 @@ func TestResolver(t *testing.T) {
 		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`))
 	must(t, "connection", err)
 	t.Cleanup(func() { connection.Close() })
-	expect(t, "who answers", answering(ctx, t, connection), first)
+	expect(t, "responding server", respondingServer(ctx, t, connection), first)
 
 	must(t, "add", registry.AddEndpoint(ctx, service+"/second", endpoints.Endpoint{Addr: second}))
-	for answering(ctx, t, connection) != second {
+	for respondingServer(ctx, t, connection) != second {
 	}
 	listed, err := registry.List(ctx)
 	must(t, "list", err)
 	expect(t, "endpoints", listed, endpoints.Key2EndpointMap{service + "/first": {Addr: first}, service + "/second": {Addr: second}})
 
-	// The calls go round, so two answers of one server in a row come when the other one is out.
+	// Calls are balanced round-robin, so two consecutive responses from one server show that the other was removed.
 	_, err = client.Revoke(ctx, lease.ID)
 	must(t, "revoke", err)
-	for answering(ctx, t, connection) != second || answering(ctx, t, connection) != second {
+	for respondingServer(ctx, t, connection) != second || respondingServer(ctx, t, connection) != second {
 	}
 }

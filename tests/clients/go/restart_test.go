@@ -13,8 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// create writes a key that is not there yet, again and again until a member says that it is: an answer that got lost with its member
-// says nothing about the write.
+// create writes key if it does not exist, and retries until a member confirms the transaction. If a member dies before
+// it responds, the outcome of the write is unknown.
 func create(ctx context.Context, client *clientv3.Client, key string) error {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -29,22 +29,22 @@ func create(ctx context.Context, client *clientv3.Client, key string) error {
 	}
 }
 
-// withoutLeader are the refusals of a login while the members look for a leader.
-var withoutLeader = []error{
+// electionErrors lists the errors that a login can return during a leader election.
+var electionErrors = []error{
 	rpctypes.ErrLeaderChanged, rpctypes.ErrNoLeader, rpctypes.ErrTimeout, rpctypes.ErrTimeoutDueToLeaderFail, rpctypes.ErrTimeoutDueToConnectionLost,
 }
 
-// follow gives the keys that are written under a prefix from a revision on. The client logs in again for each new stream, and ends the
-// watch where that is refused. Whoever needs all events then goes on after the last one.
-func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix string, revision int64) iter.Seq[string] {
+// watchKeys yields the keys written under prefix, starting at revision. The client logs in again for each new stream and
+// closes the watch if that login fails, so watchKeys then resumes after the last event that it received.
+func watchKeys(ctx context.Context, t *testing.T, client *clientv3.Client, prefix string, revision int64) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for ctx.Err() == nil {
-			for answer := range client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(revision)) {
-				if err := answer.Err(); err != nil && !slices.Contains(withoutLeader, err) {
+			for response := range client.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(revision)) {
+				if err := response.Err(); err != nil && !slices.Contains(electionErrors, err) {
 					t.Errorf("watch: %v", err)
 					return
 				}
-				for _, event := range answer.Events {
+				for _, event := range response.Events {
 					revision = event.Kv.ModRevision + 1
 					if !yield(string(event.Kv.Key)) {
 						return
@@ -56,13 +56,14 @@ func follow(ctx context.Context, t *testing.T, client *clientv3.Client, prefix s
 	}
 }
 
-// Every member is killed and started again while keys are written. A watch sees each of them once and in order, wherever it is served.
-func TestWatchThroughRestarts(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer")
+// Each member is killed and restarted while keys are written. The watch must deliver every key exactly once and in
+// order, on any member that serves it.
+func TestWatchMissesNoEventsAcrossRestarts(t *testing.T) {
+	ctx, client := testContext(t), loginAs(t, "writer")
 	before, err := client.Get(ctx, "app/restarts/")
 	must(t, "get", err)
 
-	// The last key that is written tells the watcher that it has seen all.
+	// The name of the last key ends in "true", which signals the watcher to stop.
 	restarted, written := make(chan struct{}), make(chan error, 1)
 	go func() {
 		defer close(restarted)
@@ -89,7 +90,7 @@ func TestWatchThroughRestarts(t *testing.T) {
 	t.Cleanup(func() { <-restarted })
 
 	number := 0
-	for key := range follow(ctx, t, client, "app/restarts/", before.Header.Revision+1) {
+	for key := range watchKeys(ctx, t, client, "app/restarts/", before.Header.Revision+1) {
 		if key == fmt.Sprintf("app/restarts/%06d true", number) {
 			break
 		}
@@ -99,18 +100,19 @@ func TestWatchThroughRestarts(t *testing.T) {
 	must(t, "write", <-written)
 }
 
-// Of three members one is left. A client that asked for a leader is told that there is none; another one waits until there is.
-func TestRequireLeader(t *testing.T) {
-	ctx, client := patient(t), as(t, "writer", members.Endpoints[0])
+// With only one of three members running, a call made with WithRequireLeader fails with ErrNoLeader. A watch without
+// that option stays open until there is a leader again.
+func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
+	ctx, client := testContext(t), loginAs(t, "writer", members.Endpoints[0])
 	restart := func() {
 		for _, name := range members.Names[1:] {
 			must(t, "restart", members.Restart(name))
 		}
 	}
-	demanding := client.Watch(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithCreatedNotify())
-	next(t, demanding)
-	waiting := client.Watch(ctx, "app/leader", clientv3.WithCreatedNotify())
-	next(t, waiting)
+	leaderWatch := client.Watch(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithCreatedNotify())
+	next(t, leaderWatch)
+	plainWatch := client.Watch(ctx, "app/leader", clientv3.WithCreatedNotify())
+	next(t, plainWatch)
 	for _, name := range members.Names[1:] {
 		must(t, "kill", members.Kill(name))
 	}
@@ -120,10 +122,10 @@ func TestRequireLeader(t *testing.T) {
 		}
 	})
 	_, err := client.Get(ctx, "app/leader", clientv3.WithSerializable())
-	must(t, "get what this member has, leader or not", err)
-	answer := <-demanding
-	if !errors.Is(answer.Err(), rpctypes.ErrNoLeader) {
-		t.Fatalf("watch without a leader: got %v, want %v", answer.Err(), rpctypes.ErrNoLeader)
+	must(t, "serializable get without a leader", err)
+	response := <-leaderWatch
+	if !errors.Is(response.Err(), rpctypes.ErrNoLeader) {
+		t.Fatalf("watch without a leader: got %v, want %v", response.Err(), rpctypes.ErrNoLeader)
 	}
 	_, err = client.Get(clientv3.WithRequireLeader(ctx), "app/leader", clientv3.WithSerializable())
 	if !errors.Is(err, rpctypes.ErrNoLeader) {
@@ -132,5 +134,5 @@ func TestRequireLeader(t *testing.T) {
 
 	restart()
 	must(t, "write", create(ctx, client, "app/leader"))
-	expect(t, "the event of the watch that waited", len(next(t, waiting).Events), 1)
+	expect(t, "events on the watch that did not require a leader", len(next(t, plainWatch).Events), 1)
 }

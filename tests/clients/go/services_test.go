@@ -15,8 +15,8 @@ import (
 	"gatehouse.test/clients/cluster"
 )
 
-// post makes a call of the server's own services for locks and elections, which the Go client does without.
-func post(ctx context.Context, token, path string, request map[string]any, answer any) error {
+// post calls the server's Lock or Election service over HTTP. The Go client does not use these services.
+func post(ctx context.Context, token, path string, request map[string]any, result any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -26,18 +26,18 @@ func post(ctx context.Context, token, path string, request map[string]any, answe
 		return err
 	}
 	call.Header.Set("Authorization", token)
-	answered, err := http.DefaultClient.Do(call)
+	response, err := http.DefaultClient.Do(call)
 	if err != nil {
 		return err
 	}
-	defer answered.Body.Close()
-	if answered.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", path, answered.Status)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", path, response.Status)
 	}
-	return json.NewDecoder(answered.Body).Decode(answer)
+	return json.NewDecoder(response.Body).Decode(result)
 }
 
-// waitForQueue waits until so many stand in the queue for a lock or an election.
+// waitForQueue waits until the queue of a lock or an election has the given length.
 func waitForQueue(ctx context.Context, t *testing.T, client *clientv3.Client, name string, length int64) {
 	t.Helper()
 	for {
@@ -49,10 +49,10 @@ func waitForQueue(ctx context.Context, t *testing.T, client *clientv3.Client, na
 	}
 }
 
-// Who locks through the service and who locks with the Go client exclude each other.
-func TestLockServiceBesideMutex(t *testing.T) {
+// A lock taken through the Lock service and a lock taken with the Go client's Mutex exclude each other.
+func TestLockServiceInteroperatesWithClientMutex(t *testing.T) {
 	const name = "app/services/lock"
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	login, err := client.Authenticate(ctx, "writer", cluster.PasswordOf("writer"))
 	must(t, "log in", err)
 	lease, err := client.Grant(ctx, 600)
@@ -68,7 +68,7 @@ func TestLockServiceBesideMutex(t *testing.T) {
 	waitForQueue(ctx, t, client, name, 2)
 	select {
 	case err := <-done:
-		t.Fatalf("the service gave a lock that is held: %v", err)
+		t.Fatalf("Lock returned while the mutex was still held: %v", err)
 	default:
 	}
 	must(t, "unlock", mutex.Unlock(ctx))
@@ -76,24 +76,24 @@ func TestLockServiceBesideMutex(t *testing.T) {
 	expect(t, "the key of the lock", string(locked.Key), fmt.Sprintf("%s/%x", name, int64(lease.ID)))
 
 	if err := mutex.TryLock(ctx); !errors.Is(err, concurrency.ErrLocked) {
-		t.Fatalf("try a lock that the service gave: got %v, want %v", err, concurrency.ErrLocked)
+		t.Fatalf("TryLock on a lock held through the service: got %v, want %v", err, concurrency.ErrLocked)
 	}
 	must(t, "unlock through the service", post(ctx, login.Token, "lock/unlock", map[string]any{"key": locked.Key}, &struct{}{}))
 	must(t, "lock", mutex.Lock(ctx))
 }
 
-// An election that the service leads is the same one to the Go client.
-func TestElectionServiceBesideElection(t *testing.T) {
+// Candidates that use the Election service and candidates that use the Go client take part in the same election.
+func TestElectionServiceInteroperatesWithClientElection(t *testing.T) {
 	const name = "app/services/election"
-	ctx, client := patient(t), as(t, "writer")
+	ctx, client := testContext(t), loginAs(t, "writer")
 	login, err := client.Authenticate(ctx, "writer", cluster.PasswordOf("writer"))
 	must(t, "log in", err)
 	lease, err := client.Grant(ctx, 600)
 	must(t, "grant", err)
 
-	var won struct{ Leader map[string]any }
+	var campaign struct{ Leader map[string]any }
 	request := map[string]any{"name": []byte(name), "lease": int64(lease.ID), "value": []byte("service")}
-	must(t, "campaign through the service", post(ctx, login.Token, "election/campaign", request, &won))
+	must(t, "campaign through the service", post(ctx, login.Token, "election/campaign", request, &campaign))
 	election := concurrency.NewElection(session(t, client), name)
 	leader, err := election.Leader(ctx)
 	must(t, "leader", err)
@@ -102,9 +102,9 @@ func TestElectionServiceBesideElection(t *testing.T) {
 	elected := make(chan error, 1)
 	go func() { elected <- election.Campaign(ctx, "client") }()
 	waitForQueue(ctx, t, client, name, 2)
-	must(t, "resign through the service", post(ctx, login.Token, "election/resign", map[string]any{"leader": won.Leader}, &struct{}{}))
+	must(t, "resign through the service", post(ctx, login.Token, "election/resign", map[string]any{"leader": campaign.Leader}, &struct{}{}))
 	must(t, "campaign", <-elected)
 	var seen struct{ KV struct{ Value []byte } }
 	must(t, "leader", post(ctx, login.Token, "election/leader", map[string]any{"name": []byte(name)}, &seen))
-	expect(t, "the leader, to the service", string(seen.KV.Value), "client")
+	expect(t, "leader reported by the service", string(seen.KV.Value), "client")
 }

@@ -13,13 +13,13 @@ import java.nio.file.Path;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
-/** The members that the tests ask, with auth on: alice may read and write everything under {@code app/}, bob nothing. */
+/** The cluster under test, with auth enabled. alice can read and write keys under {@code app/}; bob has no permissions. */
 final class Members {
     static final boolean IS_ETCD = Path.of(System.getenv("SERVER")).endsWith("etcd");
     static final String DENIED = "etcdserver: permission denied";
 
     private static final String[] ENDPOINTS = System.getenv("ENDPOINTS").split(",");
-    private static boolean guarded;
+    private static boolean authEnabled;
 
     private Members() {}
 
@@ -27,7 +27,7 @@ final class Members {
         return ByteSequence.from(text, UTF_8);
     }
 
-    static Client anyone() {
+    static Client anonymousClient() {
         return Client.builder().endpoints(ENDPOINTS).build();
     }
 
@@ -36,16 +36,16 @@ final class Members {
     }
 
     static Client logIn(String name) throws Exception {
-        guard();
+        enableAuth();
         return logIn(name, name + "pw");
     }
 
-    /** Makes the users and switches auth on, once for all tests. */
-    private static synchronized void guard() throws Exception {
-        if (guarded) {
+    /** Creates the users and enables auth, once for all tests. */
+    private static synchronized void enableAuth() throws Exception {
+        if (authEnabled) {
             return;
         }
-        try (Client client = anyone()) {
+        try (Client client = anonymousClient()) {
             Auth auth = client.getAuthClient();
             for (String name : new String[] {"root", "alice", "bob"}) {
                 auth.userAdd(bytes(name), bytes(name + "pw")).get();
@@ -58,19 +58,19 @@ final class Members {
             auth.userGrantRole(bytes("alice"), bytes("app")).get();
             auth.authEnable().get();
         }
-        guarded = true;
+        authEnabled = true;
     }
 
-    /** Claims that this call is refused with this code and text, and gives the exception behind it if there is one. */
-    static Throwable assertRefused(ErrorCode code, String text, CompletableFuture<?> call) {
+    /** Asserts that the call fails with the given code and message, and returns the cause of the failure, if any. */
+    static Throwable assertCallFails(ErrorCode code, String text, CompletableFuture<?> call) {
         Throwable error = assertThrows(ExecutionException.class, call::get).getCause();
-        assertRefusal(code, text, error);
+        assertError(code, text, error);
         return EtcdExceptionFactory.toEtcdException(error).getCause();
     }
 
-    static void assertRefusal(ErrorCode code, String text, Throwable error) {
-        // Elections throw this themselves, other calls gRPC's own exception.
-        EtcdException refusal = EtcdExceptionFactory.toEtcdException(error);
-        assertEquals(code + ": " + text, refusal.getErrorCode() + ": " + refusal.getMessage());
+    static void assertError(ErrorCode code, String text, Throwable error) {
+        // Election calls throw EtcdException directly. Other calls throw a gRPC exception, which is converted here.
+        EtcdException exception = EtcdExceptionFactory.toEtcdException(error);
+        assertEquals(code + ": " + text, exception.getErrorCode() + ": " + exception.getMessage());
     }
 }

@@ -18,25 +18,25 @@ let alice;
 let bob;
 
 before(async () => {
-  await cluster.guard();
+  await cluster.enableAuth();
   alice = cluster.client('alice');
   bob = cluster.client('bob');
 });
 after(cluster.close);
 
-/** Claims an error of this class with this text. */
-const refusal = (kind, text) => (error) => {
+/** Returns a validator that asserts the class and the message of an error. */
+const expectError = (kind, text) => (error) => {
   assert.deepEqual([error.constructor, error.message], [kind, text]);
   return true;
 };
-const denied = refusal(EtcdPermissionDeniedError, '7 PERMISSION_DENIED: etcdserver: permission denied');
+const denied = expectError(EtcdPermissionDeniedError, '7 PERMISSION_DENIED: etcdserver: permission denied');
 
 test('login', async () => {
   const wrong = '3 INVALID_ARGUMENT: etcdserver: authentication failed, invalid user ID or password';
-  for (const stranger of [cluster.client('alice', 'bobpw'), cluster.client('carol')]) {
-    await assert.rejects(stranger.get('app/x'), refusal(EtcdAuthenticationFailedError, wrong));
+  for (const client of [cluster.client('alice', 'bobpw'), cluster.client('carol')]) {
+    await assert.rejects(client.get('app/x'), expectError(EtcdAuthenticationFailedError, wrong));
   }
-  const empty = refusal(GRPCInvalidArgumentError, '3 INVALID_ARGUMENT: etcdserver: user name is empty');
+  const empty = expectError(GRPCInvalidArgumentError, '3 INVALID_ARGUMENT: etcdserver: user name is empty');
   await assert.rejects(cluster.client().get('app/x'), empty);
 });
 
@@ -56,7 +56,7 @@ test('keys', async () => {
   assert.equal(await keys.get('1'), null);
 });
 
-test('who may not', async () => {
+test('requests without permission are denied', async () => {
   await assert.rejects(bob.get('app/x'), denied);
   await assert.rejects(bob.put('app/x').value('1'), denied);
   await assert.rejects(bob.delete().key('app/x'), denied);
@@ -67,7 +67,7 @@ test('who may not', async () => {
   await assert.rejects(alice.put('apq').value('1'), denied);
   await assert.rejects(alice.getAll(), denied);
   const text = 'Watcher canceled: rpc error: code = PermissionDenied desc = etcdserver: permission denied';
-  await assert.rejects(bob.watch().key('app/x').create(), refusal(EtcdPermissionDeniedError, text));
+  await assert.rejects(bob.watch().key('app/x').create(), expectError(EtcdPermissionDeniedError, text));
 });
 
 test('watch', async () => {
@@ -94,7 +94,7 @@ test('lease', async () => {
   await assert.rejects(lease.put('app/leased').value('2'), EtcdLeaseInvalidError);
 });
 
-test('a lease that nobody keeps alive takes its keys with it', async () => {
+test('lease expiry deletes the attached keys', async () => {
   const watcher = await alice.watch().key('app/short').create();
   const deleted = once(watcher, 'delete');
   await alice.lease(1, { autoKeepAlive: false }).put('app/short').value('1');
@@ -105,7 +105,7 @@ test('a lease that nobody keeps alive takes its keys with it', async () => {
 test('lock', async () => {
   const order = [];
   await alice.lock('app/door').do(async () => {
-    const taken = refusal(EtcdLockFailedError, 'Failed to acquire a lock on app/door');
+    const taken = expectError(EtcdLockFailedError, 'Failed to acquire a lock on app/door');
     await assert.rejects(alice.lock('app/door').acquire(), taken);
     order.push('first');
   });
@@ -115,38 +115,38 @@ test('lock', async () => {
 
 test('election', async () => {
   const election = alice.election('app');
-  const leads = async (observer, value) => {
+  const waitForLeader = async (observer, value) => {
     while (observer.leader() !== value) await once(observer, 'change');
   };
   const first = await election.campaign('first').wait();
   const observer = await election.observe();
-  await leads(observer, 'first');
+  await waitForLeader(observer, 'first');
   await first.proclaim('still first');
-  await leads(observer, 'still first');
+  await waitForLeader(observer, 'still first');
   const second = election.campaign('second').wait();
   await first.resign();
-  await leads(observer, 'second');
+  await waitForLeader(observer, 'second');
   assert.equal(await election.leader(), 'second');
   await (await second).resign();
   await observer.cancel();
 });
 
-test('a password is set anew, and the client logs in again', async () => {
+test('the client logs in again after a password change', async () => {
   const watcher = await alice.watch().key('app/new').create();
   const ended = once(watcher, 'error');
   await cluster.client('root').user('alice').setPassword('alicepw');
   await alice.put('app/new').value('1');
   if (cluster.isEtcd) {
-    // There the watch goes on.
+    // etcd keeps the watch open after a password change.
     await watcher.cancel();
     return;
   }
   const [error] = await ended;
   const text = 'Watcher canceled: rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
-  refusal(EtcdInvalidAuthTokenError, text)(error);
+  expectError(EtcdInvalidAuthTokenError, text)(error);
 });
 
-test('a member dies, and the client goes on with the others', async () => {
+test('the client fails over when a member is killed', async () => {
   const watcher = await alice.watch().prefix('app/after/').create();
   const seen = [];
   const last = new Promise((resolve) => {

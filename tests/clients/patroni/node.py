@@ -1,4 +1,4 @@
-"""A PostgreSQL server and the Patroni that looks after it, as a user who is not root."""
+"""A PostgreSQL server and the Patroni process that manages it, both running as a non-root user."""
 
 import json
 import os
@@ -19,7 +19,7 @@ BINARIES = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), key=lambda eac
 
 
 def free_port() -> int:
-    """A port below those that Linux gives to connections: one of these could take it while the node is down."""
+    """Returns a free port below the ephemeral range, so no connection can take it while the node is down."""
     while True:
         port = random.randrange(10_000, 32_768)
         with socket.socket() as probe:
@@ -43,7 +43,7 @@ class Node:
             os.chown(self.directory, pwd.getpwnam("postgres").pw_uid, -1)
 
     def configure(self, store: dict, tags: dict) -> None:
-        """Writes the configuration. A Patroni that runs reads it when it is told to."""
+        """Writes the configuration file. A running Patroni reloads it on SIGHUP."""
         local = f"127.0.0.1:{self.port}"
         configuration = {
             "scope": "orders",
@@ -63,7 +63,7 @@ class Node:
             },
             "tags": tags,
         }
-        # JSON is YAML as well.
+        # JSON is valid YAML.
         (self.directory / "patroni.yml").write_text(json.dumps(configuration, indent=1))
 
     def start(self) -> None:
@@ -74,19 +74,19 @@ class Node:
                 cwd=self.directory, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, **self.user,
             )
 
-    def signal(self, which: signal.Signals) -> None:
-        self.patroni.send_signal(which)
+    def signal(self, signum: signal.Signals) -> None:
+        self.patroni.send_signal(signum)
 
     def status(self) -> dict:
-        """What Patroni says of itself; nothing while it does not answer."""
+        """Returns the status from Patroni's REST API, or an empty dict if Patroni does not respond."""
         try:
-            with urllib.request.urlopen(f"http://{self.api}/patroni", timeout=2) as answer:
-                return json.load(answer)
+            with urllib.request.urlopen(f"http://{self.api}/patroni", timeout=2) as response:
+                return json.load(response)
         except (OSError, ValueError):
             return {}
 
     def logins(self) -> int:
-        """How often Patroni has asked for a token."""
+        """Returns the number of login attempts in Patroni's log."""
         return (self.directory / "log").read_text().count("Trying to authenticate on Etcd")
 
     def connect(self) -> psycopg.Connection:
@@ -96,16 +96,16 @@ class Node:
         )
 
     def postgresql(self) -> list[psutil.Process]:
-        """The server's processes, the first one first."""
+        """Returns the PostgreSQL processes, starting with the postmaster."""
         try:
-            first = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
-            is_ours = str(self.data) in first.cmdline()
-            return [first, *first.children(recursive=True)] if is_ours else []
+            postmaster = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
+            uses_data_dir = str(self.data) in postmaster.cmdline()
+            return [postmaster, *postmaster.children(recursive=True)] if uses_data_dir else []
         except (OSError, ValueError, IndexError, psutil.NoSuchProcess):
             return []
 
     def crash(self) -> None:
-        """Ends all of it at once, as if its machine had lost its power."""
+        """Kills Patroni and all PostgreSQL processes, simulating a power loss."""
         if self.patroni:
             self.patroni.kill()
             self.patroni.wait()

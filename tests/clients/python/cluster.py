@@ -1,4 +1,4 @@
-"""The members that the tests ask, and their users: alice may read and write what the tests keep, bob nothing."""
+"""The cluster under test and its users. alice can read and write the keys of the tests; bob has no permissions."""
 
 import base64
 import functools
@@ -9,11 +9,11 @@ from etcd3gw import Etcd3Client
 
 MEMBERS = [urlsplit(url) for url in os.environ["ENDPOINTS"].split(",")]
 PASSWORDS = {"root": "rootpw", "alice": "alicepw", "bob": "bobpw"}
-# etcd3gw puts the locks of every program under `/locks/`.
+# etcd3gw stores all locks under `/locks/`.
 PREFIXES = ["app/", "/locks/app/"]
 
 
-def anyone() -> Etcd3Client:
+def anonymous_client() -> Etcd3Client:
     return Etcd3Client(MEMBERS[0].hostname, MEMBERS[0].port, timeout=30)
 
 
@@ -22,21 +22,21 @@ def encoded(key: str) -> str:
 
 
 @functools.cache
-def guard() -> None:
-    """Makes the users and switches auth on, for all tests together."""
-    client = anyone()
+def enable_auth() -> None:
+    """Creates the users and enables auth, once for all tests."""
+    client = anonymous_client()
 
-    def ask(path: str, **body) -> None:
+    def post(path: str, **body) -> None:
         client.post(client.get_url(path), json=body)
 
     for name, password in PASSWORDS.items():
-        ask("/auth/user/add", name=name, password=password)
+        post("/auth/user/add", name=name, password=password)
     for role in ["root", "app"]:
-        ask("/auth/role/add", name=role)
+        post("/auth/role/add", name=role)
     for prefix in PREFIXES:
         after = prefix.removesuffix("/") + "0"
         permission = {"permType": "READWRITE", "key": encoded(prefix), "range_end": encoded(after)}
-        ask("/auth/role/grant", name="app", perm=permission)
-    ask("/auth/user/grant", user="root", role="root")
-    ask("/auth/user/grant", user="alice", role="app")
-    ask("/auth/enable")
+        post("/auth/role/grant", name="app", perm=permission)
+    post("/auth/user/grant", user="root", role="root")
+    post("/auth/user/grant", user="alice", role="app")
+    post("/auth/enable")

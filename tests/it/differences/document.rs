@@ -1,88 +1,96 @@
-//! Reads the tables of `docs/differences.md`: rows that begin with a name in a code span. What a server shows is the first
-//! code span of its cell; `since` and `before` after it say for which releases of etcd that holds.
+//! Parser for the tables in `docs/differences.md`.
+//!
+//! Each table row begins with its name in backticks. In each server's cell, the first text in backticks is that
+//! server's result. In etcd's cell, the words `since` and `before` introduce the releases that give this result.
 
-use crate::etcd::Version;
+use crate::etcd::EtcdVersion;
 
-/// What one row says.
-pub(super) struct Said {
+/// Parsed row of `docs/differences.md`.
+pub(super) struct DocumentedDifference {
     pub(super) id: String,
-    /// What etcd shows.
+    /// The result that etcd returns, according to this row of `docs/differences.md`.
     pub(super) etcd: String,
-    /// What the server shows.
+    /// The result that Gatehouse returns, according to this row of `docs/differences.md`.
     pub(super) ours: String,
-    since: Vec<Version>,
-    before: Vec<Version>,
+    since: Vec<EtcdVersion>,
+    before: Vec<EtcdVersion>,
 }
 
-impl Said {
-    /// Whether what the row says about etcd is about `version`.
-    pub(super) fn holds_for(&self, version: Version) -> bool {
-        let before = |releases: &[Version]| version.is_before(releases);
+impl DocumentedDifference {
+    /// Whether the etcd behaviour that this row of `docs/differences.md` describes applies to the etcd release
+    /// `version`.
+    pub(super) fn applies_to(&self, version: EtcdVersion) -> bool {
+        let before = |releases: &[EtcdVersion]| version.is_before(releases);
         (self.since.is_empty() || !before(&self.since))
             && (self.before.is_empty() || before(&self.before))
     }
 }
 
-/// Every row of every table.
-pub(super) fn rows() -> Vec<Said> {
+/// Parses `docs/differences.md`, and returns the rows of all its tables.
+pub(super) fn rows() -> Vec<DocumentedDifference> {
     include_str!("../../../docs/differences.md")
         .lines()
         .filter(|line| line.starts_with("| `"))
-        .map(row)
+        .map(parse_row)
         .collect()
 }
 
-fn row(line: &str) -> Said {
+fn parse_row(line: &str) -> DocumentedDifference {
     let cells: Vec<&str> = line.split('|').map(str::trim).collect();
     let [_, id, _, etcd, ours, _, _] = cells[..] else {
-        panic!("a row has five cells: {line}");
+        panic!("expected five cells in the row: {line}");
     };
-    Said {
-        id: span(id),
-        etcd: span(etcd),
-        ours: span(ours),
+    DocumentedDifference {
+        id: first_code_span(id),
+        etcd: first_code_span(etcd),
+        ours: first_code_span(ours),
         since: releases(etcd, " since "),
         before: releases(etcd, " before "),
     }
 }
 
-/// The first code span of a cell.
-fn span(cell: &str) -> String {
+fn first_code_span(cell: &str) -> String {
     let span = cell.split('`').nth(1);
-    span.unwrap_or_else(|| panic!("a cell without a code span: {cell}"))
+    span.unwrap_or_else(|| panic!("the cell has no code span: {cell}"))
         .to_owned()
 }
 
-/// The releases that follow `word`, separated by slashes.
-fn releases(cell: &str, word: &str) -> Vec<Version> {
+/// Parses the etcd versions that follow `word` in a table cell of `docs/differences.md`. For example, in `before
+/// 3.6.9/3.7.1`, two versions follow the word `before`. Returns an empty list if `cell` does not contain `word`.
+fn releases(cell: &str, word: &str) -> Vec<EtcdVersion> {
     let Some((_, rest)) = cell.split_once(word) else {
         return Vec::new();
     };
     let listed = rest.split([' ', ',', ';']).next().unwrap_or_default();
     let version = |text: &str| {
-        Version::parse(text).unwrap_or_else(|| panic!("{text} in {cell} is no release"))
+        EtcdVersion::parse(text)
+            .unwrap_or_else(|| panic!("invalid version {text} in the cell {cell}"))
     };
     listed.split('/').map(version).collect()
 }
 
 #[test]
-fn a_row_is_read_with_the_releases_that_it_is_about() {
+fn parser_of_differences_document_reads_the_etcd_versions_of_a_row() {
     let line =
         "| `x` | a call | `ok` since 3.5.0, before 3.6.9/3.7.1 | `no: a, b` here | because |";
-    let said = row(line);
+    let parsed = parse_row(line);
     assert_eq!(
-        (said.id.as_str(), said.etcd.as_str(), said.ours.as_str()),
+        (
+            parsed.id.as_str(),
+            parsed.etcd.as_str(),
+            parsed.ours.as_str()
+        ),
         ("x", "ok", "no: a, b")
     );
-    for (release, holds) in [
+    for (release, applies) in [
         ("3.4.23", false),
         ("3.5.0", true),
         ("3.6.9", false),
         ("3.7.0", true),
     ] {
         assert_eq!(
-            said.holds_for(Version::parse(release).unwrap()),
-            holds,
+            parsed.applies_to(EtcdVersion::parse(release).unwrap()),
+            applies,
             "{release}"
         );
     }

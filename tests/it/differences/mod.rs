@@ -1,156 +1,195 @@
-//! `docs/differences.md`, row by row: what the table says about the server is asked of the server, what it says about
-//! etcd is asked of Debian's `etcd` where that is installed. A row without a check fails, and a check without a row.
+//! Checks every row of `docs/differences.md` against Gatehouse and, if it is installed, against Debian's `etcd`. The
+//! test fails if a row has no check or a check has no row.
 
-mod contents;
+mod access_checks;
 mod deliberate;
 mod document;
-mod gates;
-mod guarded;
-mod older;
-mod queues;
+mod fixture;
+mod jwt;
+mod locks_and_elections;
+mod older_releases;
+mod predicates;
 mod requests;
-mod signed;
 mod streams;
 mod v2;
 
 use crate::client::block_on;
-use crate::differential::request::{Answer, Request};
-use crate::differential::step::Step;
-use crate::etcd::{Etcd, Version};
-use crate::harness::Cluster;
-use document::Said;
-use guarded::Guarded;
+use crate::differential::request::{NormalisedResponse, Request};
+use crate::differential::step::DifferentialStep;
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::harness::GatehouseCluster;
+use document::DocumentedDifference;
+use fixture::AuthFixture;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 
-/// The check of one row.
-pub(crate) struct Row {
-    /// The row's name in the table.
+/// Test for one of the differences from etcd that are listed in the tables of `docs/differences.md`.
+pub(crate) struct DifferenceCheck {
+    /// Name of the row in `docs/differences.md` that describes the difference.
     pub(crate) id: &'static str,
-    /// Does what the row is about, and shows what came of it in the table's words.
-    shows: for<'g> fn(&'g Guarded) -> Shown<'g>,
-    /// Whether a difference between two answers to one random call is this row's, and what to do then so that the two
-    /// servers hold the same again. `None`: no random call meets it.
-    pub(crate) explains: Option<fn(&Difference<'_>) -> Option<Mend>>,
+    /// Function that sends the calls on which etcd and Gatehouse differ to one server. It returns a description of that
+    /// server's response, worded so that it can be compared with the text in `docs/differences.md`.
+    run: for<'g> fn(&'g AuthFixture) -> DifferenceCheckFuture<'g>,
+    /// Function that recognises this documented difference during the differential test. The test calls it whenever
+    /// etcd and Gatehouse respond differently to a random call.
+    ///
+    /// If this difference is the cause, the function returns the action that brings both servers back to the same
+    /// state. Otherwise the function returns `None`.
+    ///
+    /// The field itself is `None` if the random calls can never trigger this difference.
+    pub(crate) explains: Option<fn(&DifferingResponses<'_>) -> Option<ServerResyncAction>>,
 }
 
-/// What came of a row's calls.
-type Shown<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
+/// Future that runs the check for one row of `docs/differences.md` against one server. It resolves to a description of
+/// the server's response, worded so that it can be compared with the text in that row.
+type DifferenceCheckFuture<'g> = Pin<Box<dyn Future<Output = String> + 'g>>;
 
-/// Two answers to one call that are not the same.
-pub(crate) struct Difference<'a> {
-    /// Etcd's version.
-    pub(crate) version: Version,
-    /// Whether auth was on before.
+/// Pair of differing responses from etcd and Gatehouse to the same call.
+pub(crate) struct DifferingResponses<'a> {
+    /// Version of the etcd under test.
+    pub(crate) version: EtcdVersion,
+    /// Whether auth was enabled before the call.
     pub(crate) auth_on: bool,
-    pub(crate) step: &'a Step,
-    pub(crate) etcd: &'a Answer,
-    pub(crate) ours: &'a Answer,
+    pub(crate) step: &'a DifferentialStep,
+    pub(crate) etcd: &'a NormalisedResponse,
+    pub(crate) ours: &'a NormalisedResponse,
 }
 
-impl Difference<'_> {
-    /// Whether etcd is older than the change that came with these releases, separated by slashes.
+impl DifferingResponses<'_> {
+    /// Whether the etcd under test is too old to have a certain change in behaviour. `releases` lists the first release
+    /// with that change in each minor series, for example `3.5.28/3.6.9`.
     fn is_before(&self, releases: &str) -> bool {
-        let releases: Option<Vec<Version>> = releases.split('/').map(Version::parse).collect();
-        self.version.is_before(&releases.expect("releases"))
+        let releases: Option<Vec<EtcdVersion>> =
+            releases.split('/').map(EtcdVersion::parse).collect();
+        self.version
+            .is_before(&releases.expect("the list contains only valid versions"))
     }
 }
 
-/// What makes two servers hold the same again after an explained difference.
-pub(crate) enum Mend {
-    /// Neither has changed anything.
+/// Action that brings etcd and Gatehouse back to the same state. The differential test performs it after the two
+/// servers have handled a call differently, in one of the ways that `docs/differences.md` lists.
+pub(crate) enum ServerResyncAction {
+    /// No action is needed, because the servers still have the same state.
     Nothing,
-    /// The same call by an administrator of ours, whose answer is compared with etcd's.
-    OursAsRoot,
-    /// The same call by an administrator of etcd's, whose answer is compared with ours.
-    EtcdAsOurs,
-    /// Calls by an administrator of etcd's.
-    EtcdAsRoot(Vec<Request>),
+    /// Repeat the call on Gatehouse as an administrator, and compare the new response with etcd's.
+    RetryOnGatehouse,
+    /// Repeat the call on etcd as an administrator, and compare the new response with Gatehouse's.
+    RetryOnEtcd,
+    /// Send these requests to etcd as an administrator, so that etcd reaches the same state as Gatehouse.
+    RunOnEtcd(Vec<Request>),
 }
 
-impl Row {
-    /// Every check.
-    pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
+impl DifferenceCheck {
+    /// Returns the difference checks that run on servers started with default flags. The checks for JWTs and for the v2
+    /// API need extra flags, so they are not included.
+    pub(crate) fn with_default_flags() -> impl Iterator<Item = &'static DifferenceCheck> {
         deliberate::ROWS
             .iter()
-            .chain(gates::ROWS)
-            .chain(older::ROWS)
-            .chain(queues::ROWS)
+            .chain(access_checks::ROWS)
+            .chain(older_releases::ROWS)
+            .chain(locks_and_elections::ROWS)
             .chain(streams::ROWS)
     }
 
-    /// What one server shows. Each row begins with new users and without keys of its own.
-    fn show(&self, address: &str) -> String {
+    /// Runs this check on the server at `address` and returns the result. Users, roles and keys are reset first.
+    fn run_on(&self, address: &str) -> String {
         block_on(async {
-            let guarded = Guarded::begin(address).await;
-            (self.shows)(&guarded).await
+            let fixture = AuthFixture::reset(address).await;
+            (self.run)(&fixture).await
         })
     }
 }
 
 #[test]
-fn every_difference_in_the_document_is_one_and_there_are_no_others() {
-    let said = document::rows();
-    let in_document: BTreeSet<&str> = said.iter().map(|row| row.id.as_str()).collect();
-    let checked = Row::all().chain(signed::ROWS).chain(v2::ROWS);
+fn gatehouse_and_etcd_behave_as_the_differences_document_says() {
+    let documented = document::rows();
+    let in_document: BTreeSet<&str> = documented.iter().map(|row| row.id.as_str()).collect();
+    let checked = DifferenceCheck::with_default_flags()
+        .chain(jwt::ROWS)
+        .chain(v2::ROWS);
     let checked = checked.map(|row| row.id);
     let checked: BTreeSet<&str> = checked.collect();
-    assert_eq!(in_document.len(), said.len(), "a name stands in two rows");
-    assert_eq!(in_document, checked, "rows of the document, and checks");
-    let mut wrong = ask(&said, Row::all(), &[]);
-    wrong.extend(ask(&said, signed::ROWS.iter(), &[signed::flag()]));
-    wrong.extend(ask(&said, v2::ROWS.iter(), &[v2::FLAG.to_owned()]));
+    assert_eq!(
+        in_document.len(),
+        documented.len(),
+        "two rows of docs/differences.md have the same name"
+    );
+    assert_eq!(
+        in_document, checked,
+        "the rows of docs/differences.md (left) do not match the checks (right)"
+    );
+    let mut mismatches = check_rows(&documented, DifferenceCheck::with_default_flags(), &[]);
+    mismatches.extend(check_rows(&documented, jwt::ROWS.iter(), &[jwt::flag()]));
+    mismatches.extend(check_rows(
+        &documented,
+        v2::ROWS.iter(),
+        &[v2::FLAG.to_owned()],
+    ));
     assert!(
-        wrong.is_empty(),
-        "the document is wrong:\n{}",
-        wrong.join("\n")
+        mismatches.is_empty(),
+        "docs/differences.md does not match the servers:\n{}",
+        mismatches.join("\n")
     );
 }
 
-/// Asks two servers that are started with `flags`; gives what the document says wrongly.
-fn ask(said: &[Said], rows: impl Iterator<Item = &'static Row>, flags: &[String]) -> Vec<String> {
+/// Starts Gatehouse and etcd with `flags`, and runs each check in `rows` on both servers. `documented` holds the
+/// expected results from `docs/differences.md`. Returns one message for each result that differs from the expected one.
+fn check_rows(
+    documented: &[DocumentedDifference],
+    rows: impl Iterator<Item = &'static DifferenceCheck>,
+    flags: &[String],
+) -> Vec<String> {
     let mut ours = vec!["--bcrypt-cost=4"];
     ours.extend(flags.iter().map(String::as_str));
-    let cluster = Cluster::start(1, &ours);
-    let installed = Version::installed();
+    let cluster = GatehouseCluster::start(1, &ours);
+    let installed = EtcdVersion::installed();
     let etcd = installed.map(|version| {
-        let etcd = Etcd::start_in(crate::harness::scratch(), 1, flags);
+        let etcd = EtcdCluster::start_in(crate::harness::scratch_dir(), 1, flags);
         (version, etcd)
     });
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for row in rows {
-        let said = said
+        let documented = documented
             .iter()
-            .find(|said| said.id == row.id)
-            .expect("compared above");
+            .find(|documented| documented.id == row.id)
+            .expect("every check has a row in the document");
         compare(
-            said,
+            documented,
             "Gatehouse",
-            &said.ours,
-            &row.show(&cluster.members[0].address()),
-            &mut wrong,
+            &documented.ours,
+            &row.run_on(&cluster.members[0].address()),
+            &mut mismatches,
         );
         match &etcd {
-            Some((version, etcd)) if said.holds_for(*version) => {
+            Some((version, etcd)) if documented.applies_to(*version) => {
                 compare(
-                    said,
+                    documented,
                     "etcd",
-                    &said.etcd,
-                    &row.show(&etcd.address()),
-                    &mut wrong,
+                    &documented.etcd,
+                    &row.run_on(&etcd.address()),
+                    &mut mismatches,
                 );
             }
-            Some((version, _)) => eprintln!("{}: not of etcd {:?}", row.id, version.0),
+            Some((version, _)) => eprintln!(
+                "{}: skipped because the row does not apply to etcd {:?}",
+                row.id, version.0
+            ),
             None => {}
         }
     }
-    wrong
+    mismatches
 }
 
-fn compare(row: &Said, who: &str, said: &str, shown: &str, wrong: &mut Vec<String>) {
-    if said != shown {
-        wrong.push(format!(
-            "{}: {who} is said to show `{said}` and shows `{shown}`",
+fn compare(
+    row: &DocumentedDifference,
+    server: &str,
+    documented: &str,
+    actual: &str,
+    mismatches: &mut Vec<String>,
+) {
+    if documented != actual {
+        mismatches.push(format!(
+            "{}: the document says that {server} returns `{documented}`, but it returns `{actual}`",
             row.id
         ));
     }

@@ -1,25 +1,26 @@
-//! Draws logins and changes of users, roles and auth itself.
+//! Generates logins, changes to users and roles, and calls that enable or disable auth.
 
 use super::data;
-use super::draw::{Draw, FIRST_ROLES, FIRST_USERS, PASSWORDS};
+use super::generator::{FIRST_ROLES, FIRST_USERS, PASSWORDS, RandomCallGenerator};
 use super::request::Request;
-use super::step::{Caller, Step};
+use super::step::{CallerCredential, DifferentialStep};
 use bytes::Bytes;
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// Everybody there may be; `ghost` is never added, and no name is a name too.
+/// User names that generated requests may contain. They include the empty name and `ghost`, a user that does not exist
+/// at the start of a run.
 const USERS: [&str; 8] = ["root", "alice", "bob", "carol", "dave", "erin", "ghost", ""];
 const ROLES: [&str; 7] = ["root", "reader", "writer", "wide", "odd", "ghost", ""];
 
-impl Draw {
-    pub(super) fn login(&mut self) -> Step {
+impl RandomCallGenerator {
+    pub(super) fn login(&mut self) -> DifferentialStep {
         let name = self.rng.pick(&USERS);
         let password = match self.passwords.get(name) {
             Some(password) if self.rng.chance(75) => password.clone(),
             _ => self.rng.pick(&["one", "two", "", "wrong"]).into(),
         };
-        Step {
+        DifferentialStep {
             caller: self.caller(20),
             request: pb::AuthenticateRequest {
                 name: name.into(),
@@ -29,14 +30,15 @@ impl Draw {
         }
     }
 
-    /// What changes who may do what at all.
-    pub(super) fn rarely(&mut self) -> Step {
+    /// Generates an AuthDisable, AuthEnable or UserDelete call. These calls are disruptive because they affect whether
+    /// later calls are authorised.
+    pub(super) fn disruptive_step(&mut self) -> DifferentialStep {
         let request = match self.rng.below(6) {
             0..2 => pb::AuthDisableRequest {}.into(),
             2..4 => pb::AuthEnableRequest {}.into(),
             _ => self.user_deletion(),
         };
-        Step {
+        DifferentialStep {
             caller: self.caller(60),
             request,
         }
@@ -44,15 +46,17 @@ impl Draw {
 
     fn user_deletion(&mut self) -> Request {
         let name = self.rng.pick(&USERS).to_owned();
-        self.queue_later(&name);
+        self.queue_recreation(&name);
         pb::AuthUserDeleteRequest { name }.into()
     }
 
-    /// Somebody who was deleted comes back, so that there is somebody to ask.
-    fn queue_later(&mut self, user: &str) {
+    /// Queues the calls that create `user` again after its deletion. This happens with a probability of 70 %, and only
+    /// for the users that the test creates at its start. Without it, random deletions would eventually leave the test
+    /// with no users.
+    fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();
-            let caller = Caller::Administrator;
+            let caller = CallerCredential::Administrator;
             let name = user.to_owned();
             let add = pb::AuthUserAddRequest {
                 name: name.clone(),
@@ -66,12 +70,12 @@ impl Draw {
             let login = pb::AuthenticateRequest { name, password };
             for request in [add.into(), grant.into(), login.into()] {
                 let caller = caller.clone();
-                self.queue.push_back(Step { caller, request });
+                self.queue.push_back(DifferentialStep { caller, request });
             }
         }
     }
 
-    pub(super) fn administration(&mut self) -> Step {
+    pub(super) fn administration(&mut self) -> DifferentialStep {
         let caller = self.caller(65);
         let user: String = self.rng.pick(&USERS).into();
         let role: String = self.rng.pick(&ROLES).into();
@@ -95,11 +99,11 @@ impl Draw {
             23..25 => self.revocation(role),
             _ => pb::AuthStatusRequest {}.into(),
         };
-        Step { caller, request }
+        DifferentialStep { caller, request }
     }
 
     fn user_addition(&mut self, name: String) -> Request {
-        // Root needs a password: a cluster whose administrator cannot log in has nothing more to tell.
+        // Root always gets a password, because the run cannot continue if the administrator cannot log in.
         let no_password = name != "root" && self.rng.chance(20);
         pb::AuthUserAddRequest {
             name,
@@ -131,7 +135,7 @@ impl Draw {
     }
 }
 
-/// A grant to a role.
+/// Builds a request that grants a permission to `role`.
 pub(super) fn permission(
     role: &str,
     perm_type: i32,

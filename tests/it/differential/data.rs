@@ -1,5 +1,5 @@
-//! Draws reads, writes and transactions over few keys, so that they meet, with ends and revisions of every kind, so that
-//! edges are met.
+//! Generates reads, writes, transactions and compactions. The key set is small so that requests overlap, and range ends
+//! and revisions vary widely to hit edge cases.
 
 use super::request::Request;
 use crate::rng::Rng;
@@ -10,22 +10,24 @@ use pb::request_op::Request as Op;
 const KEYS: [&[u8]; 12] = [
     b"a", b"a", b"a\0", b"ab", b"b", b"b", b"b\xff", b"c", b"d", b"\0", b"\xff", b"",
 ];
-/// Where ranges end: nowhere, behind and before keys, and before every key.
+/// Values for the `range_end` field of generated requests. The empty value selects a single key, and `\0` means that
+/// the range has no upper bound. The other values sort before or after the keys that the test uses.
 const ENDS: [&[u8]; 11] = [
     b"", b"", b"\0", b"a", b"a\0", b"b", b"b", b"c", b"d", b"d", b"\xff",
 ];
 const VALUES: [&str; 5] = ["", "1", "2", "3", "longer"];
 
-/// What revisions there are.
+/// Current revision and compaction revision of the store.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Past {
+pub(super) struct ReadableRevisionRange {
     pub(super) revision: i64,
     pub(super) compacted: i64,
 }
 
-impl Past {
-    /// Some revision, mostly one that can be read.
-    fn draw(self, rng: &mut Rng) -> i64 {
+impl ReadableRevisionRange {
+    /// Returns a random revision for a request. It usually lies between the compaction revision and the current
+    /// revision, so that the server can read it.
+    fn random_revision(self, rng: &mut Rng) -> i64 {
         let span = usize::try_from(self.revision - self.compacted).unwrap_or(0) + 1;
         let inside = self.compacted + i64::try_from(rng.below(span.max(1))).unwrap();
         match rng.below(12) {
@@ -39,26 +41,26 @@ impl Past {
     }
 }
 
-/// Draws a data call.
-pub(super) fn draw(rng: &mut Rng, past: Past) -> Request {
+/// Generates a random KV request.
+pub(super) fn random_request(rng: &mut Rng, revisions: ReadableRevisionRange) -> Request {
     match rng.below(100) {
-        0..38 => range_request(rng, past).into(),
-        38..40 => odd_sort(rng, past).into(),
+        0..38 => range_request(rng, revisions).into(),
+        38..40 => unusual_sort_request(rng, revisions).into(),
         40..58 => put(rng).into(),
         58..70 => delete(rng).into(),
-        70..97 => transaction(rng, past, 2).into(),
+        70..97 => transaction(rng, revisions, 2).into(),
         _ => pb::CompactionRequest {
-            revision: past.draw(rng),
+            revision: revisions.random_revision(rng),
             physical: rng.chance(50),
         }
         .into(),
     }
 }
 
-/// A key, and where a range from it ends: mostly behind it.
+/// Returns a random key and range end. The end is usually after the key.
 pub(super) fn range(rng: &mut Rng) -> (Bytes, Bytes) {
     let key = rng.pick(&KEYS);
-    // The key that is none is met often enough.
+    // Retry once to make the empty key less frequent.
     let key = if key.is_empty() { rng.pick(&KEYS) } else { key };
     let mut range_end = rng.pick(&ENDS);
     if range_end <= key && range_end.len() + key.len() > 1 && rng.chance(75) {
@@ -67,7 +69,7 @@ pub(super) fn range(rng: &mut Rng) -> (Bytes, Bytes) {
     (Bytes::from_static(key), Bytes::from_static(range_end))
 }
 
-/// A put.
+/// Generates a random put request.
 pub(super) fn put(rng: &mut Rng) -> pb::PutRequest {
     let (key, _) = range(rng);
     let ignore_value = rng.chance(8);
@@ -75,7 +77,7 @@ pub(super) fn put(rng: &mut Rng) -> pb::PutRequest {
     let value = if ignore_value && rng.chance(80) {
         Bytes::new()
     } else if rng.chance(1) && rng.chance(15) {
-        Bytes::from(vec![b'x'; 1_700_000]) // Beyond --max-request-bytes, and within what a message may take.
+        Bytes::from(vec![b'x'; 1_700_000]) // Above --max-request-bytes, but within the gRPC message size limit.
     } else {
         Bytes::from(rng.pick(&VALUES))
     };
@@ -98,10 +100,12 @@ fn delete(rng: &mut Rng) -> pb::DeleteRangeRequest {
     }
 }
 
-/// A read whose order has no name, or is left out where the limit then matters. (An unknown target is not drawn: before
-/// 3.6.0 it stops etcd, issue 13554.)
-fn odd_sort(rng: &mut Rng, past: Past) -> pb::RangeRequest {
-    let read = range_request(rng, past);
+/// Generates a range request with unusual sort options. There are two kinds. One has an invalid sort order. The other
+/// has a sort target and a limit, but no sort order.
+///
+/// An invalid sort target is never generated, because it crashes etcd before 3.6.0 (issue 13554).
+fn unusual_sort_request(rng: &mut Rng, revisions: ReadableRevisionRange) -> pb::RangeRequest {
+    let read = range_request(rng, revisions);
     if rng.chance(30) {
         return pb::RangeRequest {
             sort_order: 9,
@@ -116,21 +120,31 @@ fn odd_sort(rng: &mut Rng, past: Past) -> pb::RangeRequest {
     }
 }
 
-fn range_request(rng: &mut Rng, past: Past) -> pb::RangeRequest {
+fn range_request(rng: &mut Rng, revisions: ReadableRevisionRange) -> pb::RangeRequest {
     let (key, range_end) = range(rng);
     let limit = rng.pick(&[0, 0, 0, 1, 2, 3, 100, -1]);
     let sort_target = rng.pick(&[0, 0, 1, 2, 3, 4]);
     let sort_order = match rng.pick(&[0, 0, 1, 2, 2]) {
-        // See `odd_sort`.
+        // Only `unusual_sort_request` generates a sort target and a limit without a sort order.
         0 if sort_target != 0 && limit > 0 => 1,
         order => order,
     };
-    let bound = |rng: &mut Rng| if rng.chance(8) { past.draw(rng) } else { 0 };
+    let bound = |rng: &mut Rng| {
+        if rng.chance(8) {
+            revisions.random_revision(rng)
+        } else {
+            0
+        }
+    };
     pb::RangeRequest {
         key,
         range_end,
         limit,
-        revision: if rng.chance(25) { past.draw(rng) } else { 0 },
+        revision: if rng.chance(25) {
+            revisions.random_revision(rng)
+        } else {
+            0
+        },
         sort_order,
         sort_target,
         serializable: rng.chance(30),
@@ -143,7 +157,7 @@ fn range_request(rng: &mut Rng, past: Past) -> pb::RangeRequest {
     }
 }
 
-fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
+fn compare(rng: &mut Rng, revisions: ReadableRevisionRange) -> pb::Compare {
     use pb::compare::TargetUnion;
     let (key, range_end) = range(rng);
     let range_end = if rng.chance(70) {
@@ -154,11 +168,11 @@ fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
     let target = rng.pick(&[0, 1, 2, 3, 3, 4]);
     let union = match if rng.chance(4) { 9 } else { target } {
         0 => Some(TargetUnion::Version(rng.pick(&[0, 1, 2]))),
-        1 => Some(TargetUnion::CreateRevision(past.draw(rng))),
-        2 => Some(TargetUnion::ModRevision(past.draw(rng))),
+        1 => Some(TargetUnion::CreateRevision(revisions.random_revision(rng))),
+        2 => Some(TargetUnion::ModRevision(revisions.random_revision(rng))),
         3 => Some(TargetUnion::Value(rng.pick(&VALUES).into())),
         4 => Some(TargetUnion::Lease(rng.pick(&[0, 7]))),
-        // Nothing to compare with.
+        // A compare without a target value.
         _ => None,
     };
     pb::Compare {
@@ -170,32 +184,37 @@ fn compare(rng: &mut Rng, past: Past) -> pb::Compare {
     }
 }
 
-fn transaction(rng: &mut Rng, past: Past, depth: usize) -> pb::TxnRequest {
-    // A third only reads, and goes another way through the server.
+fn transaction(rng: &mut Rng, revisions: ReadableRevisionRange, depth: usize) -> pb::TxnRequest {
+    // About a third of the transactions are read-only, which takes a different path through the server.
     let reads_only = rng.chance(30);
     let branch = |rng: &mut Rng| {
         let length = rng.pick(&[0, 1, 1, 2, 3]);
         (0..length)
-            .map(|_| op(rng, past, depth, reads_only))
+            .map(|_| op(rng, revisions, depth, reads_only))
             .collect()
     };
     let compares = rng.pick(&[0, 0, 1, 1, 2]);
     pb::TxnRequest {
-        compare: (0..compares).map(|_| compare(rng, past)).collect(),
+        compare: (0..compares).map(|_| compare(rng, revisions)).collect(),
         success: branch(rng),
         failure: branch(rng),
     }
 }
 
-fn op(rng: &mut Rng, past: Past, depth: usize, reads_only: bool) -> pb::RequestOp {
+fn op(
+    rng: &mut Rng,
+    revisions: ReadableRevisionRange,
+    depth: usize,
+    reads_only: bool,
+) -> pb::RequestOp {
     let request = match rng.below(40) {
-        _ if reads_only => Some(Op::RequestRange(range_request(rng, past))),
+        _ if reads_only => Some(Op::RequestRange(range_request(rng, revisions))),
         0 => None,
-        1..11 => Some(Op::RequestRange(range_request(rng, past))),
+        1..11 => Some(Op::RequestRange(range_request(rng, revisions))),
         11..24 => Some(Op::RequestPut(put(rng))),
         24..31 => Some(Op::RequestDeleteRange(delete(rng))),
         _ if depth == 0 => Some(Op::RequestPut(put(rng))),
-        _ => Some(Op::RequestTxn(transaction(rng, past, depth - 1))),
+        _ => Some(Op::RequestTxn(transaction(rng, revisions, depth - 1))),
     };
     pb::RequestOp { request }
 }

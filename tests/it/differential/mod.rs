@@ -1,62 +1,65 @@
-//! Random calls to the server and to Debian's `etcd` at the same time: every answer is the same, in code, text and
-//! content, or differs as a row of `docs/differences.md` says. A failure prints the seed, the step, both answers, and few
-//! steps that lead there.
+//! Differential test that sends the same random calls to Gatehouse and to Debian's `etcd`.
+//!
+//! The responses must have the same code, message and content, unless a row of `docs/differences.md` explains the
+//! difference. A failure prints the seed, the step, both responses and a minimised list of steps.
 
 mod administration;
 mod data;
-mod draw;
+mod generator;
 pub(crate) mod request;
 mod run;
 mod shrink;
 pub(crate) mod step;
 
 use crate::client::block_on;
-use crate::etcd::Version;
-use draw::Draw;
-use run::{Run, Unexplained};
+use crate::etcd::EtcdVersion;
+use generator::RandomCallGenerator;
+use run::{DifferentialTestRun, UndocumentedResponseDifference};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Instant;
-use step::Step;
+use step::DifferentialStep;
 
-/// Each on new servers. Others: `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo test-real --test it differential`.
+/// Seeds that the differential test uses by default. The test starts new servers for each seed. To use other seeds, run
+/// `GATEHOUSE_DIFFERENTIAL_SEEDS=7..200 cargo test-real --test it differential`.
 const SEEDS: Range<u64> = 1..9;
 const SEEDS_VARIABLE: &str = "GATEHOUSE_DIFFERENTIAL_SEEDS";
-/// Calls of one seed.
+/// Number of random calls that the differential test sends for each seed.
 const STEPS: usize = 1_500;
 
-/// What became of all seeds.
+/// Statistics of the differential test, summed over the runs of all seeds.
 #[derive(Default)]
-struct Sum {
+struct DifferentialTestTotals {
     calls: u64,
-    /// By name of the call: successes and refusals.
+    /// Maps each RPC name to the number of calls that succeeded and the number of calls that failed.
     outcomes: BTreeMap<&'static str, [u64; 2]>,
-    /// By row: differences that it explained.
+    /// Number of times that each documented difference between etcd and Gatehouse occurred. The map key is the name of
+    /// the difference in `docs/differences.md`.
     explained: BTreeMap<&'static str, u64>,
 }
 
 #[test]
-fn no_random_call_is_answered_otherwise_than_by_etcd_but_as_documented() {
-    let Some(version) = Version::installed() else {
+fn random_calls_match_etcd_except_for_documented_differences() {
+    let Some(version) = EtcdVersion::installed() else {
         return;
     };
     let start = Instant::now();
-    let mut sum = Sum::default();
+    let mut totals = DifferentialTestTotals::default();
     for seed in seeds() {
-        play(version, seed, &mut sum);
+        run_seed(version, seed, &mut totals);
     }
     let seconds = start.elapsed().as_secs_f64();
     eprintln!(
-        "{} calls in {seconds:.1} s, and by call [ok, refused]: {:?}",
-        sum.calls, sum.outcomes
+        "{} calls in {seconds:.1} s; [successes, errors] by call: {:?}",
+        totals.calls, totals.outcomes
     );
-    eprintln!("differences by row: {:?}", sum.explained);
-    for (call, [ok, refused]) in sum.outcomes {
-        assert!(ok > 0, "{call} never gets anywhere");
-        // Ours answers everybody who asks whether auth is on.
+    eprintln!("differences by row: {:?}", totals.explained);
+    for (call, [ok, errors]) in totals.outcomes {
+        assert!(ok > 0, "{call} never succeeded");
+        // Gatehouse answers AuthStatus for every caller.
         assert!(
-            refused > 0 || call == "AuthStatus",
-            "{call} is never refused"
+            errors > 0 || call == "AuthStatus",
+            "{call} never returned an error"
         );
     }
 }
@@ -67,60 +70,69 @@ fn seeds() -> Range<u64> {
     };
     let (from, to) = text
         .split_once("..")
-        .expect("two numbers with two dots between");
+        .expect("GATEHOUSE_DIFFERENTIAL_SEEDS has the form FROM..TO");
     from.parse().expect("a number")..to.parse().expect("a number")
 }
 
-fn play(version: Version, seed: u64, sum: &mut Sum) {
-    let mut run = Run::start(version);
-    let mut draw = Draw::new(seed);
+fn run_seed(version: EtcdVersion, seed: u64, totals: &mut DifferentialTestTotals) {
+    let mut run = DifferentialTestRun::start(version);
+    let mut generator = RandomCallGenerator::new(seed);
     let mut steps = Vec::new();
-    let end = block_on(async {
+    let result = block_on(async {
         for _ in 0..STEPS {
-            let step = draw.next();
+            let step = generator.next();
             steps.push(step.clone());
-            let answer = run.take(&step).await?;
-            if answer.outcome.is_ok() {
-                draw.heard(&step, &answer);
+            let response = run.execute(&step).await?;
+            if response.outcome.is_ok() {
+                generator.record_success(&step, &response);
             }
         }
-        Ok::<(), Box<Unexplained>>(())
+        Ok::<(), Box<UndocumentedResponseDifference>>(())
     });
-    if let Err(found) = end {
+    if let Err(found) = result {
         drop(run);
         let number = steps.len();
-        let few = shrink::shrink(version, steps);
-        panic!("{}", report(seed, number, &found, &few));
+        let minimised = shrink::shrink(version, steps);
+        panic!("{}", report(seed, number, &found, &minimised));
     }
-    sum.calls += steps.len() as u64;
-    for (call, [ok, refused]) in run.outcomes {
-        let counted = sum.outcomes.entry(call).or_default();
+    totals.calls += steps.len() as u64;
+    for (call, [ok, errors]) in run.outcomes {
+        let counted = totals.outcomes.entry(call).or_default();
         counted[0] += ok;
-        counted[1] += refused;
+        counted[1] += errors;
     }
     for (row, count) in run.explained {
-        *sum.explained.entry(row).or_default() += count;
+        *totals.explained.entry(row).or_default() += count;
     }
 }
 
-fn report(seed: u64, number: usize, found: &Unexplained, few: &[Step]) -> String {
+fn report(
+    seed: u64,
+    number: usize,
+    found: &UndocumentedResponseDifference,
+    minimised: &[DifferentialStep],
+) -> String {
     use std::fmt::Write as _;
-    let Unexplained {
+    let UndocumentedResponseDifference {
         step,
         etcd,
         ours,
         rows,
-        broken,
+        resync_error,
     } = found;
     let mut text = format!(
         "seed {seed}, step {number}: no row of docs/differences.md explains this\n  {step:?}\n  etcd: {:?}\n  ours: {:?}\n",
         etcd.outcome, ours.outcome
     );
     if !rows.is_empty() {
-        let _ = writeln!(text, "  after {rows:?} {broken}");
+        let _ = writeln!(text, "  after the resync for {rows:?} {resync_error}");
     }
-    let _ = writeln!(text, "these {} steps lead there:", few.len());
-    for Step { caller, request } in few {
+    let _ = writeln!(
+        text,
+        "these {} steps reproduce the difference:",
+        minimised.len()
+    );
+    for DifferentialStep { caller, request } in minimised {
         let _ = writeln!(text, "  {caller:?}: {request:?}");
     }
     text

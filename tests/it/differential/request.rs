@@ -1,13 +1,13 @@
-//! One call as a value, and its answer in a form in which two servers' can be compared.
+//! Request and response types of the differential test. Responses are normalised so that two servers can be compared.
 
-use crate::client::Client;
+use crate::client::GrpcTestClient;
 use gatehouse::pb::etcdserverpb as pb;
 use std::fmt::Debug;
 use tonic::Status;
 
 macro_rules! requests {
     ($($call:ident: $variant:ident($message:ident);)*) => {
-        /// A call's message.
+        /// Request message of any RPC that the differential test sends.
         #[derive(Clone, Debug)]
         pub(crate) enum Request {
             $($variant(pb::$message),)*
@@ -20,17 +20,17 @@ macro_rules! requests {
         })*
 
         impl Request {
-            /// The call's name.
+            /// Returns the name of the RPC.
             pub(crate) fn name(&self) -> &'static str {
                 match self {
                     $(Request::$variant(_) => stringify!($variant),)*
                 }
             }
 
-            /// Makes the call.
-            pub(crate) async fn send(&self, client: &Client) -> Answer {
+            /// Sends the request through `client` and returns the normalised response.
+            pub(crate) async fn send(&self, client: &GrpcTestClient) -> NormalisedResponse {
                 match self {
-                    $(Request::$variant(message) => Answer::new(client.$call(message.clone()).await),)*
+                    $(Request::$variant(message) => NormalisedResponse::new(client.$call(message.clone()).await),)*
                 }
             }
         }
@@ -62,39 +62,41 @@ requests! {
     role_revoke_permission: RoleRevokePermission(AuthRoleRevokePermissionRequest);
 }
 
-/// What a call came to.
+/// Result of a call, normalised so that it can be compared between two servers.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Answer {
-    /// The message in full, without what two clusters cannot share; or the refusal's code and text.
+pub(crate) struct NormalisedResponse {
+    /// Outcome of the call. `Ok` holds the `Debug` text of the response, in which values that differ between clusters
+    /// are masked. `Err` holds the gRPC code and the message of the error.
     pub(crate) outcome: Result<String, String>,
-    /// A login's token.
+    /// Token from an Authenticate response.
     pub(crate) token: Option<String>,
-    /// What RoleGet lists: kind, key and range end.
-    pub(crate) permissions: Option<Vec<Listed>>,
+    /// Permissions from a RoleGet response.
+    pub(crate) permissions: Option<Vec<PermissionEntry>>,
 }
 
-/// A permission of a role: its kind, key and range end.
-pub(crate) type Listed = (i32, Vec<u8>, Vec<u8>);
+/// Permission of a role: its type, key and range end.
+pub(crate) type PermissionEntry = (i32, Vec<u8>, Vec<u8>);
 
-/// What answers hold beyond what is compared as text.
-trait Reply: Debug {
+/// Accessors for the few response fields whose values the differential test uses directly, such as the auth token. The
+/// test compares all other fields only through the response's `Debug` text.
+trait ResponseFields: Debug {
     fn token(&self) -> Option<String> {
         None
     }
 
-    fn permissions(&self) -> Option<Vec<Listed>> {
+    fn permissions(&self) -> Option<Vec<PermissionEntry>> {
         None
     }
 }
 
-impl Reply for pb::AuthenticateResponse {
+impl ResponseFields for pb::AuthenticateResponse {
     fn token(&self) -> Option<String> {
         Some(self.token.clone())
     }
 }
 
-impl Reply for pb::AuthRoleGetResponse {
-    fn permissions(&self) -> Option<Vec<Listed>> {
+impl ResponseFields for pb::AuthRoleGetResponse {
+    fn permissions(&self) -> Option<Vec<PermissionEntry>> {
         let listed = |perm: &gatehouse::pb::authpb::Permission| {
             (perm.perm_type, perm.key.to_vec(), perm.range_end.to_vec())
         };
@@ -103,7 +105,7 @@ impl Reply for pb::AuthRoleGetResponse {
 }
 
 macro_rules! plain_replies {
-    ($($message:ident)*) => { $(impl Reply for pb::$message {})* };
+    ($($message:ident)*) => { $(impl ResponseFields for pb::$message {})* };
 }
 
 plain_replies! {
@@ -115,9 +117,9 @@ plain_replies! {
     AuthRoleGrantPermissionResponse AuthRoleRevokePermissionResponse
 }
 
-impl Answer {
-    fn new<R: Reply>(answer: Result<R, Status>) -> Answer {
-        match answer {
+impl NormalisedResponse {
+    fn new<R: ResponseFields>(result: Result<R, Status>) -> NormalisedResponse {
+        match result {
             Ok(message) => {
                 let token = message.token();
                 let mut text = format!("{message:?}");
@@ -127,33 +129,34 @@ impl Answer {
                 for name in ["cluster_id: ", "member_id: ", "raft_term: "] {
                     text = masked(&text, name);
                 }
-                Answer {
+                NormalisedResponse {
                     outcome: Ok(text),
                     token,
                     permissions: message.permissions(),
                 }
             }
-            Err(status) => Answer {
-                outcome: Err(shown_refusal(&status)),
+            Err(status) => NormalisedResponse {
+                outcome: Err(format_error(&status)),
                 token: None,
                 permissions: None,
             },
         }
     }
 
-    /// Whether the call was refused with this code and text.
-    pub(crate) fn refused_as(&self, refusal: &str) -> bool {
-        self.outcome.as_ref().is_err_and(|shown| shown == refusal)
+    /// Whether the call failed with the error `expected`. That string holds the gRPC code and the message, in the form
+    /// that `format_error` produces.
+    pub(crate) fn failed_with(&self, expected: &str) -> bool {
+        self.outcome.as_ref().is_err_and(|error| error == expected)
     }
 
-    /// What RoleGet lists, in an order of its own.
-    pub(crate) fn lists(&self) -> Option<Vec<Listed>> {
+    /// Returns the permissions from a RoleGet response, sorted.
+    pub(crate) fn sorted_permissions(&self) -> Option<Vec<PermissionEntry>> {
         let mut listed = self.permissions.clone()?;
         listed.sort();
         Some(listed)
     }
 
-    /// The revision in the answer's header.
+    /// Returns the revision in the response header.
     pub(crate) fn revision(&self) -> Option<i64> {
         let text = self.outcome.as_ref().ok()?;
         let (_, rest) = text.split_once("revision: ")?;
@@ -161,21 +164,23 @@ impl Answer {
         rest[..end].parse().ok()
     }
 
-    /// Whether two servers gave the same answer.
-    pub(crate) fn is_like(&self, other: &Answer) -> bool {
+    /// Whether `self` and `other` are equal. The auth token in an Authenticate response is not compared, because each
+    /// server issues different tokens.
+    pub(crate) fn is_equivalent(&self, other: &NormalisedResponse) -> bool {
         self.outcome == other.outcome && self.token.is_some() == other.token.is_some()
     }
 }
 
-/// A refusal as people read it: `PermissionDenied: permission denied`.
-pub(crate) fn shown_refusal(status: &Status) -> String {
+/// Formats a gRPC error as its code followed by its message, for example `PermissionDenied: permission denied`. The
+/// prefix `etcdserver: ` is removed from the message.
+pub(crate) fn format_error(status: &Status) -> String {
     let message = status.message();
     let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
     format!("{:?}: {text}", status.code())
 }
 
-/// Puts `_` in place of every number but zero that follows `name`: what a number is differs between clusters, whether
-/// there is one does not.
+/// Returns `text` with the values of the field `name` masked. Each non-zero number that follows `name` is replaced with
+/// `_`, and a zero is kept. Use this for fields such as the cluster id, whose values differ between any two clusters.
 fn masked(text: &str, name: &str) -> String {
     let mut parts = text.split(name);
     let mut out = parts.next().unwrap_or_default().to_owned();
@@ -190,7 +195,7 @@ fn masked(text: &str, name: &str) -> String {
 }
 
 #[test]
-fn numbers_that_clusters_do_not_share_are_masked() {
+fn response_comparison_masks_nonzero_cluster_ids_and_member_ids() {
     let text = "ResponseHeader { cluster_id: 12, member_id: 0, revision: 7, raft_term: 2 }";
     assert_eq!(
         masked(&masked(text, "cluster_id: "), "member_id: "),

@@ -1,49 +1,54 @@
-//! Plays steps on both servers, compares their answers, and finds the row for each difference.
+//! Runs steps on both servers, compares the responses, and finds the row of `docs/differences.md` that explains each
+//! difference.
 
-use super::request::{Answer, Request};
-use super::step::{Caller, Side, Step};
-use crate::differences::{Difference, Mend, Row};
-use crate::etcd::{Etcd, Version};
-use crate::harness::Cluster;
+use super::request::{NormalisedResponse, Request};
+use super::step::{CallerCredential, ComparedServerClient, DifferentialStep};
+use crate::differences::{DifferenceCheck, DifferingResponses, ServerResyncAction};
+use crate::etcd::{EtcdCluster, EtcdVersion};
+use crate::harness::GatehouseCluster;
 use std::collections::BTreeMap;
 
-/// Both servers, new.
-pub(super) struct Run {
-    _etcd: Etcd,
-    _cluster: Cluster,
-    version: Version,
-    etcd: Side,
-    ours: Side,
+/// State of the differential test for one seed. It holds a newly started etcd server, a newly started Gatehouse server,
+/// and statistics about the calls sent to them.
+pub(super) struct DifferentialTestRun {
+    _etcd: EtcdCluster,
+    _cluster: GatehouseCluster,
+    version: EtcdVersion,
+    etcd: ComparedServerClient,
+    ours: ComparedServerClient,
     auth_on: bool,
-    /// How often each row explained a difference.
+    /// Number of times that each documented difference between etcd and Gatehouse occurred. The map key is the name of
+    /// the difference in `docs/differences.md`.
     pub(super) explained: BTreeMap<&'static str, u64>,
-    /// By name, how many calls were answered with success, and how many refused.
+    /// Maps each RPC name to the number of calls that succeeded and the number of calls that failed.
     pub(super) outcomes: BTreeMap<&'static str, [u64; 2]>,
 }
 
-/// A difference that no row explains.
-pub(super) struct Unexplained {
-    pub(super) step: Step,
-    pub(super) etcd: Answer,
-    pub(super) ours: Answer,
-    /// The rows that explained a part of it.
+/// A difference between the responses of etcd and Gatehouse that is not listed in `docs/differences.md`.
+pub(super) struct UndocumentedResponseDifference {
+    pub(super) step: DifferentialStep,
+    pub(super) etcd: NormalisedResponse,
+    pub(super) ours: NormalisedResponse,
+    /// Names of the documented differences, from `docs/differences.md`, that account for a part of this difference but
+    /// not for all of it.
     pub(super) rows: Vec<&'static str>,
-    /// What could not be mended.
-    pub(super) broken: String,
+    /// Explains why the attempt to bring etcd and Gatehouse back to the same state failed. The string is empty if no
+    /// documented difference matched, because no such attempt is made then.
+    pub(super) resync_error: String,
 }
 
-impl Run {
-    /// Starts both servers.
-    pub(super) fn start(version: Version) -> Run {
+impl DifferentialTestRun {
+    /// Starts a new etcd server and a new Gatehouse server. `version` is the version of the installed etcd.
+    pub(super) fn start(version: EtcdVersion) -> DifferentialTestRun {
         let (etcd, cluster) = std::thread::scope(|scope| {
-            let etcd = scope.spawn(Etcd::start);
-            let cluster = Cluster::start_in_memory(&["--bcrypt-cost=4"]);
+            let etcd = scope.spawn(EtcdCluster::start);
+            let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
             (etcd.join().unwrap(), cluster)
         });
-        Run {
+        DifferentialTestRun {
             version,
-            etcd: Side::new(&etcd.address()),
-            ours: Side::new(&cluster.members[0].address()),
+            etcd: ComparedServerClient::new(&etcd.address()),
+            ours: ComparedServerClient::new(&cluster.members[0].address()),
             _etcd: etcd,
             _cluster: cluster,
             auth_on: false,
@@ -52,51 +57,62 @@ impl Run {
         }
     }
 
-    /// Makes one call on both, after which both hold the same. Gives the answer that says what was done.
-    pub(super) async fn take(&mut self, step: &Step) -> Result<Answer, Box<Unexplained>> {
-        let done = self.compare(step).await?;
+    /// Sends the call of one step to both etcd and Gatehouse, and returns the response.
+    ///
+    /// If the servers respond differently in a documented way, this function brings them back to the same state. That
+    /// may require repeating the call on one server. The response to the repeated call is then returned.
+    pub(super) async fn execute(
+        &mut self,
+        step: &DifferentialStep,
+    ) -> Result<NormalisedResponse, Box<UndocumentedResponseDifference>> {
+        let response = self.compare(step).await?;
         match &step.request {
-            Request::AuthEnable(_) if done.outcome.is_ok() => self.auth_on = true,
-            Request::AuthDisable(_) if done.outcome.is_ok() => self.auth_on = false,
+            Request::AuthEnable(_) if response.outcome.is_ok() => self.auth_on = true,
+            Request::AuthDisable(_) if response.outcome.is_ok() => self.auth_on = false,
             _ => {}
         }
-        Ok(done)
+        Ok(response)
     }
 
-    async fn compare(&mut self, step: &Step) -> Result<Answer, Box<Unexplained>> {
-        let (mut etcd, mut ours) = tokio::join!(self.etcd.take(step), self.ours.take(step));
+    async fn compare(
+        &mut self,
+        step: &DifferentialStep,
+    ) -> Result<NormalisedResponse, Box<UndocumentedResponseDifference>> {
+        let (mut etcd, mut ours) = tokio::join!(self.etcd.execute(step), self.ours.execute(step));
         let counted = self.outcomes.entry(step.request.name()).or_default();
         counted[usize::from(ours.outcome.is_err())] += 1;
-        let mut asked = step.clone();
+        let mut current_step = step.clone();
         let mut rows: Vec<&'static str> = Vec::new();
-        while !etcd.is_like(&ours) {
-            let difference = Difference {
+        while !etcd.is_equivalent(&ours) {
+            let difference = DifferingResponses {
                 version: self.version,
                 auth_on: self.auth_on,
-                step: &asked,
+                step: &current_step,
                 etcd: &etcd,
                 ours: &ours,
             };
-            // Two rows may meet in one call; none explains it twice.
-            let mut left = Row::all().filter(|row| !rows.contains(&row.id));
-            let found = left.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
-            let mended = match found {
-                Some((id, mend)) => {
+            // Several rows may apply to one call, but each row at most once.
+            let mut remaining =
+                DifferenceCheck::with_default_flags().filter(|row| !rows.contains(&row.id));
+            let found = remaining.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
+            let resynced = match found {
+                Some((id, action)) => {
                     rows.push(id);
-                    self.mend(mend, &asked.request, &mut etcd, &mut ours).await
+                    self.resync(action, &current_step.request, &mut etcd, &mut ours)
+                        .await
                 }
                 None => Err(String::new()),
             };
-            if let Err(broken) = mended {
-                return Err(Box::new(Unexplained {
+            if let Err(resync_error) = resynced {
+                return Err(Box::new(UndocumentedResponseDifference {
                     step: step.clone(),
                     etcd,
                     ours,
                     rows,
-                    broken,
+                    resync_error,
                 }));
             }
-            asked.caller = Caller::Administrator;
+            current_step.caller = CallerCredential::Administrator;
         }
         for row in rows {
             *self.explained.entry(row).or_default() += 1;
@@ -104,38 +120,42 @@ impl Run {
         Ok(ours)
     }
 
-    /// Makes both servers hold the same again, and gives the answers that are to be compared then.
-    async fn mend(
+    /// Performs `action` to bring etcd and Gatehouse back to the same state after they have responded differently to
+    /// `request`.
+    ///
+    /// `etcd` holds etcd's response, and `ours` holds Gatehouse's response. This function overwrites one of them, for
+    /// example with the response to a repeated call. The caller then compares the two again.
+    async fn resync(
         &mut self,
-        mend: Mend,
+        action: ServerResyncAction,
         request: &Request,
-        etcd: &mut Answer,
-        ours: &mut Answer,
+        etcd: &mut NormalisedResponse,
+        ours: &mut NormalisedResponse,
     ) -> Result<(), String> {
-        match mend {
-            Mend::Nothing => {}
-            Mend::OursAsRoot => {
+        match action {
+            ServerResyncAction::Nothing => {}
+            ServerResyncAction::RetryOnGatehouse => {
                 *ours = self.ours.as_root(request).await;
-                self.ours.keep(request, ours);
+                self.ours.record_credentials(request, ours);
                 return Ok(());
             }
-            Mend::EtcdAsOurs => {
+            ServerResyncAction::RetryOnEtcd => {
                 *etcd = self.etcd.as_root(request).await;
-                self.etcd.keep(request, etcd);
+                self.etcd.record_credentials(request, etcd);
                 return Ok(());
             }
-            Mend::EtcdAsRoot(requests) => {
+            ServerResyncAction::RunOnEtcd(requests) => {
                 for request in &requests {
-                    let answer = self.etcd.as_root(request).await;
-                    if let Err(refusal) = answer.outcome {
-                        return Err(format!("etcd refuses {request:?}: {refusal}"));
+                    let response = self.etcd.as_root(request).await;
+                    if let Err(error) = response.outcome {
+                        return Err(format!("etcd rejected {request:?}: {error}"));
                     }
                 }
-                // What was asked shows now what it shows here.
+                // After the resync, etcd must list the same permissions as Gatehouse.
                 if matches!(request, Request::RoleGet(_)) {
                     *etcd = self.etcd.as_root(request).await;
-                    if etcd.lists() != ours.lists() {
-                        return Err("etcd still differs".to_owned());
+                    if etcd.sorted_permissions() != ours.sorted_permissions() {
+                        return Err("etcd still lists different permissions".to_owned());
                     }
                 }
             }

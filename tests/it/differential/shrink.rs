@@ -1,51 +1,56 @@
-//! Fewer steps with the same end: takes pieces out of what came before a difference, on new servers each time, as long as
-//! the last step still differs and there is time.
+//! Minimises a failing list of steps. Chunks of earlier steps are removed, and the rest is replayed on fresh servers. A
+//! removal is kept if the servers still respond differently to the last step. The search ends when its time budget is
+//! used up.
 
-use super::run::Run;
-use super::step::Step;
+use super::run::DifferentialTestRun;
+use super::step::DifferentialStep;
 use crate::client::block_on;
-use crate::etcd::Version;
+use crate::etcd::EtcdVersion;
 use std::time::{Duration, Instant};
 
-/// How long to try.
-const TIME: Duration = Duration::from_secs(60);
+/// Maximum time spent on shrinking a failing sequence of calls to a shorter one that still fails.
+const TIME_BUDGET: Duration = Duration::from_secs(60);
 
-/// A shorter list of steps, the last of which still differs without an explanation.
-pub(super) fn shrink(version: Version, mut steps: Vec<Step>) -> Vec<Step> {
+/// Shrinks a failing test case by removing steps from it. In the shorter sequence that is returned, etcd and Gatehouse
+/// still respond differently to the last step, and no documented difference explains why.
+pub(super) fn shrink(
+    version: EtcdVersion,
+    mut steps: Vec<DifferentialStep>,
+) -> Vec<DifferentialStep> {
     let start = Instant::now();
-    let mut piece = steps.len().div_ceil(2).max(1);
+    let mut chunk = steps.len().div_ceil(2).max(1);
     loop {
         let mut from = 0;
         // The last step is the one that differs.
         while from + 1 < steps.len() {
-            if start.elapsed() > TIME {
+            if start.elapsed() > TIME_BUDGET {
                 return steps;
             }
-            let to = (from + piece).min(steps.len() - 1);
-            let mut fewer = steps[..from].to_vec();
-            fewer.extend_from_slice(&steps[to..]);
-            if differs_last(version, &fewer) {
-                steps = fewer;
+            let to = (from + chunk).min(steps.len() - 1);
+            let mut candidate = steps[..from].to_vec();
+            candidate.extend_from_slice(&steps[to..]);
+            if last_step_differs(version, &candidate) {
+                steps = candidate;
             } else {
                 from = to;
             }
         }
-        if piece == 1 {
+        if chunk == 1 {
             return steps;
         }
-        piece = piece.div_ceil(2);
+        chunk = chunk.div_ceil(2);
     }
 }
 
-fn differs_last(version: Version, steps: &[Step]) -> bool {
-    let mut run = Run::start(version);
-    let (last, before) = steps.split_last().expect("there is a last step");
+fn last_step_differs(version: EtcdVersion, steps: &[DifferentialStep]) -> bool {
+    let mut run = DifferentialTestRun::start(version);
+    let (last, before) = steps.split_last().expect("the list of steps is not empty");
     block_on(async {
         for step in before {
-            if run.take(step).await.is_err() {
+            if run.execute(step).await.is_err() {
                 return false;
             }
         }
-        run.take(last).await.is_err()
+        run.execute(last).await.is_err()
     })
 }

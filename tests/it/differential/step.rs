@@ -1,70 +1,72 @@
-//! One call with who makes it, as a value that can be made again: callers are named, since tokens differ between runs.
+//! Replayable steps of the differential test. A step refers to its caller by name, because tokens differ between runs.
 
-use super::request::{Answer, Request};
-use crate::client::Client;
+use super::request::{NormalisedResponse, Request};
+use crate::client::GrpcTestClient;
 use std::collections::BTreeMap;
 
-/// Who calls.
+/// The credential that the differential test sends with one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Caller {
-    /// Without a token.
+pub(crate) enum CallerCredential {
+    /// The request is sent without an auth token.
     Anonymous,
-    /// With this text as its token.
-    Presenting(String),
-    /// With the token of this user's last login; a text that is none if it has not logged in.
+    /// Sends this string unchanged as the auth token.
+    LiteralToken(String),
+    /// The token from this user's latest login, or an invalid token if the user has not logged in.
     User(String),
-    /// With the token of the login before.
-    Former(String),
-    /// An administrator, whatever has become of its earlier tokens; without a token where auth is off.
+    /// The token from this user's second most recent login.
+    PreviousLogin(String),
+    /// A fresh token for root, or no token if the login fails because auth is disabled.
     Administrator,
 }
 
-/// A call.
+/// One step of the differential test: a request and the credential with which it is sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Step {
-    pub(crate) caller: Caller,
+pub(crate) struct DifferentialStep {
+    pub(crate) caller: CallerCredential,
     pub(crate) request: Request,
 }
 
-/// One server in a run, with what it has given.
-pub(crate) struct Side {
-    anyone: Client,
-    /// Of every user, the token of its last login and that of the login before.
+/// Client for one of the two servers in the differential test, either etcd or Gatehouse. It remembers the auth tokens
+/// that its server has issued.
+pub(crate) struct ComparedServerClient {
+    anonymous: GrpcTestClient,
+    /// Maps each user name to the tokens of that user's last two logins, the newer token first.
     tokens: BTreeMap<String, (String, String)>,
     root_password: String,
 }
 
-/// A token that nobody ever had.
-const NONE: &str = "none";
+/// Invalid token that is sent for a user who has not logged in.
+const INVALID_TOKEN: &str = "none";
 
-impl Side {
-    pub(super) fn new(address: &str) -> Side {
-        Side {
-            anyone: Client::anonymous(address),
+impl ComparedServerClient {
+    pub(super) fn new(address: &str) -> ComparedServerClient {
+        ComparedServerClient {
+            anonymous: GrpcTestClient::anonymous(address),
             tokens: BTreeMap::new(),
             root_password: String::new(),
         }
     }
 
-    /// Makes the call.
-    pub(super) async fn take(&mut self, step: &Step) -> Answer {
-        let answer = match self.client(&step.caller) {
+    /// Sends the step's request to this server, with the credential that the step specifies.
+    pub(super) async fn execute(&mut self, step: &DifferentialStep) -> NormalisedResponse {
+        let response = match self.client(&step.caller) {
             Some(client) => step.request.send(&client).await,
             None => self.as_root(&step.request).await,
         };
-        self.keep(&step.request, &answer);
-        answer
+        self.record_credentials(&step.request, &response);
+        response
     }
 
-    /// Keeps what an answer gives for later calls.
-    pub(super) fn keep(&mut self, request: &Request, answer: &Answer) {
-        if answer.outcome.is_err() {
+    /// Remembers the credentials that a successful call has produced, so that later steps can use them. An Authenticate
+    /// call produces a token. A call that creates `root` or changes its password produces a new root password.
+    pub(super) fn record_credentials(&mut self, request: &Request, response: &NormalisedResponse) {
+        if response.outcome.is_err() {
             return;
         }
         match request {
             Request::Authenticate(login) => {
-                let token = answer.token.clone().unwrap_or_default();
-                let none = || (NONE.to_owned(), NONE.to_owned());
+                let token = response.token.clone().unwrap_or_default();
+                let none = || (INVALID_TOKEN.to_owned(), INVALID_TOKEN.to_owned());
                 let known = self.tokens.entry(login.name.clone()).or_insert_with(none);
                 *known = (token, std::mem::take(&mut known.0));
             }
@@ -78,22 +80,33 @@ impl Side {
         }
     }
 
-    /// Makes a call as [`Caller::Administrator`].
-    pub(super) async fn as_root(&self, request: &Request) -> Answer {
-        match self.anyone.login("root", &self.root_password).await {
-            Ok(token) => request.send(&self.anyone.presenting("token", &token)).await,
-            Err(_) => request.send(&self.anyone).await,
+    /// Logs in as `root` and sends `request` with the new token. If the login fails, for example because auth is
+    /// disabled, sends `request` without a token.
+    pub(super) async fn as_root(&self, request: &Request) -> NormalisedResponse {
+        match self.anonymous.login("root", &self.root_password).await {
+            Ok(token) => {
+                request
+                    .send(&self.anonymous.with_token("token", &token))
+                    .await
+            }
+            Err(_) => request.send(&self.anonymous).await,
         }
     }
 
-    fn client(&self, caller: &Caller) -> Option<Client> {
+    fn client(&self, caller: &CallerCredential) -> Option<GrpcTestClient> {
         let token = match caller {
-            Caller::Administrator => return None,
-            Caller::Anonymous => return Some(self.anyone.clone()),
-            Caller::Presenting(text) => text,
-            Caller::User(name) => self.tokens.get(name).map_or(NONE, |(last, _)| last),
-            Caller::Former(name) => self.tokens.get(name).map_or(NONE, |(_, former)| former),
+            CallerCredential::Administrator => return None,
+            CallerCredential::Anonymous => return Some(self.anonymous.clone()),
+            CallerCredential::LiteralToken(text) => text,
+            CallerCredential::User(name) => self
+                .tokens
+                .get(name)
+                .map_or(INVALID_TOKEN, |(last, _)| last),
+            CallerCredential::PreviousLogin(name) => self
+                .tokens
+                .get(name)
+                .map_or(INVALID_TOKEN, |(_, former)| former),
         };
-        Some(self.anyone.presenting("token", token))
+        Some(self.anonymous.with_token("token", token))
     }
 }

@@ -1,12 +1,14 @@
-//! Messages in the form of protocol buffers, with whatever in them: fields of the numbers that the protocol uses, absent, empty, huge,
-//! of another kind or cut off. Names come from a small pool, so that many messages mean something.
+//! Generates random protobuf messages. They use the protocol's field numbers, but fields may be missing, empty, huge,
+//! truncated or of the wrong type. Strings come from a small pool, so that many messages refer to existing users, roles
+//! and keys.
 
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-/// A seeded generator (SplitMix64).
-pub(super) struct Draw(u64);
+/// Generator of random, malformed protobuf messages. The field is the state of its SplitMix64 random number generator.
+pub(super) struct MessageFuzzer(u64);
 
-/// Text that means something to somebody.
+/// Strings from which the fuzzer picks field values. They include user names, role names, keys, a password and some
+/// edge cases.
 const TEXTS: [&str; 16] = [
     "",
     "",
@@ -26,7 +28,7 @@ const TEXTS: [&str; 16] = [
     " ",
 ];
 
-/// Numbers at the ends of their ranges.
+/// Numbers from which the fuzzer picks field values. They are small numbers and the limits of the integer types.
 const NUMBERS: [u64; 12] = [
     0,
     1,
@@ -42,18 +44,19 @@ const NUMBERS: [u64; 12] = [
     u64::MAX,
 ];
 
-/// Deepest nesting; the decoder gives up at a hundred.
+/// Maximum nesting depth of the transactions that the fuzzer generates. It deliberately exceeds the protobuf decoder's
+/// limit of 100.
 const DEPTH_MAX: u64 = 110;
 
-/// A large value, bytes.
+/// Size in bytes of the large values that the fuzzer puts into some messages.
 const LARGE: usize = 60_000;
 
-/// Larger than a request may be.
+/// Size of a value that exceeds the request size limit, in bytes.
 const TOO_LARGE: usize = 2_200_000;
 
-impl Draw {
-    pub(super) fn new(seed: u64) -> Draw {
-        Draw(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+impl MessageFuzzer {
+    pub(super) fn new(seed: u64) -> MessageFuzzer {
+        MessageFuzzer(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
     pub(super) fn number(&mut self) -> u64 {
@@ -64,12 +67,12 @@ impl Draw {
         mixed ^ (mixed >> 31)
     }
 
-    /// Below `bound`.
+    /// Returns a random number in `0..bound`.
     pub(super) fn below(&mut self, bound: u64) -> u64 {
         self.number() % bound
     }
 
-    /// Whether one in so many.
+    /// Returns `true` with a probability of 1 in `count`.
     pub(super) fn one_in(&mut self, count: u64) -> bool {
         self.below(count) == 0
     }
@@ -79,18 +82,19 @@ impl Draw {
         &all[at]
     }
 
-    /// A message for this call. Nobody changes the password of `root`: no administrator would be left.
+    /// Generates a message for the RPC named `call`. The message never changes the password of `root`, because that
+    /// would lock out the only administrator.
     pub(super) fn message(&mut self, call: &str) -> Vec<u8> {
-        let spares_root = call == "UserChangePassword";
+        let avoid_root = call == "UserChangePassword";
         let mut message = Vec::new();
         if self.one_in(300) {
-            self.nest(&mut message);
+            self.nested_txns(&mut message);
             return message;
         }
         if self.one_in(8) {
-            self.fields(&mut message, 0, spares_root);
+            self.arbitrary_fields(&mut message, 0, avoid_root);
         } else {
-            self.fill(&mut message, shape(call), 0, spares_root);
+            self.typed_fields(&mut message, shape(call), 0, avoid_root);
         }
         if self.one_in(20) {
             let kept = self.below(message.len() as u64 + 1);
@@ -99,29 +103,30 @@ impl Draw {
         message
     }
 
-    /// Fields of the kinds that the protocol has there.
-    fn fill(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, spares_root: bool) {
+    /// Appends fields with random values to `message`. Each field has the type that the `.proto` definition requires.
+    /// `shape` lists these types with one character for each field, for example `t` for text and `n` for a number.
+    fn typed_fields(&mut self, message: &mut Vec<u8>, shape: &str, depth: u64, avoid_root: bool) {
         for (number, kind) in (1..).zip(shape.chars()) {
             if self.one_in(4) {
-                continue; // Absent.
+                continue; // Omit the field.
             }
-            // Given twice, what is no list keeps the last one.
+            // Sometimes send the field twice. For a non-repeated field, the last value wins.
             for _ in 0..=u64::from(self.one_in(6)) {
-                self.fill_field(message, number, kind, depth, spares_root);
+                self.typed_field(message, number, kind, depth, avoid_root);
             }
         }
     }
 
-    fn fill_field(
+    fn typed_field(
         &mut self,
         message: &mut Vec<u8>,
         number: u32,
         kind: char,
         depth: u64,
-        spares_root: bool,
+        avoid_root: bool,
     ) {
         let inner = match kind {
-            TEXT => return bytes(message, number, &self.text(spares_root)),
+            TEXT => return bytes(message, number, &self.text(avoid_root)),
             NUMBER => {
                 encode_key(number, WireType::Varint, message);
                 let value = *self.pick(&NUMBERS);
@@ -133,7 +138,7 @@ impl Draw {
                 let at = self.below(most);
                 let call = ["Range", "Put", "DeleteRange", "Txn"][usize::try_from(at).unwrap()];
                 let mut request = Vec::new();
-                self.fill(&mut request, shape(call), depth + 1, spares_root);
+                self.typed_fields(&mut request, shape(call), depth + 1, avoid_root);
                 bytes(&mut operation, u32::try_from(at).unwrap() + 1, &request);
                 return bytes(message, number, &operation);
             }
@@ -143,26 +148,33 @@ impl Draw {
             _ => "n",
         };
         let mut content = Vec::new();
-        self.fill(&mut content, inner, depth + 1, spares_root);
+        self.typed_fields(&mut content, inner, depth + 1, avoid_root);
         bytes(message, number, &content);
     }
 
-    /// Fields of any kind, whatever the protocol says.
-    fn fields(&mut self, message: &mut Vec<u8>, depth: u64, spares_root: bool) {
+    /// Appends fields with random protobuf wire types to `message`, regardless of the types that the `.proto`
+    /// definition requires.
+    fn arbitrary_fields(&mut self, message: &mut Vec<u8>, depth: u64, avoid_root: bool) {
         for number in 1..=12 {
-            // The first fields say what most calls are about.
+            // Include the first three fields more often, because they hold the main arguments of most calls.
             if self.one_in(if number <= 3 { 4 } else { 2 }) || self.one_in(3) {
                 continue;
             }
-            self.field(message, number, depth, spares_root);
+            self.arbitrary_field(message, number, depth, avoid_root);
         }
         if self.one_in(30) {
-            let odd = u32::try_from(self.below(1 << 29)).unwrap().max(1);
-            self.field(message, odd, depth, spares_root);
+            let unknown_field = u32::try_from(self.below(1 << 29)).unwrap().max(1);
+            self.arbitrary_field(message, unknown_field, depth, avoid_root);
         }
     }
 
-    fn field(&mut self, message: &mut Vec<u8>, number: u32, depth: u64, spares_root: bool) {
+    fn arbitrary_field(
+        &mut self,
+        message: &mut Vec<u8>,
+        number: u32,
+        depth: u64,
+        avoid_root: bool,
+    ) {
         match self.below(20) {
             0..=6 => {
                 encode_key(number, WireType::Varint, message);
@@ -176,24 +188,24 @@ impl Draw {
             8 if self.one_in(5) => encode_key(number, WireType::StartGroup, message),
             8..=10 if depth < 4 => {
                 let mut inner = Vec::new();
-                self.fields(&mut inner, depth + 1, spares_root);
+                self.arbitrary_fields(&mut inner, depth + 1, avoid_root);
                 bytes(message, number, &inner);
             }
             _ => {
-                let text = self.text(spares_root);
+                let text = self.text(avoid_root);
                 bytes(message, number, &text);
             }
         }
     }
 
-    fn text(&mut self, spares_root: bool) -> Vec<u8> {
+    fn text(&mut self, avoid_root: bool) -> Vec<u8> {
         match self.below(400) {
             0 => vec![b'x'; TOO_LARGE],
             1..=4 => vec![b'y'; LARGE],
             5..=20 => vec![0xff, 0xfe, 0x80],
             _ => {
                 let text = *self.pick(&TEXTS);
-                let text = if spares_root && text == "root" {
+                let text = if avoid_root && text == "root" {
                     "bob"
                 } else {
                     text
@@ -203,10 +215,11 @@ impl Draw {
         }
     }
 
-    /// Transactions within transactions, down to where the decoder gives up, or just before.
-    fn nest(&mut self, message: &mut Vec<u8>) {
+    /// Wraps `message` in a random number of nested transactions. The nesting may be deeper than the protobuf decoder
+    /// allows.
+    fn nested_txns(&mut self, message: &mut Vec<u8>) {
         for _ in 0..self.below(DEPTH_MAX) {
-            // The fourth kind of operation of a branch.
+            // Field 4 of `RequestOp` is `request_txn`, and field 2 of `TxnRequest` is `success`.
             let mut outer = Vec::new();
             bytes(&mut outer, 4, message);
             message.clear();
@@ -222,7 +235,16 @@ const COMPARISON: char = 'c';
 const PERMISSION: char = 'p';
 const WATCH: char = 'w';
 
-/// The kinds of a message's fields, from the first on; `m` is a message with one number in it.
+/// Returns the field types of the request message of the RPC named `call`. The result has one character for each
+/// protobuf field, starting at field number 1:
+///
+/// - `t`: text
+/// - `n`: number
+/// - `o`: transaction operation
+/// - `c`: transaction compare
+/// - `p`: permission
+/// - `w`: watch request
+/// - `m`: nested message that holds a single number
 fn shape(call: &str) -> &'static str {
     match call {
         "Range" | "RangeStream" => "ttnnnnnnnnnnn",

@@ -1,63 +1,69 @@
-//! Messages that nobody with good intentions sends, tens of thousands of them, to real members: tokens of every shape, fields that are
-//! absent, empty, huge or of another kind, streams that never end. Each must be answered soon and without a fault of the
-//! member's own; and what got into the log must not stop a member that reads it again.
+//! Fuzz test that sends tens of thousands of malformed gRPC messages to a real member.
 //!
-//! `GATEHOUSE_HOSTILE_MESSAGES=1000000` sends more to each member, `GATEHOUSE_HOSTILE_SEED=7` others.
+//! The input includes tokens of every shape, fields that are missing, empty, huge or of the wrong type, and streams
+//! that never end. The member must answer each message promptly and without an internal error, and must be able to
+//! replay its log after a restart.
+//!
+//! `GATEHOUSE_HOSTILE_MESSAGES=1000000` sends more messages to each member. `GATEHOUSE_HOSTILE_SEED=7` changes the
+//! seed.
 
 mod message;
 mod raw;
 mod token;
 
-use crate::client::{Client, block_on};
-use crate::harness::Cluster;
+use crate::client::{GrpcTestClient, block_on};
+use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::state::CALLS;
-use message::Draw;
-use raw::Raw;
+use message::MessageFuzzer;
+use raw::RawGrpcClient;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use token::Tokens;
+use token::MalformedTokenPool;
 use tonic::{Code, Status};
 
-/// Messages to each of the two members.
+/// Default number of random messages that each fuzz test sends to the member under test.
 const MESSAGES: u64 = 26_000;
 
-/// Clients that send at the same time.
+/// Number of clients that send malformed messages concurrently.
 const SENDERS: u64 = 24;
 
-/// Streams that stay open to the end.
+/// Number of idle watch streams that the test keeps open while it sends malformed messages.
 const STREAMS: usize = 100;
 
-/// How long any answer may take, on a machine that is busy otherwise: what waits for the cluster ends after 7 s.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// Timeout for any response, with a margin for a loaded machine. The server's own request timeout is 7 s.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How much a member may grow, bytes: the values that got in, and room for what is under way.
+/// Maximum number of bytes by which the member's memory use may grow during the test. The limit leaves room for the
+/// values that the member accepts and stores, and for the requests in flight.
 const GROWTH_MAX: u64 = 300 << 20;
 
-/// Keys that protect nothing.
+/// Directory with test-only JWT signing keys.
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/credential/testdata");
 
 #[test]
-fn a_member_with_simple_tokens_outlives_them() {
-    outlives("simple");
+fn member_using_simple_auth_tokens_survives_malformed_grpc_messages() {
+    fuzz_member("simple");
 }
 
 #[test]
-fn a_member_with_signed_tokens_outlives_them() {
-    outlives(&format!(
+fn member_using_jwt_auth_survives_malformed_grpc_messages() {
+    fuzz_member(&format!(
         "jwt,sign-method=RS256,priv-key={KEYS}/rsa.key,pub-key={KEYS}/rsa.pub,ttl=1h"
     ));
 }
 
-fn number(name: &str, default: u64) -> u64 {
-    let said = std::env::var(name).ok();
-    said.map_or(default, |said| said.parse().expect("a number"))
+fn env_number(name: &str, default: u64) -> u64 {
+    let value = std::env::var(name).ok();
+    value.map_or(default, |value| {
+        value.parse().expect("the environment variable is a number")
+    })
 }
 
-fn outlives(tokens: &str) {
+fn fuzz_member(tokens: &str) {
     let flags = [&format!("--auth-token={tokens}"), "--bcrypt-cost=4"];
-    let mut cluster = Cluster::start(1, &flags);
+    let mut cluster = GatehouseCluster::start(1, &flags);
     let address = cluster.members[0].address();
     let before = cluster.members[0].memory_bytes("VmRSS");
     let sent = block_on(send_all(&address));
@@ -65,52 +71,57 @@ fn outlives(tokens: &str) {
         .memory_bytes("VmRSS")
         .saturating_sub(before);
     assert!(grown < GROWTH_MAX, "the member grew by {grown} bytes");
-    let root = block_on(Client::anonymous(&address).logged_in("root", "rootpw"));
-    let held = block_on(held(&root, 0));
-    // Whatever is in the log is read again.
+    let root = block_on(GrpcTestClient::anonymous(&address).logged_in("root", "rootpw"));
+    let before_restart = block_on(state_summary(&root, 0));
+    // The restart replays the messages that reached the log.
     cluster.members[0].kill();
     cluster.members[0].start();
-    cluster.members[0].serves(2);
-    assert_eq!(block_on(self::held(&root, held.revision)), held);
+    cluster.members[0].wait_until_ready(2);
+    assert_eq!(
+        block_on(self::state_summary(&root, before_restart.revision)),
+        before_restart
+    );
     let log = cluster.members[0].log();
     assert!(!log.contains("panicked"), "{log}");
-    eprintln!("{sent:#?}, {grown} bytes more");
+    eprintln!("responses by code: {sent:#?}; memory grew by {grown} bytes");
 }
 
-/// Sends all messages; gives how many got which code.
+/// Sends all the random messages of one fuzz test to the member at `address`. Returns how many responses had each gRPC
+/// status code.
 async fn send_all(address: &str) -> BTreeMap<String, u64> {
-    let anyone = Client::anonymous(address);
-    enable(&anyone).await;
+    let anonymous = GrpcTestClient::anonymous(address);
+    ensure_auth_enabled(&anonymous).await;
     let mut open = Vec::new();
     for _ in 0..STREAMS {
-        open.extend(endless(address).await);
+        open.extend(open_idle_stream(address).await);
     }
-    let tokens = Arc::new(Tokens::collect(&anyone).await);
-    let messages = number("GATEHOUSE_HOSTILE_MESSAGES", MESSAGES);
-    let seed = number("GATEHOUSE_HOSTILE_SEED", 1);
+    let tokens = Arc::new(MalformedTokenPool::collect(&anonymous).await);
+    let messages = env_number("GATEHOUSE_HOSTILE_MESSAGES", MESSAGES);
+    let seed = env_number("GATEHOUSE_HOSTILE_SEED", 1);
     let senders = (0..SENDERS).map(|sender| {
         let (address, tokens) = (address.to_owned(), Arc::clone(&tokens));
-        let draw = Draw::new(seed * 1_000 + sender);
-        tokio::spawn(send(address, tokens, draw, messages.div_ceil(SENDERS)))
+        let fuzzer = MessageFuzzer::new(seed * 1_000 + sender);
+        tokio::spawn(send(address, tokens, fuzzer, messages.div_ceil(SENDERS)))
     });
     let senders: Vec<_> = senders.collect();
-    let mut answers: BTreeMap<String, u64> = BTreeMap::new();
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for sender in senders {
         for (code, count) in sender.await.unwrap() {
-            *answers.entry(code).or_default() += count;
+            *counts.entry(code).or_default() += count;
         }
     }
-    // Those streams have kept nobody from anything, and the member still takes others.
-    assert!(endless(address).await.is_some());
+    // The idle streams blocked no other call, and the member still accepts new streams.
+    assert!(open_idle_stream(address).await.is_some());
     drop(open);
-    enable(&anyone).await;
-    anyone.logged_in("root", "rootpw").await;
-    answers
+    ensure_auth_enabled(&anonymous).await;
+    anonymous.logged_in("root", "rootpw").await;
+    counts
 }
 
-/// Auth is on, and `root` can log in: some of the messages are an administrator's.
-async fn enable(anyone: &Client) {
-    if anyone.login("root", "rootpw").await.is_ok() {
+/// Makes sure that auth is enabled and that the user `root` exists. The fuzzer sends some random requests as `root`,
+/// and such a request may have disabled auth or deleted that user.
+async fn ensure_auth_enabled(anonymous: &GrpcTestClient) {
+    if anonymous.login("root", "rootpw").await.is_ok() {
         return;
     }
     let (user, role) = ("root".to_owned(), "root".to_owned());
@@ -119,50 +130,69 @@ async fn enable(anyone: &Client) {
         password: "rootpw".to_owned(),
         ..Default::default()
     };
-    anyone.user_add(add).await.ok();
+    anonymous.user_add(add).await.ok();
     let grant = pb::AuthUserGrantRoleRequest { user, role };
-    anyone.user_grant_role(grant).await.ok();
-    anyone.auth_enable(pb::AuthEnableRequest {}).await.ok();
+    anonymous.user_grant_role(grant).await.ok();
+    anonymous.auth_enable(pb::AuthEnableRequest {}).await.ok();
 }
 
-/// How many messages a sender goes on with one login. Some of them end it.
-const RENEWAL: u64 = 40;
+/// Number of messages after which a fuzzing client logs in again. A new login is needed because some of the random
+/// messages invalidate the client's token.
+const MESSAGES_PER_LOGIN: u64 = 40;
 
-/// One client's messages, one after the other.
+/// Sends `count` random messages, one after another. Returns how many responses had each gRPC status code.
 async fn send(
     address: String,
-    tokens: Arc<Tokens>,
-    mut draw: Draw,
+    tokens: Arc<MalformedTokenPool>,
+    mut fuzzer: MessageFuzzer,
     count: u64,
 ) -> Vec<(String, u64)> {
-    let mut answers: BTreeMap<String, u64> = BTreeMap::new();
-    let (raw, anyone) = (Raw::new(&address), Client::anonymous(&address));
-    let mut good = String::new();
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    let (raw, anonymous) = (
+        RawGrpcClient::new(&address),
+        GrpcTestClient::anonymous(&address),
+    );
+    let mut valid_token = String::new();
     for sent in 0..count {
-        if sent % RENEWAL == 0 {
-            enable(&anyone).await;
-            good = anyone.login("root", "rootpw").await.unwrap_or(good);
+        if sent % MESSAGES_PER_LOGIN == 0 {
+            ensure_auth_enabled(&anonymous).await;
+            valid_token = anonymous
+                .login("root", "rootpw")
+                .await
+                .unwrap_or(valid_token);
         }
-        let call = draw.pick(&CALLS).0;
-        let (token, message) = (tokens.draw(&mut draw, &good), draw.message(call));
+        let call = fuzzer.pick(&CALLS).0;
+        let (token, message) = (tokens.pick(&mut fuzzer, &valid_token), fuzzer.message(call));
         let start = Instant::now();
-        let answer = tokio::time::timeout(PATIENCE, raw.call(call, token.clone(), message.clone()));
-        let answer = answer.await.unwrap_or_else(|_| {
-            panic!("{call} with {token:?} and {message:?} has no answer after {PATIENCE:?}")
+        let response = tokio::time::timeout(
+            RESPONSE_TIMEOUT,
+            raw.call(call, token.clone(), message.clone()),
+        );
+        let response = response.await.unwrap_or_else(|_| {
+            panic!(
+                "{call} with {token:?} and {message:?} got no response within {RESPONSE_TIMEOUT:?}"
+            )
         });
-        if let Err(status) = &answer {
-            let told = format!("{call} with {token:?} and {message:?}: {status}");
-            assert!(is_a_refusal(status), "{told} after {:?}", start.elapsed());
+        if let Err(status) = &response {
+            let context = format!("{call} with {token:?} and {message:?}: {status}");
+            assert!(
+                is_client_error(status),
+                "{context} after {:?}",
+                start.elapsed()
+            );
         }
-        let code = answer.err().map_or(Code::Ok, |status| status.code());
-        *answers.entry(format!("{code:?}")).or_default() += 1;
+        let code = response.err().map_or(Code::Ok, |status| status.code());
+        *counts.entry(format!("{code:?}")).or_default() += 1;
     }
-    answers.into_iter().collect()
+    counts.into_iter().collect()
 }
 
-/// Whether an answer is the client's own fault. What the member cannot explain it calls an internal error, and a member that is gone
-/// answers nothing.
-fn is_a_refusal(status: &Status) -> bool {
+/// Whether `status` is an error that a bad request may legitimately cause.
+///
+/// An `Internal` error counts only if it reports that the request could not be decoded. Any other `Internal` error
+/// indicates a bug in the member. An `Unavailable` error or a timeout does not count either, because it indicates that
+/// the member is down.
+fn is_client_error(status: &Status) -> bool {
     match status.code() {
         Code::Internal => status.message().contains("decode"),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::DataLoss => false,
@@ -170,9 +200,9 @@ fn is_a_refusal(status: &Status) -> bool {
     }
 }
 
-/// A stream whose client says something at most once, and listens no more.
-async fn endless(address: &str) -> Option<raw::Open> {
-    let raw = Raw::new(address);
+/// Opens a watch stream that sends one empty request and never reads a response.
+async fn open_idle_stream(address: &str) -> Option<raw::IdleGrpcStream> {
+    let raw = RawGrpcClient::new(address);
     let first = pb::WatchRequest {
         request_union: None,
     };
@@ -180,26 +210,30 @@ async fn endless(address: &str) -> Option<raw::Open> {
         .await
 }
 
-/// What a member holds. The hash of its auth state is no part of it: that covers the uses of tokens, which members report in
-/// the background.
+/// Summary of a member's keys and auth data. The test compares the summaries from before and after a restart.
+///
+/// The summary does not include the hash of the auth state. That hash can change without any client request, because
+/// members report the use of tokens in the background.
 #[derive(Debug, PartialEq)]
-struct Held {
+struct MemberStateSummary {
     revision: i64,
-    keys: u32,
+    kv_hash: u32,
     auth_revision: u64,
     users: Vec<String>,
     roles: Vec<String>,
 }
 
-/// What the member holds, its keys as of `revision`, 0 being now: a lease may end at any time, and its keys with it.
-async fn held(root: &Client, revision: i64) -> Held {
+/// Reads a summary of the member's state. The keys are read at `revision`, where 0 means the latest revision. To
+/// compare two summaries, read both at the same revision, because a lease may expire between the reads and delete its
+/// keys.
+async fn state_summary(root: &GrpcTestClient, revision: i64) -> MemberStateSummary {
     let hash = root.hash_kv(pb::HashKvRequest { revision }).await.unwrap();
     let status = root.auth_status(pb::AuthStatusRequest {}).await.unwrap();
     let users = root.user_list(pb::AuthUserListRequest {}).await.unwrap();
     let roles = root.role_list(pb::AuthRoleListRequest {}).await.unwrap();
-    Held {
+    MemberStateSummary {
         revision: hash.hash_revision,
-        keys: hash.hash,
+        kv_hash: hash.hash,
         auth_revision: status.auth_revision,
         users: users.users,
         roles: roles.roles,

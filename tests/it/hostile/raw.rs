@@ -1,4 +1,4 @@
-//! Calls whose messages are any bytes.
+//! gRPC client that sends arbitrary bytes as messages.
 
 use gatehouse::platform::{Channel, ChannelOptions};
 use http::uri::PathAndQuery;
@@ -7,7 +7,7 @@ use tokio_stream::{StreamExt as _, iter, pending};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Request, Status, Streaming};
 
-/// The service of a call.
+/// Returns the gRPC method path for the RPC named `call`.
 fn path(call: &str) -> PathAndQuery {
     let service = match call {
         "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" => "KV",
@@ -19,21 +19,24 @@ fn path(call: &str) -> PathAndQuery {
         _ => "Auth",
     };
     let path = format!("/etcdserverpb.{service}/{call}");
-    path.parse().expect("names of calls are letters")
+    path.parse()
+        .expect("an RPC name is a valid URI path segment")
 }
 
-/// A connection.
-pub(super) struct Raw(Channel);
+/// gRPC connection that sends raw bytes instead of encoded messages.
+pub(super) struct RawGrpcClient(Channel);
 
-/// A stream whose client neither ends it nor listens.
-pub(super) struct Open(#[expect(dead_code, reason = "it is held, not read")] Streaming<Bytes>);
+/// Open gRPC stream that the client neither closes nor reads.
+pub(super) struct IdleGrpcStream(
+    #[expect(dead_code, reason = "the field only keeps the stream open")] Streaming<Bytes>,
+);
 
-impl Raw {
-    pub(super) fn new(address: &str) -> Raw {
-        Raw(Channel::new(address, ChannelOptions::default()))
+impl RawGrpcClient {
+    pub(super) fn new(address: &str) -> RawGrpcClient {
+        RawGrpcClient(Channel::new(address, ChannelOptions::default()))
     }
 
-    /// Sends one message, and waits for the first answer, or for the end.
+    /// Sends `message` to the RPC named `call`, and waits for the first response or for the end of the response stream.
     pub(super) async fn call(
         &self,
         call: &str,
@@ -42,24 +45,28 @@ impl Raw {
     ) -> Result<(), Status> {
         let mut request = Request::new(iter([Bytes::from(message)]));
         if let Some((key, token)) = token {
-            // What no client library can send reaches no member.
+            // A token that is not a valid metadata value is dropped, because no client library could send it.
             if let Ok(value) = token.as_slice().try_into() {
                 request.metadata_mut().insert(key, value);
             }
         }
         let mut client = tonic::client::Grpc::new(self.0.clone());
         ready(&mut client).await?;
-        let answers = client.streaming(request, path(call), AnyBytes).await?;
-        answers.into_inner().message().await.map(drop)
+        let responses = client.streaming(request, path(call), RawCodec).await?;
+        responses.into_inner().message().await.map(drop)
     }
 
-    /// Opens a stream, says one thing and never another. `None` if the member refuses it.
-    pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<Open> {
+    /// Opens a gRPC stream for the RPC named `call`, sends one message and leaves the stream open. Returns `None` if
+    /// the member rejects the stream.
+    pub(super) async fn open(&self, call: &str, message: Vec<u8>) -> Option<IdleGrpcStream> {
         let messages = iter([Bytes::from(message)]).chain(pending());
         let mut client = tonic::client::Grpc::new(self.0.clone());
         ready(&mut client).await.ok()?;
-        let opened = client.streaming(Request::new(messages), path(call), AnyBytes);
-        opened.await.ok().map(|answers| Open(answers.into_inner()))
+        let opened = client.streaming(Request::new(messages), path(call), RawCodec);
+        opened
+            .await
+            .ok()
+            .map(|responses| IdleGrpcStream(responses.into_inner()))
     }
 }
 
@@ -68,26 +75,26 @@ async fn ready(client: &mut tonic::client::Grpc<Channel>) -> Result<(), Status> 
     ready.map_err(|error| Status::unavailable(error.to_string()))
 }
 
-/// Takes bytes for messages.
+/// Codec that passes message bytes through unchanged.
 #[derive(Clone, Copy)]
-struct AnyBytes;
+struct RawCodec;
 
-impl Codec for AnyBytes {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = AnyBytes;
-    type Decoder = AnyBytes;
+    type Encoder = RawCodec;
+    type Decoder = RawCodec;
 
-    fn encoder(&mut self) -> AnyBytes {
+    fn encoder(&mut self) -> RawCodec {
         *self
     }
 
-    fn decoder(&mut self) -> AnyBytes {
+    fn decoder(&mut self) -> RawCodec {
         *self
     }
 }
 
-impl Encoder for AnyBytes {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -97,7 +104,7 @@ impl Encoder for AnyBytes {
     }
 }
 
-impl Decoder for AnyBytes {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -1,39 +1,40 @@
-//! Tokens of every shape, good ones among them: most messages would not get far without.
+//! Malformed tokens for the fuzz test. Most messages carry a valid token instead, so that they get past authentication.
 
 use super::KEYS;
-use super::message::Draw;
-use crate::client::Client;
+use super::message::MessageFuzzer;
+use crate::client::GrpcTestClient;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 
-/// Where clients put tokens.
-const PLACES: [&str; 2] = ["token", "authorization"];
+/// Metadata keys under which clients send tokens.
+const METADATA_KEYS: [&str; 2] = ["token", "authorization"];
 
-/// Longer than any server takes.
+/// Token length in bytes that exceeds every server limit.
 const TOO_LONG: usize = 40_000;
 
-/// Texts to draw from.
-pub(super) struct Tokens(Vec<Vec<u8>>);
+/// Pool of malformed and unusual tokens.
+pub(super) struct MalformedTokenPool(Vec<Vec<u8>>);
 
-impl Tokens {
-    /// Made of what a login of `root` gives now, and of what never was one.
-    pub(super) async fn collect(anyone: &Client) -> Tokens {
-        let good = anyone.login("root", "rootpw").await.unwrap_or_default();
-        let (start, end) = good.split_at(good.len() / 2);
-        let index = good.rsplit('.').next().unwrap_or_default();
+impl MalformedTokenPool {
+    /// Builds the pool of malformed tokens. It logs in as `root`, and adds altered copies of the resulting token. It
+    /// also adds strings that were never valid tokens.
+    pub(super) async fn collect(anonymous: &GrpcTestClient) -> MalformedTokenPool {
+        let valid = anonymous.login("root", "rootpw").await.unwrap_or_default();
+        let (start, end) = valid.split_at(valid.len() / 2);
+        let index = valid.rsplit('.').next().unwrap_or_default();
         let mut texts: Vec<Vec<u8>> = [
             String::new(),
             ".".to_owned(),
             "..".to_owned(),
             ".".repeat(300),
             "Bearer ".to_owned(),
-            format!("Bearer {good}"),
-            format!("Bearer Bearer {good}"),
-            format!("{good}."),
-            format!(".{good}"),
-            format!("{good}{good}"),
+            format!("Bearer {valid}"),
+            format!("Bearer Bearer {valid}"),
+            format!("{valid}."),
+            format!(".{valid}"),
+            format!("{valid}{valid}"),
             start.to_owned(),
             end.to_owned(),
             format!("x.{index}"),
@@ -49,30 +50,37 @@ impl Tokens {
         .map(String::into_bytes)
         .into();
         texts.push(vec![0xe9, 0xff, b'.', b'1']);
-        texts.extend(signed().into_iter().map(String::into_bytes));
-        Tokens(texts)
+        texts.extend(unusual_jwts().into_iter().map(String::into_bytes));
+        MalformedTokenPool(texts)
     }
 
-    /// One of them, or `good`, or none.
-    pub(super) fn draw(&self, draw: &mut Draw, good: &str) -> Option<(&'static str, Vec<u8>)> {
-        let place = *draw.pick(&PLACES);
-        match draw.below(10) {
+    /// Picks a random credential for one message, and returns it as a gRPC metadata key and a token.
+    ///
+    /// In 70 % of calls, the token is the argument `valid`. In 20 %, it is a malformed token from this pool. In the
+    /// remaining 10 %, the function returns `None`, so that no token is sent.
+    pub(super) fn pick(
+        &self,
+        fuzzer: &mut MessageFuzzer,
+        valid: &str,
+    ) -> Option<(&'static str, Vec<u8>)> {
+        let key = *fuzzer.pick(&METADATA_KEYS);
+        match fuzzer.below(10) {
             0 => None,
-            1..=2 => Some((place, draw.pick(&self.0).clone())),
-            _ => Some((place, good.as_bytes().to_vec())),
+            1..=2 => Some((key, fuzzer.pick(&self.0).clone())),
+            _ => Some((key, valid.as_bytes().to_vec())),
         }
     }
 }
 
-/// Signed tokens with claims that are wrong, missing or odd; some of them signed as they should be.
-fn signed() -> Vec<String> {
+/// Returns JWTs with wrong, missing or unusual claims and headers. Some of them have a valid signature.
+fn unusual_jwts() -> Vec<String> {
     let read = |name: &str| std::fs::read(format!("{KEYS}/{name}")).unwrap();
-    let right = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
-    // Whoever takes the method from the token takes the public key for a secret.
+    let signing_key = EncodingKey::from_rsa_pem(&read("rsa.key")).unwrap();
+    // Algorithm confusion: a verifier that trusts the token's `alg` would use the public key as an HMAC secret.
     let public = EncodingKey::from_secret(&read("rsa.pub"));
-    let good = json!({ "username": "root", "revision": 1 });
+    let valid = json!({ "username": "root", "revision": 1 });
     let claims = [
-        good.clone(),
+        valid.clone(),
         json!({}),
         json!([]),
         json!({ "username": "root" }),
@@ -94,12 +102,12 @@ fn signed() -> Vec<String> {
     };
     let mut tokens: Vec<String> = claims
         .iter()
-        .map(|claims| encode(Algorithm::RS256, claims, &right))
+        .map(|claims| encode(Algorithm::RS256, claims, &signing_key))
         .collect();
-    tokens.push(encode(Algorithm::HS256, &good, &public));
-    tokens.push(encode(Algorithm::PS256, &good, &right));
-    tokens.push(encode(Algorithm::RS512, &good, &right));
-    let body = BASE64.encode(good.to_string());
+    tokens.push(encode(Algorithm::HS256, &valid, &public));
+    tokens.push(encode(Algorithm::PS256, &valid, &signing_key));
+    tokens.push(encode(Algorithm::RS512, &valid, &signing_key));
+    let body = BASE64.encode(valid.to_string());
     for header in [
         r#"{"alg":"none"}"#,
         r#"{"alg":"RS256"}"#,

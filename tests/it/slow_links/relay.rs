@@ -1,4 +1,4 @@
-//! A TCP relay on loopback that delays and throttles what passes through it.
+//! TCP relay on loopback that adds latency and limits bandwidth.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
@@ -7,37 +7,38 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-/// Bytes that a connection sends on a throttled link before the next one has its turn.
+/// Number of bytes that one connection may send on a bandwidth-limited network link before another connection gets its
+/// turn.
 const PACKET_BYTES: usize = 4 << 10;
 
-/// Bytes read at a time on a link without a limit.
+/// Number of bytes that the relay reads at a time if the network link has no bandwidth limit.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Properties of the network in front of a member.
+/// Latency and bandwidth of the emulated network link to a member.
 #[derive(Clone, Copy)]
-pub(crate) struct Link {
+pub(crate) struct NetworkLinkConfig {
     pub(crate) round_trip: Duration,
     /// Bandwidth in each direction, shared by all connections.
     pub(crate) bits_per_second: Option<u32>,
 }
 
-impl Link {
-    pub(crate) fn with_round_trip_ms(ms: u64) -> Link {
-        Link {
+impl NetworkLinkConfig {
+    pub(crate) fn with_round_trip_ms(ms: u64) -> NetworkLinkConfig {
+        NetworkLinkConfig {
             round_trip: Duration::from_millis(ms),
             bits_per_second: None,
         }
     }
 }
 
-/// Forwards connections to a port on loopback until it is dropped.
-pub(crate) struct Relay {
+/// TCP relay that forwards connections to a loopback port until it is dropped.
+pub(crate) struct TcpRelay {
     pub(crate) port: u16,
     stopped: Arc<AtomicBool>,
 }
 
-impl Relay {
-    pub(crate) fn start(target_port: u16, link: Link) -> Relay {
+impl TcpRelay {
+    pub(crate) fn start(target_port: u16, link: NetworkLinkConfig) -> TcpRelay {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let stopped = Arc::new(AtomicBool::new(false));
@@ -50,7 +51,7 @@ impl Relay {
                 }
                 let [inbound, outbound] = busy_until.clone();
                 spawn(move || {
-                    // The handshake of TCP takes a round trip.
+                    // Emulate the round trip of the TCP handshake.
                     sleep(link.round_trip);
                     let Ok(server) = TcpStream::connect((Ipv4Addr::LOCALHOST, target_port)) else {
                         return;
@@ -61,20 +62,26 @@ impl Relay {
                 });
             }
         });
-        Relay { port, stopped }
+        TcpRelay { port, stopped }
     }
 }
 
-impl Drop for Relay {
+impl Drop for TcpRelay {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::Relaxed);
-        // Wakes the thread that accepts.
+        // Connect once to wake the thread that is blocked in `accept`.
         let _ = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port));
     }
 }
 
-/// Copies one direction of a connection until either end closes it.
-fn forward(mut from: TcpStream, mut to: TcpStream, link: Link, busy_until: &Mutex<Instant>) {
+/// Copies data from the socket `from` to the socket `to`, until either side closes the connection. The data is delayed
+/// to emulate the latency and bandwidth in `link`.
+fn forward(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    link: NetworkLinkConfig,
+    busy_until: &Mutex<Instant>,
+) {
     let _ = to.set_nodelay(true);
     let (sent, in_transit) = mpsc::channel::<(Instant, Vec<u8>)>();
     spawn(move || {

@@ -1,8 +1,9 @@
-//! Members that reach each other through relays, while clients reach them directly. Gatehouse and etcd take the same flags.
+//! Test cluster whose members reach each other through relays, while clients connect directly. It can run Gatehouse or
+//! etcd, because both accept the same flags.
 
-use super::relay::{Link, Relay};
-use crate::client::Client;
-use crate::harness::{PATIENCE, free_port};
+use super::relay::{NetworkLinkConfig, TcpRelay};
+use crate::client::GrpcTestClient;
+use crate::harness::{WAIT_TIMEOUT, free_port};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions};
 use std::fs::{self, File};
@@ -12,20 +13,21 @@ use tempfile::TempDir;
 
 const CERTIFICATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/testdata/tls");
 
-/// Start-up options of a cluster.
+/// Startup options of a `SlowNetworkCluster`.
 #[derive(Clone, Copy)]
-pub(crate) struct Setup {
+pub(crate) struct SlowNetworkClusterConfig {
     pub(crate) members: usize,
-    pub(crate) link: Link,
-    /// Election timeout; the heartbeat interval is a tenth of it.
+    pub(crate) link: NetworkLinkConfig,
+    /// Election timeout in milliseconds. The heartbeat interval is a tenth of it.
     pub(crate) election_ms: u64,
     pub(crate) peer_tls: bool,
 }
 
-impl Setup {
-    /// Three members with the default timeouts and without TLS.
-    pub(crate) fn over(link: Link) -> Setup {
-        Setup {
+impl SlowNetworkClusterConfig {
+    /// Returns the configuration of a three-member cluster whose network links have the latency and bandwidth in
+    /// `link`. The members use the default timeouts and no TLS.
+    pub(crate) fn with_link(link: NetworkLinkConfig) -> SlowNetworkClusterConfig {
+        SlowNetworkClusterConfig {
             members: 3,
             link,
             election_ms: 1_000,
@@ -34,24 +36,29 @@ impl Setup {
     }
 }
 
-/// A running cluster, which is killed when it is dropped.
-pub(crate) struct RelayedCluster {
-    /// `host:port` of each member, for clients.
+/// Running test cluster whose members reach each other through TCP relays that emulate slow network links. Dropping it
+/// kills the members.
+pub(crate) struct SlowNetworkCluster {
+    /// Client address (`host:port`) of each member.
     addresses: Vec<String>,
     children: Vec<Child>,
-    _relays: Vec<Relay>,
+    _relays: Vec<TcpRelay>,
     directory: TempDir,
 }
 
-impl RelayedCluster {
-    /// Starts the members with `program`, and does not wait for them.
-    pub(crate) fn start(program: fn() -> Command, setup: Setup) -> RelayedCluster {
+impl SlowNetworkCluster {
+    /// Starts the members without waiting for them to become ready. `program` returns the command that runs the server
+    /// binary.
+    pub(crate) fn start(
+        program: fn() -> Command,
+        setup: SlowNetworkClusterConfig,
+    ) -> SlowNetworkCluster {
         let directory = TempDir::new().unwrap();
         let scheme = if setup.peer_tls { "https" } else { "http" };
         let url = |port: u16| format!("{scheme}://127.0.0.1:{port}");
         let ports: Vec<u16> = (0..setup.members).map(|_| free_port()).collect();
-        let relays = ports.iter().map(|port| Relay::start(*port, setup.link));
-        let relays: Vec<Relay> = relays.collect();
+        let relays = ports.iter().map(|port| TcpRelay::start(*port, setup.link));
+        let relays: Vec<TcpRelay> = relays.collect();
         let all = relays.iter().enumerate();
         let all: Vec<String> = all
             .map(|(at, relay)| format!("m{at}={}", url(relay.port)))
@@ -82,7 +89,7 @@ impl RelayedCluster {
             let log = File::create(directory.path().join(format!("m{at}.log"))).unwrap();
             command.stdout(Stdio::null()).stderr(log).spawn().unwrap()
         };
-        RelayedCluster {
+        SlowNetworkCluster {
             children: (0..setup.members).map(start_member).collect(),
             addresses,
             _relays: relays,
@@ -90,11 +97,12 @@ impl RelayedCluster {
         }
     }
 
-    pub(crate) fn client(&self, member: usize) -> Client {
-        Client::over(self.channel(member))
+    pub(crate) fn client(&self, member: usize) -> GrpcTestClient {
+        GrpcTestClient::from_channel(self.channel(member))
     }
 
-    /// A connection without pings, because etcd disconnects a client that keeps pinging during a long call.
+    /// Opens a gRPC channel to the member with index `member`. The channel sends no keepalive pings, because etcd
+    /// disconnects a client that keeps pinging during a long call.
     pub(crate) fn channel(&self, member: usize) -> Channel {
         let options = ChannelOptions {
             keepalive: None,
@@ -103,10 +111,11 @@ impl RelayedCluster {
         Channel::new(&self.addresses[member], options)
     }
 
-    /// Waits until every member serves a linearizable read, and returns the leader's position; `None` after [`PATIENCE`].
-    pub(crate) async fn formed(&self) -> Option<usize> {
+    /// Waits until every member can serve a linearizable read, and returns the leader's position in the list of
+    /// members. Returns `None` if that does not happen within [`WAIT_TIMEOUT`].
+    pub(crate) async fn wait_for_leader(&self) -> Option<usize> {
         let start = Instant::now();
-        while start.elapsed() < PATIENCE {
+        while start.elapsed() < WAIT_TIMEOUT {
             if let Some(leader) = self.leader_if_all_serve().await {
                 return Some(leader);
             }
@@ -129,10 +138,10 @@ impl RelayedCluster {
     }
 }
 
-impl Drop for RelayedCluster {
+impl Drop for SlowNetworkCluster {
     fn drop(&mut self) {
         for (at, child) in self.children.iter_mut().enumerate() {
-            // It may have ended already.
+            // Errors are ignored because the process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
             if std::thread::panicking() {

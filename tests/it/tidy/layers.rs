@@ -1,28 +1,31 @@
-//! Which modules may name which: they stand in layers.
+//! Checks that each top-level module uses only the modules that its layer allows.
 
-use super::{Source, assert_none, sources};
+use super::{SourceFile, assert_none, sources};
 use std::fs;
 use std::path::Path;
 
-/// Modules in layers: `(module, those beside it that it may name)`. A row names rows above it only, and what has no row may
-/// be named by nobody.
-type Layers = [(&'static str, &'static [&'static str])];
+/// Table of allowed dependencies between modules. Each row holds a module and the sibling modules that it may use.
+///
+/// A row may allow only modules whose own rows come earlier in the table. Modules in the table must not use any module
+/// that is missing from the table.
+type LayerTable = [(&'static str, &'static [&'static str])];
 
-const JUDGE: &Layers = &[
+const JUDGE: &LayerTable = &[
     ("text", &[]),
-    ("numbered", &[]),
+    ("dense_map", &[]),
     ("random", &[]),
     ("input_file", &[]),
     ("verdict", &[]),
     ("linearizability", &["random", "text", "verdict"]),
     ("objects", &["linearizability", "text"]),
     ("record", &["text", "verdict"]),
-    ("sequence", &["record", "numbered", "text"]),
+    ("validation", &["record", "dense_map", "text"]),
     (
         "history_file",
-        &["record", "input_file", "sequence", "text"],
+        &["record", "input_file", "validation", "text"],
     ),
     ("words", &["record"]),
+    ("summary", &["record", "verdict", "words"]),
     (
         "jepsen",
         &[
@@ -35,11 +38,15 @@ const JUDGE: &Layers = &[
     ),
     ("clocks", &["record"]),
     ("model", &["record", "text"]),
-    ("noncommittal", &["record", "model"]),
-    ("sameness", &["record"]),
+    ("inconclusive_errors", &["record", "model"]),
+    ("reply_comparison", &["record"]),
     (
         "v2",
         &["record", "linearizability", "text", "verdict", "words"],
+    ),
+    (
+        "synthetic",
+        &["history_file", "model", "random", "record", "text", "words"],
     ),
     (
         "checker",
@@ -47,10 +54,10 @@ const JUDGE: &Layers = &[
             "clocks",
             "record",
             "model",
-            "noncommittal",
-            "numbered",
-            "sameness",
-            "sequence",
+            "inconclusive_errors",
+            "dense_map",
+            "reply_comparison",
+            "validation",
             "text",
             "verdict",
             "words",
@@ -63,9 +70,10 @@ const JUDGE: &Layers = &[
             "history_file",
             "linearizability",
             "model",
-            "noncommittal",
+            "inconclusive_errors",
             "random",
-            "sameness",
+            "reply_comparison",
+            "synthetic",
             "text",
             "verdict",
             "words",
@@ -78,13 +86,14 @@ const JUDGE: &Layers = &[
     ("marks", &["clocks", "record", "model", "text"]),
 ];
 
-/// The server's rooms: what stands to the left in ARCHITECTURE.md's picture may know what stands to the right.
-const SERVER: &Layers = &[
+/// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module
+/// may use the modules drawn to its right.
+const SERVER: &LayerTable = &[
     ("planted", &[]),
     ("bolt", &[]),
     ("pb", &[]),
     ("window", &["planted"]),
-    ("mail", &[]),
+    ("message_hooks", &[]),
     ("state", &["planted"]),
     ("config", &["state"]),
     ("observer", &["state"]),
@@ -98,8 +107,17 @@ const SERVER: &Layers = &[
     (
         "node",
         &[
-            "config", "mail", "metrics", "observer", "pb", "planted", "platform", "state",
-            "storage", "window", "wire",
+            "config",
+            "message_hooks",
+            "metrics",
+            "observer",
+            "pb",
+            "planted",
+            "platform",
+            "state",
+            "storage",
+            "window",
+            "wire",
         ],
     ),
     (
@@ -134,47 +152,49 @@ const SERVER: &Layers = &[
     ),
 ];
 
-/// What the simulator and `gatehouse-live` share.
-const CLIENTS: &Layers = &[
-    ("chance", &[]),
+/// Allowed dependencies between the modules of the crate in `sim/clients`. Both the simulator and the `gatehouse-live`
+/// program use that crate.
+const CLIENTS: &LayerTable = &[
+    ("rng", &[]),
     ("plan", &[]),
     ("token", &[]),
     ("labels", &["plan", "token"]),
-    ("site", &["chance", "labels", "plan"]),
-    ("calls", &["plan", "site", "token"]),
-    ("client", &["calls", "chance", "plan", "site", "token"]),
-    ("fuzz", &["chance", "plan"]),
+    ("environment", &["rng", "labels", "plan"]),
+    ("calls", &["plan", "environment", "token"]),
+    ("client", &["calls", "rng", "plan", "environment", "token"]),
+    ("fuzz", &["rng", "plan"]),
 ];
 
-/// The simulator's rooms. `cli` is the program's own, which knows the rest as the crate `gatehouse_sim`.
-const SIMULATOR: &Layers = &[
+/// Allowed dependencies between the simulator's modules. The `cli` module is part of the simulator's binary, so it
+/// reaches the other modules through the library crate `gatehouse_sim`.
+const SIMULATOR: &LayerTable = &[
     ("run", &[]),
     ("shrink", &["run"]),
     ("report", &[]),
     ("cli", &[]),
 ];
 
-/// Whether `path`, below the folder of the modules, belongs to `module`.
-fn is_of(module: &str, path: &str) -> bool {
+/// Whether the source file `path` belongs to `module`. `path` is relative to the crate's source folder.
+fn is_in_module(module: &str, path: &str) -> bool {
     path == format!("{module}.rs") || path.starts_with(&format!("{module}/"))
 }
 
-fn assert_layers(folder: &str, layers: &Layers) {
+fn assert_layers(folder: &str, layers: &LayerTable) {
     let sources = sources(&[folder]);
-    for (at, (module, may)) in layers.iter().enumerate() {
+    for (at, (module, allowed)) in layers.iter().enumerate() {
         let above = |name: &&str| layers[..at].iter().any(|(known, _)| known == name);
         assert!(
-            may.iter().all(above),
-            "{folder}: {module} may name what stands behind it"
+            allowed.iter().all(above),
+            "{folder}: the row of {module} lists a module that is not in an earlier row"
         );
-        let own = |source: &&Source| is_of(module, &source.path[folder.len() + 1..]);
+        let own = |source: &&SourceFile| is_in_module(module, &source.path[folder.len() + 1..]);
         assert!(
             sources.iter().any(|source| own(&source)),
             "{folder} has no module {module}"
         );
         let mut found = Vec::new();
         for source in sources.iter().filter(own) {
-            // Tests may ask everybody.
+            // Tests may use any module.
             if source.path.contains("tests") || source.path.ends_with("mutations.rs") {
                 continue;
             }
@@ -190,61 +210,74 @@ fn assert_layers(folder: &str, layers: &Layers) {
                         .next();
                     // Any module may re-export a deprecated item under its old path.
                     let is_allowed =
-                        |name| [*module, "deprecated"].contains(&name) || may.contains(&name);
+                        |name| [*module, "deprecated"].contains(&name) || allowed.contains(&name);
                     if name.is_some_and(|name| !is_allowed(name)) {
                         found.push(format!("{}:{}: {}", source.path, number + 1, line.trim()));
                     }
                 }
             }
         }
-        assert_none("a module names what stands behind it", found);
+        assert_none(
+            "a module uses a module that its layer does not allow",
+            found,
+        );
     }
 }
 
 #[test]
-fn the_judge_has_no_circle_of_modules() {
+fn history_checker_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/judge/src", JUDGE);
 }
 
 #[test]
-fn the_clients_have_no_circle_of_modules() {
+fn simulator_client_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/clients/src", CLIENTS);
 }
 
 #[test]
-fn the_server_has_no_circle_of_rooms() {
+fn server_modules_import_only_their_allowed_dependencies() {
     assert_layers("src", SERVER);
 }
 
-/// A module that the map leaves out is one that nobody finds.
+/// ARCHITECTURE.md must list every module, because readers use it to find their way around the code.
 #[test]
-fn the_map_names_every_room() {
-    let map = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));
-    let map = map.expect("there is a map");
-    let missing = SERVER.iter().map(|(room, _)| ("src", room));
+fn architecture_document_lists_every_module() {
+    let document =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("ARCHITECTURE.md"));
+    let document = document.expect("ARCHITECTURE.md can be read");
+    let missing = SERVER.iter().map(|(module, _)| ("src", module));
     let missing = missing
-        .chain(CLIENTS.iter().map(|(room, _)| ("sim/clients/src", room)))
-        .chain(SIMULATOR.iter().map(|(room, _)| ("sim/src", room)))
-        .filter(|(_, room)| {
-            let (folder, file) = (format!("{room}/"), format!("{room}.rs`"));
-            !map.contains(&folder) && !map.contains(&file)
+        .chain(
+            CLIENTS
+                .iter()
+                .map(|(module, _)| ("sim/clients/src", module)),
+        )
+        .chain(SIMULATOR.iter().map(|(module, _)| ("sim/src", module)))
+        .filter(|(_, module)| {
+            let (folder, file) = (format!("{module}/"), format!("{module}.rs`"));
+            !document.contains(&folder) && !document.contains(&file)
         })
-        .map(|(folder, room)| format!("{folder}/{room}"))
+        .map(|(folder, module)| format!("{folder}/{module}"))
         .collect();
-    assert_none("ARCHITECTURE.md does not name a room", missing);
+    assert_none("ARCHITECTURE.md does not list these modules", missing);
 }
 
 #[test]
-fn the_simulator_has_no_circle_of_rooms() {
+fn simulator_modules_import_only_their_allowed_dependencies() {
     assert_layers("sim/src", SIMULATOR);
-    let homeless = sources(&["sim/src"])
+    let unassigned = sources(&["sim/src"])
         .into_iter()
         .map(|source| source.path)
         .filter(|path| {
             let path = &path["sim/src/".len()..];
-            let has_room = SIMULATOR.iter().any(|(room, _)| is_of(room, path));
-            !has_room && !["lib.rs", "main.rs"].contains(&path)
+            let has_module = SIMULATOR
+                .iter()
+                .any(|(module, _)| is_in_module(module, path));
+            !has_module && !["lib.rs", "main.rs", "deprecated.rs"].contains(&path)
         })
         .collect();
-    assert_none("a file of the simulator stands in no room", homeless);
+    assert_none(
+        "these simulator files belong to no module of the layering table",
+        unassigned,
+    );
 }

@@ -1,32 +1,36 @@
-//! The rules that keep the layers apart, as a test: what ARCHITECTURE.md states as absences is looked for here in the
-//! sources themselves. A rule that is broken is reported with file and line.
+//! Checks the source code against the rules in ARCHITECTURE.md that a text search can verify. Each violation is
+//! reported with its file and, where it applies, its line.
 
-mod circles;
+mod cycles;
 mod layers;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file this long opens by saying why; see `opens_with_its_reason`.
+/// Maximum number of lines in a file, unless its header explains the length (see `header_explains_length`).
 const LINES_MAX: usize = 600;
 
-struct Source {
+struct SourceFile {
     path: String,
     text: String,
 }
 
-fn sources(folders: &[&str]) -> Vec<Source> {
+fn sources(folders: &[&str]) -> Vec<SourceFile> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
     let mut queue: Vec<PathBuf> = folders.iter().map(|folder| root.join(folder)).collect();
     while let Some(path) = queue.pop() {
         if path.is_dir() {
-            let entries = fs::read_dir(&path).expect("a folder of the project can be listed");
-            queue.extend(entries.map(|entry| entry.expect("an entry can be read").path()));
+            let entries = fs::read_dir(&path).expect("the source folder can be listed");
+            queue.extend(
+                entries.map(|entry| entry.expect("the directory entry can be read").path()),
+            );
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(&path).expect("a source can be read");
-            let path = path.strip_prefix(root).expect("it lies below the root");
-            found.push(Source {
+            let text = fs::read_to_string(&path).expect("the source file can be read");
+            let path = path
+                .strip_prefix(root)
+                .expect("the file is inside the project root");
+            found.push(SourceFile {
                 path: path.display().to_string(),
                 text,
             });
@@ -40,7 +44,9 @@ fn sources(folders: &[&str]) -> Vec<Source> {
     found
 }
 
-/// Lines of code that hold one of `words`, without comments and without this file.
+/// Searches the source files in `folders`, and returns each line of code that contains one of `words`. Comments are not
+/// searched. The search also skips this test file, and every file whose path starts with one of the prefixes in
+/// `except`.
 fn offenders(folders: &[&str], words: &[&str], except: &[&str]) -> Vec<String> {
     let mut lines = Vec::new();
     for source in sources(folders) {
@@ -64,7 +70,7 @@ fn assert_none(rule: &str, offenders: Vec<String>) {
 }
 
 #[test]
-fn state_is_pure() {
+fn state_machine_uses_no_io_clock_or_concurrency() {
     let words = [
         "tokio",
         "tonic",
@@ -89,26 +95,29 @@ fn state_is_pure() {
         "crate::credential",
         "crate::pb",
     ];
-    assert_none("src/state is pure", offenders(&["src/state"], &words, &[]));
+    assert_none(
+        "src/state must not use I/O, clocks, randomness, concurrency or higher layers",
+        offenders(&["src/state"], &words, &[]),
+    );
 }
 
 #[test]
-fn judge_shares_nothing_with_the_server() {
+fn history_checker_does_not_depend_on_server_or_simulator() {
     let words = [
         "gatehouse::",
         "gatehouse_sim",
         "madsim",
         "tokio",
-        "tonic",
+        "tonic::",
         "raft::",
         "redb::",
     ];
     assert_none(
-        "the judge reads histories and nothing else",
+        "the checker (sim/judge) must not use the server, the simulator or their runtimes",
         offenders(&["sim/judge"], &words, &[]),
     );
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("sim/judge/Cargo.toml");
-    let manifest = fs::read_to_string(manifest).expect("the judge has a manifest");
+    let manifest = fs::read_to_string(manifest).expect("sim/judge/Cargo.toml can be read");
     for word in [
         "madsim",
         "tokio",
@@ -116,15 +125,19 @@ fn judge_shares_nothing_with_the_server() {
         "gatehouse.workspace",
         "gatehouse-sim",
     ] {
-        assert!(!manifest.contains(word), "the judge needs no {word}");
+        assert!(
+            !manifest.contains(word),
+            "sim/judge/Cargo.toml must not depend on {word}"
+        );
     }
 }
 
-/// `docs/behaviours.md` promises that a test says so.
+/// For each behaviour that it describes, `docs/behaviours.md` names the tests that cover the behaviour. This test
+/// verifies that every test named there exists.
 #[test]
-fn every_promised_behaviour_has_its_test() {
+fn every_test_named_in_behaviours_document_exists() {
     let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/behaviours.md");
-    let document = fs::read_to_string(document).expect("there is a list of behaviours");
+    let document = fs::read_to_string(document).expect("docs/behaviours.md can be read");
     let sources = sources(&["src", "tests"]);
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     let exists = |name: &str| {
@@ -139,16 +152,22 @@ fn every_promised_behaviour_has_its_test() {
     let names: Vec<&str> = tests
         .flat_map(|cell| cell.split('`').skip(1).step_by(2))
         .collect();
-    assert!(names.len() > 20, "the rows are not found");
+    assert!(
+        names.len() > 20,
+        "too few test names were parsed from docs/behaviours.md"
+    );
     let missing = names.into_iter().filter(|name| !exists(name));
-    assert_none("no such test", missing.map(ToOwned::to_owned).collect());
+    assert_none(
+        "docs/behaviours.md names tests that do not exist",
+        missing.map(ToOwned::to_owned).collect(),
+    );
 }
 
 #[test]
-fn one_file_names_status_codes() {
+fn errors_are_mapped_to_grpc_status_codes_in_only_one_file() {
     let except = [
         "src/api/grpc/status.rs",
-        // A client, which reads them.
+        // The mirror is a gRPC client, so it reads status codes.
         "src/program/mirror",
         "src/pb/",
         "src/platform",
@@ -158,13 +177,13 @@ fn one_file_names_status_codes() {
     ];
     let found = offenders(&["src"], &["tonic::Code", " Code::"], &except);
     assert_none(
-        "only src/api/grpc/status.rs gives errors their gRPC code",
+        "only src/api/grpc/status.rs may map errors to gRPC codes",
         found,
     );
 }
 
 #[test]
-fn protobuf_stops_at_the_edges() {
+fn protobuf_types_are_used_only_in_an_allowlist_of_modules() {
     let except = [
         "src/api",
         "src/wire",
@@ -176,13 +195,13 @@ fn protobuf_stops_at_the_edges() {
         "src/server",
     ];
     assert_none(
-        "protobuf types stop at api, node and storage",
+        "protobuf types may be used only in boundary modules such as api, wire, node and storage",
         offenders(&["src"], &["crate::pb"], &except),
     );
 }
 
 #[test]
-fn time_and_chance_come_from_the_platform() {
+fn only_the_platform_module_uses_system_time_and_randomness() {
     let words = [
         "SystemTime",
         "std::time::Instant",
@@ -191,17 +210,20 @@ fn time_and_chance_come_from_the_platform() {
         "getrandom::",
     ];
     let mut found = offenders(&["src"], &words, &["src/platform"]);
-    // `tokio::time::Instant` is simulated and may be named; the standard library's may not, however it is imported.
+    // `tokio::time::Instant` is simulated and therefore allowed. `std::time::Instant` is not, even in a grouped import.
     found.extend(
         offenders(&["src"], &["use std::time::{"], &["src/platform"])
             .into_iter()
             .filter(|line| line.contains("Instant")),
     );
-    assert_none("only src/platform asks for time or randomness", found);
+    assert_none(
+        "only src/platform may read the system clock or system randomness",
+        found,
+    );
 }
 
 #[test]
-fn every_select_is_biased() {
+fn every_select_macro_uses_biased_mode_so_that_runs_are_deterministic() {
     let mut found = Vec::new();
     for source in sources(&["src", "sim", "live"]) {
         let lines: Vec<&str> = source.text.lines().collect();
@@ -215,76 +237,79 @@ fn every_select_is_biased() {
         }
     }
     assert_none(
-        "an unbiased select differs between two runs of one seed",
+        "every select must be biased, or two runs of one seed can differ",
         found,
     );
 }
 
 #[test]
-fn order_never_depends_on_a_hasher() {
+fn hash_maps_and_hash_sets_are_not_used() {
     let words = ["HashMap", "HashSet", "ahash", "RandomState"];
     assert_none(
-        "BTreeMap and BTreeSet only",
+        "use BTreeMap and BTreeSet, whose iteration order is deterministic",
         offenders(&["src", "sim", "live"], &words, &[]),
     );
 }
 
 #[test]
-fn nothing_is_left_unfinished() {
+fn source_code_contains_no_stub_or_ignored_test_or_todo_marker() {
     let words = ["todo!(", "unimplemented!(", "#[ignore", "dbg!("];
     assert_none(
-        "a stub is a defect",
+        "stubs, ignored tests and debug macros are not allowed",
         offenders(
             &["src", "sim", "live", "tests", "benches", "proto"],
             &words,
             &[],
         ),
     );
-    let marks = ["FIX".to_owned() + "ME", "XX".to_owned() + "X"];
+    let markers = ["FIX".to_owned() + "ME", "XX".to_owned() + "X"];
     let mut found = Vec::new();
     for source in sources(&["src", "sim", "live", "tests", "proto"]) {
         for (number, line) in source.text.lines().enumerate() {
-            if marks.iter().any(|mark| line.contains(mark.as_str())) {
+            if markers.iter().any(|marker| line.contains(marker.as_str())) {
                 found.push(format!("{}:{}", source.path, number + 1));
             }
         }
     }
     assert_none(
-        "a mark that something is left to do belongs in an issue",
+        "track unfinished work in an issue instead of a marker comment",
         found,
     );
 }
 
 #[test]
-fn every_file_says_what_it_is_for() {
+fn every_file_starts_with_module_documentation() {
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| !source.text.starts_with("//!"))
         .map(|source| source.path)
         .collect();
-    assert_none("each file opens with a header", found);
+    assert_none("every file must start with a module doc comment", found);
 }
 
 #[test]
-fn files_are_short() {
+fn every_overlong_source_file_justifies_its_length_in_its_header_comment() {
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
         .filter(|source| {
-            source.text.lines().count() > LINES_MAX && !opens_with_its_reason(&source.text)
+            source.text.lines().count() > LINES_MAX && !header_explains_length(&source.text)
         })
         .map(|source| format!("{}: {} lines", source.path, source.text.lines().count()))
         .collect();
-    assert_none("a file of more than 600 lines opens by saying why", found);
+    assert_none(
+        "the header of a file with more than 600 lines must give a reason with the words `long because`",
+        found,
+    );
 }
 
-fn opens_with_its_reason(text: &str) -> bool {
+fn header_explains_length(text: &str) -> bool {
     text.lines()
         .take_while(|line| line.starts_with("//!"))
         .any(|line| line.contains("long because"))
 }
 
 #[test]
-fn a_module_with_a_folder_stands_in_it() {
+fn modules_that_have_their_own_folder_are_defined_in_mod_rs() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let found = sources(&["src", "sim", "live", "tests", "proto"])
         .into_iter()
@@ -292,15 +317,15 @@ fn a_module_with_a_folder_stands_in_it() {
         .filter(|path| root.join(path).with_extension("").is_dir())
         .collect();
     assert_none(
-        "`name/mod.rs`, not `name.rs` beside `name/`: one look into a folder shows the whole module",
+        "use `name/mod.rs` instead of `name.rs` next to `name/`, so that the folder holds the whole module",
         found,
     );
 }
 
 #[test]
-fn the_simulator_speaks_in_words() {
-    // A struct in its debug form is no sentence, and changes with every field. A type's debug form may still be a key
-    // (`problem.rs`), the name of a gRPC code (`outcome.rs`), or talk of tests (`order/`).
+fn simulator_output_does_not_use_debug_formatting() {
+    // Debug output is hard to read and changes whenever a field does. It is allowed as a map key (`problem.rs`), as the
+    // name of a gRPC code (`outcome.rs`), and in test diagnostics (`order/`).
     let except = [
         "sim/judge/src/search/problem.rs",
         "sim/judge/src/search/order/mod.rs",
@@ -319,12 +344,12 @@ fn the_simulator_speaks_in_words() {
             }
         }
     }
-    assert_none("what people read is no debug form", found);
+    assert_none("user-facing text must not use debug formatting", found);
 }
 
 #[test]
-fn passwords_have_no_display() {
-    // A secret type that can be printed will be printed.
+fn secret_types_do_not_implement_display() {
+    // A secret type that implements `Display` would end up in a log sooner or later.
     let found = offenders(
         &["src"],
         &[
@@ -335,12 +360,13 @@ fn passwords_have_no_display() {
         ],
         &[],
     );
-    assert_none("secrets cannot be displayed", found);
+    assert_none("secret types must not implement Display", found);
 }
 
-/// An exemption of the checker stands only as long as the manual allows the behaviour.
+/// An exemption is a behaviour that the history checker deliberately tolerates. Each row of `docs/exemptions.md` must
+/// quote the sentence of the documentation that allows the behaviour.
 #[test]
-fn every_exemption_quotes_the_manual() {
+fn every_checker_exemption_quotes_the_documentation_that_allows_it() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
     let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -350,7 +376,10 @@ fn every_exemption_quotes_the_manual() {
         .filter(|line| line.starts_with("| "))
         .skip(1)
         .collect();
-    assert!(rows.len() > 10, "the rows are not found");
+    assert!(
+        rows.len() > 10,
+        "too few rows were parsed from docs/exemptions.md"
+    );
     let is_quoted = |row: &str| {
         let (_, citation) = row.rsplit_once("](")?;
         let (document, quotation) = citation.split_once("): \"")?;
@@ -358,7 +387,7 @@ fn every_exemption_quotes_the_manual() {
     };
     let unquoted = rows.into_iter().filter(|row| is_quoted(row) != Some(true));
     assert_none(
-        "the manual does not say that",
+        "these rows of docs/exemptions.md quote text that is not in the cited document",
         unquoted.map(ToOwned::to_owned).collect(),
     );
 }

@@ -1,98 +1,101 @@
-//! Requests that wait for a change.
+//! Tests of v2 watches (`wait=true`).
 
-use super::both::Both;
+use super::server_pair::V2ServerPair;
 use crate::harness::eventually;
-use crate::http::ask::{Answer, ask};
+use crate::http::client::{HttpResponse, http_request};
 use serde_json::{Value, json};
 use std::thread;
 use std::time::Duration;
 
-/// Waits at each server while something changes, and gives the answers, which must be the same.
-fn waits(both: &Both, what: &str, meanwhile: &[(&str, &str)]) -> Value {
+/// Starts a v2 watch on both Gatehouse and etcd. `what` is the key path with its query string, for example
+/// `d/a?wait=true`. While the watch is waiting, sends the requests in `meanwhile`. Returns the event that the watch
+/// receives, which must be the same on both servers.
+fn watch_during(servers: &V2ServerPair, what: &str, meanwhile: &[(&str, &str)]) -> Value {
     let what = format!("GET /v2/keys/{what}");
     thread::scope(|scope| {
-        let waiting = scope.spawn(|| both.says(&what, ""));
-        // Both must have begun to wait.
+        let waiting = scope.spawn(|| servers.send(&what, ""));
+        // Give both servers time to register the watch.
         thread::sleep(Duration::from_millis(500));
         for (what, form) in meanwhile {
-            both.does(what, form);
+            servers.send_ok(what, form);
         }
-        let (status, answer) = waiting.join().unwrap();
-        assert_eq!(status, 200, "{answer}");
-        answer
+        let (status, response) = waiting.join().unwrap();
+        assert_eq!(status, 200, "{response}");
+        response
     })
 }
 
 #[test]
-fn a_watch_gets_the_next_change() {
-    let both = Both::start();
-    both.does("PUT /v2/keys/a", "value=old");
-    let answer = waits(
-        &both,
+fn v2_watch_returns_the_next_change() {
+    let servers = V2ServerPair::start();
+    servers.send_ok("PUT /v2/keys/a", "value=old");
+    let response = watch_during(
+        &servers,
         "a?wait=true",
         &[("PUT /v2/keys/b", ""), ("PUT /v2/keys/a", "value=new")],
     );
     assert_eq!(
-        (&answer["node"]["value"], &answer["prevNode"]["value"]),
+        (&response["node"]["value"], &response["prevNode"]["value"]),
         (&json!("new"), &json!("old"))
     );
-    let answer = waits(
-        &both,
+    let response = watch_during(
+        &servers,
         "d?wait=true&recursive=true",
         &[
             ("PUT /v2/keys/d/_hidden", ""),
             ("PUT /v2/keys/d/e/f", "value=1"),
         ],
     );
-    assert_eq!(answer["node"]["key"], "/d/e/f");
+    assert_eq!(response["node"]["key"], "/d/e/f");
 }
 
 #[test]
-fn a_watch_from_an_index_leaves_out_what_came_before() {
-    let both = Both::start();
+fn v2_watch_with_wait_index_skips_earlier_changes() {
+    let servers = V2ServerPair::start();
     for value in ["one", "two", "three"] {
-        both.does("PUT /v2/keys/a", &format!("value={value}"));
+        servers.send_ok("PUT /v2/keys/a", &format!("value={value}"));
     }
-    let (_, answer) = both.says("GET /v2/keys/a?wait=true&waitIndex=#2", "");
-    assert_eq!(answer["node"]["value"], "two");
-    let (_, answer) = both.says("GET /v2/keys/?wait=true&recursive=true&waitIndex=#3", "");
-    assert_eq!(answer["node"]["value"], "three");
-    // A read that asks the majority does not wait.
-    let (_, answer) = both.says("GET /v2/keys/a?wait=true&quorum=true", "");
-    assert_eq!(answer["action"], "get");
+    let (_, response) = servers.send("GET /v2/keys/a?wait=true&waitIndex=#2", "");
+    assert_eq!(response["node"]["value"], "two");
+    let (_, response) = servers.send("GET /v2/keys/?wait=true&recursive=true&waitIndex=#3", "");
+    assert_eq!(response["node"]["value"], "three");
+    // A quorum read ignores `wait=true`.
+    let (_, response) = servers.send("GET /v2/keys/a?wait=true&quorum=true", "");
+    assert_eq!(response["action"], "get");
 }
 
 #[test]
-fn whoever_watches_a_key_hears_of_the_end_of_what_stands_above() {
-    let both = Both::start();
-    both.does("PUT /v2/keys/d", "dir=true&ttl=2");
-    both.does("PUT /v2/keys/d/a", "value=1");
-    let answer = waits(&both, "d/a?wait=true", &[]);
+fn v2_watch_on_a_key_fires_when_its_directory_expires_or_is_deleted() {
+    let servers = V2ServerPair::start();
+    servers.send_ok("PUT /v2/keys/d", "dir=true&ttl=2");
+    servers.send_ok("PUT /v2/keys/d/a", "value=1");
+    let response = watch_during(&servers, "d/a?wait=true", &[]);
     assert_eq!(
-        (&answer["action"], &answer["node"]["key"]),
+        (&response["action"], &response["node"]["key"]),
         (&json!("expire"), &json!("/d"))
     );
-    both.does("PUT /v2/keys/d/a", "value=1");
-    let answer = waits(
-        &both,
+    servers.send_ok("PUT /v2/keys/d/a", "value=1");
+    let response = watch_during(
+        &servers,
         "d/a?wait=true",
         &[("DELETE /v2/keys/d?recursive=true", "")],
     );
     assert_eq!(
-        (&answer["action"], &answer["node"]["key"]),
+        (&response["action"], &response["node"]["key"]),
         (&json!("delete"), &json!("/d"))
     );
 }
 
 #[test]
-fn what_is_told_no_more_is_an_error() {
-    let both = Both::start();
-    let address = both.address();
+fn v2_watch_from_an_index_no_longer_in_history_returns_error_code_401() {
+    let servers = V2ServerPair::start();
+    let address = servers.address();
     for number in 0..1001 {
         let what = format!("PUT /v2/keys/a?value={number}");
-        assert!(ask(address, &what, &[], "").status < 300);
+        assert!(http_request(address, &what, &[], "").status < 300);
     }
-    let Answer { status, body, .. } = ask(address, "GET /v2/keys/a?wait=true&waitIndex=1", &[], "");
+    let HttpResponse { status, body, .. } =
+        http_request(address, "GET /v2/keys/a?wait=true&waitIndex=1", &[], "");
     assert_eq!(status, 400, "{body}");
     assert!(
         body.contains("the requested history has been cleared ["),
@@ -102,9 +105,9 @@ fn what_is_told_no_more_is_an_error() {
 }
 
 #[test]
-fn a_stream_has_a_line_for_each_change() {
-    let both = Both::start();
-    let address = both.address().to_owned();
+fn v2_streaming_watch_sends_one_line_per_change() {
+    let servers = V2ServerPair::start();
+    let address = servers.address().to_owned();
     let what = "/v2/keys/d?wait=true&stream=true&recursive=true";
     let reading = thread::spawn(move || {
         let url = format!("http://{address}{what}");
@@ -114,11 +117,13 @@ fn a_stream_has_a_line_for_each_change() {
             .unwrap();
         String::from_utf8(curl.stdout).unwrap()
     });
-    let watchers = || ask(both.address(), "GET /v2/stats/store", &[], "").json()["watchers"].take();
+    let watchers = || {
+        http_request(servers.address(), "GET /v2/stats/store", &[], "").json()["watchers"].take()
+    };
     eventually("the watch", || (watchers() == 1).then_some(()));
     thread::sleep(Duration::from_millis(200));
     for value in ["one", "two", "three"] {
-        both.does(&format!("PUT /v2/keys/d/{value}"), "value=1");
+        servers.send_ok(&format!("PUT /v2/keys/d/{value}"), "value=1");
     }
     let lines = reading.join().unwrap();
     let keys = lines.lines().map(|line| {
@@ -126,7 +131,8 @@ fn a_stream_has_a_line_for_each_change() {
         line["node"]["key"].as_str().unwrap().to_owned()
     });
     assert_eq!(keys.collect::<Vec<_>>(), ["/d/one", "/d/two", "/d/three"]);
-    eventually("the end of the watch whose client has left", || {
-        (watchers() == 0).then_some(())
-    });
+    eventually(
+        "the watch to be removed after its client disconnected",
+        || (watchers() == 0).then_some(()),
+    );
 }

@@ -1,10 +1,10 @@
-//! One call of a client: sent through the real gRPC client, recorded from its start to its end, its outcome classified.
+//! Sends a client's calls through the real gRPC client, records their start and end in the history, and classifies
+//! their outcome.
 //!
-//! Nothing here repeats a call: whoever repeats makes another call, with a number of its own in the history.
+//! This module never retries. A retry by the client is a new call, with its own number in the history.
 
-mod answer;
-mod elected;
 mod election;
+mod election_revisions;
 mod health;
 mod http_exchange;
 mod json;
@@ -16,16 +16,17 @@ mod member;
 mod observe;
 mod outcome;
 mod pipeline;
+mod reply;
 mod request;
 mod v2;
 mod watch;
 
-use elected::Elected;
+use election_revisions::LeaderKeyRevisions;
 pub use outcome::code_name;
 
-use crate::plan::Issue;
-use crate::site::Site;
-use crate::token::Token;
+use crate::environment::ClientEnvironment;
+use crate::plan::ExternalJwt;
+use crate::token::ClientToken;
 use gatehouse::pb::etcdserverpb::auth_client::AuthClient;
 use gatehouse::pb::etcdserverpb::cluster_client::ClusterClient;
 use gatehouse::pb::etcdserverpb::kv_client::KvClient;
@@ -43,106 +44,120 @@ use std::time::Duration;
 use tonic::metadata::{AsciiMetadataKey, AsciiMetadataValue};
 use tonic::{Code, Request, Status};
 
-/// An answer, and the token if the operation was a login.
-type Answer = Result<(Reply, Option<AsciiMetadataValue>), Status>;
+pub use crate::deprecated::calls::*;
 
-/// One call to be made.
+/// The result of sending a call: the reply, and the token if the operation was a login.
+type SendResult = Result<(Reply, Option<AsciiMetadataValue>), Status>;
+
+/// The parameters of one call.
 #[derive(Clone, Copy, Debug)]
-pub struct Call<'c> {
-    /// Member that it is sent to, from 1.
+pub struct CallParams<'c> {
+    /// Number of the member to send the call to, starting at 1.
     pub member: u64,
-    /// What is asked.
+    /// The operation to send.
     pub op: &'c Op,
-    /// Whose token goes with it.
-    pub token: Option<&'c Token>,
-    /// How long it may take.
+    /// The token to attach, if any.
+    pub token: Option<&'c ClientToken>,
+    /// Timeout of the whole call.
     pub timeout: Duration,
 }
 
 /// The protocol over which a call is sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Transport {
+pub(crate) enum CallTransport {
     Grpc,
     Json,
 }
 
-/// A call that is over.
+/// A finished call and its outcome.
 #[derive(Clone, Debug)]
-pub struct Called {
-    /// Its number in the history.
+pub struct CompletedCall {
+    /// The call's number in the history.
     pub number: u64,
-    /// What the client was told, or that it was told nothing.
+    /// The outcome as the client saw it: success, a definite error, or unknown.
     pub outcome: Outcome,
-    /// The token, if it was a login that gave one.
-    pub token: Option<Token>,
+    /// The token, if the call was a successful login.
+    pub token: Option<ClientToken>,
 }
 
-/// A client's connections, and the record of what it does.
-pub struct Caller {
+/// A client that holds connections to the members and records each of its calls in the history.
+pub struct RecordingClient {
     name: String,
-    site: Arc<dyn Site>,
-    /// Whom its certificate names.
+    environment: Arc<dyn ClientEnvironment>,
+    /// The CN of the client's certificate.
     certificate: Option<String>,
     channels: BTreeMap<u64, Channel>,
-    elected: Elected,
-    /// Greatest number of calls that it has had open at once; each has a client name of its own in the history.
-    lanes: u64,
+    election_revisions: LeaderKeyRevisions,
+    /// Highest number of calls that this client has had in flight at once. The history records concurrent calls under
+    /// separate client names, so this is also the number of names that the client has used.
+    max_concurrent_calls: u64,
 }
 
-impl Caller {
-    /// A client called `name`, not yet connected. Where everybody speaks TLS, its certificate may name a user.
-    pub fn new(site: &Arc<dyn Site>, name: impl Into<String>, certificate: Option<&str>) -> Caller {
+impl RecordingClient {
+    /// Creates a client called `name`, which connects on first use. `certificate` is the CN of its client certificate,
+    /// and is ignored unless the cluster uses TLS.
+    pub fn new(
+        environment: &Arc<dyn ClientEnvironment>,
+        name: impl Into<String>,
+        certificate: Option<&str>,
+    ) -> RecordingClient {
         let name = name.into();
-        let certificate = certificate.filter(|_| site.plan().cluster.tls);
+        let certificate = certificate.filter(|_| environment.plan().cluster.tls);
         if let Some(user) = certificate {
-            site.event(What::Certified {
+            environment.event(What::Certified {
                 client: name.as_str().into(),
                 user: user.into(),
             });
         }
-        Caller {
+        RecordingClient {
             name,
-            site: Arc::clone(site),
+            environment: Arc::clone(environment),
             certificate: certificate.map(ToOwned::to_owned),
             channels: BTreeMap::new(),
-            elected: Elected::default(),
-            lanes: 1,
+            election_revisions: LeaderKeyRevisions::default(),
+            max_concurrent_calls: 1,
         }
     }
 
-    /// Its name in the history.
+    /// Returns the client's name in the history.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Makes a call over gRPC, and waits for its end.
-    pub async fn call(&mut self, call: Call<'_>) -> Called {
-        self.call_over(Transport::Grpc, call).await
+    /// Makes a call over gRPC and waits for it to finish.
+    pub async fn call(&mut self, call: CallParams<'_>) -> CompletedCall {
+        self.call_over(CallTransport::Grpc, call).await
     }
 
-    /// Makes a call, and waits for its end.
-    pub(crate) async fn call_over(&mut self, transport: Transport, call: Call<'_>) -> Called {
-        let op = self.elected.complete(call.op);
-        let call = Call { op: &op, ..call };
+    /// Makes a call over `transport` and waits for it to finish.
+    pub(crate) async fn call_over(
+        &mut self,
+        transport: CallTransport,
+        call: CallParams<'_>,
+    ) -> CompletedCall {
+        let op = self.election_revisions.fill_in_revision(call.op);
+        let call = CallParams { op: &op, ..call };
         let token = call.token.map(|token| token.login);
-        let number = self.site.invoke(&self.name, call.member, token, call.op);
+        let number = self
+            .environment
+            .invoke(&self.name, call.member, token, call.op);
         let channel = self.channel(call.member);
-        let answer = self.send(channel, transport, number, call).await;
-        match &answer {
-            Ok((reply, _)) => self.elected.note(&op, reply),
-            Err(status) => self.after_failure(call.member, status),
+        let result = self.send(channel, transport, number, call).await;
+        match &result {
+            Ok((reply, _)) => self.election_revisions.record_campaign(&op, reply),
+            Err(status) => self.disconnect_on_timeout(call.member, status),
         }
-        self.record_end(number, call, answer)
+        self.record_end(number, call, result)
     }
 
-    /// Records the end of call `number`.
-    fn record_end(&self, number: u64, call: Call<'_>, answer: Answer) -> Called {
-        let (outcome, token) = match answer {
+    /// Records in the history that the call with this `number` has ended with `result`. Returns the finished call.
+    fn record_end(&self, number: u64, call: CallParams<'_>, result: SendResult) -> CompletedCall {
+        let (outcome, token) = match result {
             Ok((reply, token)) => (Outcome::Ok(Box::new(reply)), token),
             Err(status) => (outcome::classify(&status), None),
         };
         tracing::debug!(
-            // The name under which people filter the log, wherever this module stands.
+            // The target is fixed so that log filters do not depend on this module's path.
             target: "gatehouse_sim::calls",
             client = self.name,
             call = number,
@@ -151,62 +166,67 @@ impl Caller {
             outcome = ?outcome,
             "call"
         );
-        self.site.event(What::Return {
+        self.environment.event(What::Return {
             call: number,
             outcome: outcome.clone(),
         });
-        let take = |text| taken(number, text, false, &*self.site);
-        Called {
+        let take = |text| record_token(number, text, false, &*self.environment);
+        CompletedCall {
             number,
             outcome,
             token: token.map(take),
         }
     }
 
-    /// Asks a member for the auth revision, and has a token signed with it outside of the cluster. The call has none if nobody
-    /// was told a revision.
-    pub async fn issue(&mut self, call: Call<'_>, issue: &Issue) -> Called {
+    /// Obtains a JWT without a login: reads the auth revision from a member, then signs a JWT with that revision on the
+    /// client side. The result has no token if the member returned no auth revision.
+    pub async fn issue(&mut self, call: CallParams<'_>, issue: &ExternalJwt) -> CompletedCall {
         let called = self.call(call).await;
-        let told = match &called.outcome {
+        let auth_status = match &called.outcome {
             Outcome::Ok(reply) => reply.auth,
             _ => None,
         };
-        let text = told.and_then(|told| self.site.issue(told, issue));
+        let text = auth_status.and_then(|auth_status| self.environment.issue(auth_status, issue));
         let token = text.map(|text| {
-            let text = text.parse().expect("a signed token is made of letters");
-            taken(called.number, text, issue.forged, &*self.site)
+            let text = text.parse().expect("a JWT is a valid ASCII header value");
+            record_token(called.number, text, issue.forged, &*self.environment)
         });
-        Called { token, ..called }
+        CompletedCall { token, ..called }
     }
 
-    /// Reads a member's hashes. Not a call of the history: it reports what a member holds, not what a user may do.
+    /// Reads a member's key-value hashes (HashKV). The call is not recorded in the history, because it inspects the
+    /// member's state and is not part of the workload.
     ///
     /// # Errors
-    /// Whatever the member or the way to it says.
+    /// Returns the member's error, or a transport error or timeout.
     pub async fn hashes(
         &mut self,
         member: u64,
-        token: Option<&Token>,
+        token: Option<&ClientToken>,
         timeout: Duration,
     ) -> Result<HashKvResponse, Status> {
         let mut client = MaintenanceClient::new(self.channel(member));
         let mut request = Request::new(HashKvRequest { revision: 0 });
         request.set_timeout(timeout);
-        present(&mut request, token.map(|token| token.text.clone()));
-        let answer = in_time(timeout, client.hash_kv(request)).await;
-        if let Err(status) = &answer {
-            self.after_failure(member, status);
+        attach_token(&mut request, token.map(|token| token.text.clone()));
+        let result = await_with_timeout(timeout, client.hash_kv(request)).await;
+        if let Err(status) = &result {
+            self.disconnect_on_timeout(member, status);
         }
-        answer
+        result
     }
 
     fn channel(&mut self, member: u64) -> Channel {
-        let connect = || self.site.connect(member, self.certificate.as_deref());
+        let connect = || {
+            self.environment
+                .connect(member, self.certificate.as_deref())
+        };
         self.channels.entry(member).or_insert_with(connect).clone()
     }
 
-    /// A call that timed out may hang in a dead connection, so the next one gets a new connection.
-    fn after_failure(&mut self, member: u64, status: &Status) {
+    /// Drops the connection to `member` if `status` is a timeout, because the connection may be dead. The next call
+    /// opens a new one.
+    fn disconnect_on_timeout(&mut self, member: u64, status: &Status) {
         if status.code() == Code::DeadlineExceeded && !is_unsent(status) {
             self.channels.remove(&member);
         }
@@ -215,21 +235,26 @@ impl Caller {
     async fn send(
         &self,
         channel: Channel,
-        transport: Transport,
+        transport: CallTransport,
         number: u64,
-        call: Call<'_>,
-    ) -> Answer {
-        let wire = self.wire(channel, number, call);
-        let op = self.site.outward(call.op);
+        call: CallParams<'_>,
+    ) -> SendResult {
+        let wire = self.call_context(channel, number, call);
+        let op = self.environment.outward(call.op);
         let (reply, token) = match transport {
-            Transport::Grpc => wire.send(&op).await?,
-            Transport::Json => (wire.json(&op).await?, None),
+            CallTransport::Grpc => wire.send(&op).await?,
+            CallTransport::Json => (wire.json(&op).await?, None),
         };
-        Ok((self.site.inward(call.op, reply), token))
+        Ok((self.environment.inward(call.op, reply), token))
     }
 
-    fn wire<'c>(&'c self, channel: Channel, number: u64, call: Call<'c>) -> Wire<'c> {
-        Wire {
+    fn call_context<'c>(
+        &'c self,
+        channel: Channel,
+        number: u64,
+        call: CallParams<'c>,
+    ) -> CallContext<'c> {
+        CallContext {
             kv: KvClient::new(channel.clone()),
             leases: LeaseClient::new(channel.clone()),
             locks: LockClient::new(channel.clone()),
@@ -242,13 +267,13 @@ impl Caller {
             number,
             token: call.token,
             timeout: call.timeout,
-            site: &*self.site,
+            environment: &*self.environment,
         }
     }
 }
 
-/// What one call needs on its way.
-struct Wire<'c> {
+/// The gRPC clients, token and timeout with which one call is sent.
+struct CallContext<'c> {
     kv: KvClient<Channel>,
     leases: LeaseClient<Channel>,
     locks: LockClient<Channel>,
@@ -257,34 +282,41 @@ struct Wire<'c> {
     cluster: ClusterClient<Channel>,
     maintenance: MaintenanceClient<Channel>,
     auth: AuthClient<Channel>,
-    /// For what is asked without gRPC.
+    /// Channel for plain HTTP requests.
     http: Channel,
     number: u64,
-    token: Option<&'c Token>,
+    token: Option<&'c ClientToken>,
     timeout: Duration,
-    /// Knows passwords, and the ids of members.
-    site: &'c dyn Site,
+    /// The environment of the run. It maps the plan's password placeholders to actual passwords, and the plan's member
+    /// numbers to raft IDs.
+    environment: &'c dyn ClientEnvironment,
 }
 
-/// The token that `call` gave. The history is told what a signed one says.
-fn taken(call: u64, text: AsciiMetadataValue, is_forged: bool, site: &dyn Site) -> Token {
+/// Returns a `ClientToken` for `text`, the auth token that call number `call` produced. If the token is a JWT, also
+/// records its claims in the history.
+fn record_token(
+    call: u64,
+    text: AsciiMetadataValue,
+    is_forged: bool,
+    environment: &dyn ClientEnvironment,
+) -> ClientToken {
     let signed = text.to_str().ok();
-    let signed = signed.and_then(|text| site.signed(call, text, is_forged));
+    let signed = signed.and_then(|text| environment.signed(call, text, is_forged));
     if let Some(signed) = signed {
-        site.event(What::Signed(Box::new(signed)));
+        environment.event(What::Signed(Box::new(signed)));
     }
-    Token { login: call, text }
+    ClientToken { login: call, text }
 }
 
-fn present<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) {
+fn attach_token<T>(request: &mut Request<T>, token: Option<AsciiMetadataValue>) {
     if let Some(token) = token {
         let name = AsciiMetadataKey::from_static("token");
         request.metadata_mut().insert(name, token);
     }
 }
 
-impl Wire<'_> {
-    /// The message with everything that goes with it.
+impl CallContext<'_> {
+    /// Wraps `message` in a request with the call's timeout, request ID and token.
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(self.timeout);
@@ -292,32 +324,39 @@ impl Wire<'_> {
             .metadata_mut()
             .insert("x-request-id", AsciiMetadataValue::from(self.number));
         let own = self.token.map(|token| token.text.clone());
-        present(&mut request, own.or_else(|| self.site.token_of_nobody()));
+        attach_token(
+            &mut request,
+            own.or_else(|| self.environment.token_of_nobody()),
+        );
         request
     }
 
-    /// Waits for the answer's message.
-    async fn finish<R>(
+    /// Waits for the response to the gRPC `call`, and returns the response's protobuf message. Fails if the call's
+    /// timeout elapses first.
+    async fn await_response<R>(
         &self,
         call: impl Future<Output = Result<tonic::Response<R>, Status>>,
     ) -> Result<R, Status> {
-        in_time(self.timeout, call).await
+        await_with_timeout(self.timeout, call).await
     }
 }
 
-/// How much longer than its deadline a call is waited for, so that the channel, which knows whether it was sent, speaks
-/// first.
-const SLACK: Duration = Duration::from_millis(20);
+/// Extra time that the client waits after a call's deadline, so that the gRPC channel can report its own timeout first.
+/// The channel's error is more useful, because only the channel knows whether the request was sent.
+const DEADLINE_GRACE: Duration = Duration::from_millis(20);
 
-/// Awaits a whole call, body and trailers included. The platform's own `with_deadline` takes an async closure, which the
-/// compiler cannot show to be `Send` in a task that is spawned with borrowed arguments.
-async fn in_time<R>(
+/// Awaits a whole gRPC call, including body and trailers, with a timeout.
+///
+/// This function exists because the helper `with_deadline` of the server's `platform` module cannot be used here. That
+/// helper takes an async closure. When a spawned task passes borrowed arguments, the compiler cannot prove that the
+/// closure is `Send`.
+async fn await_with_timeout<R>(
     timeout: Duration,
     call: impl Future<Output = Result<tonic::Response<R>, Status>>,
 ) -> Result<R, Status> {
-    let late = || Err(Status::deadline_exceeded("the call's deadline passed"));
-    let answer = tokio::time::timeout(timeout.saturating_add(SLACK), call).await;
-    answer
-        .unwrap_or_else(|_| late())
+    let timed_out = || Err(Status::deadline_exceeded("the call's deadline passed"));
+    let result = tokio::time::timeout(timeout.saturating_add(DEADLINE_GRACE), call).await;
+    result
+        .unwrap_or_else(|_| timed_out())
         .map(tonic::Response::into_inner)
 }

@@ -1,28 +1,29 @@
-//! Observers of elections.
+//! The Observe call of the Election service.
 
 use super::request::bytes;
-use super::{Wire, answer};
+use super::{CallContext, reply};
 use gatehouse::pb::v3electionpb::LeaderRequest;
 use gatehouse_judge::record::Reply;
 use gatehouse_judge::text::Text;
 use std::time::Duration;
 use tonic::Status;
 
-impl Wire<'_> {
-    /// Lists the leaders that the member reports within `for_ms`, or until the stream ends.
+impl CallContext<'_> {
+    /// Calls Observe of etcd's Election service for the election `name`. Listens for `for_ms` milliseconds, or until
+    /// the stream ends. The reply lists the election leaders that the stream reported.
     pub(super) async fn observe(&self, name: &Text, for_ms: u64) -> Result<Reply, Status> {
         let listening = Duration::from_millis(for_ms);
         let mut request = self.request(LeaderRequest { name: bytes(name) });
         request.set_timeout(self.timeout.saturating_add(listening));
         let mut elections = self.elections.clone();
-        let mut answers = self.finish(elections.observe(request)).await?;
+        let mut responses = self.await_response(elections.observe(request)).await?;
         let mut reply = Reply::default();
         let listen = async {
-            while let Ok(Some(leader)) = answers.message().await {
-                reply.kvs.extend(leader.kv.iter().map(answer::pair));
+            while let Ok(Some(leader)) = responses.message().await {
+                reply.kvs.extend(leader.kv.iter().map(reply::pair));
             }
         };
-        // Both ends of the stream leave what it has reported so far.
+        // Whether the stream ends or the time runs out, the reply keeps the leaders reported so far.
         let _ = tokio::time::timeout(listening, listen).await;
         Ok(reply)
     }

@@ -1,19 +1,20 @@
-//! Tells a definite no from an answer that says nothing. A call counts as refused only if it certainly had no effect;
-//! the judge would otherwise accuse the server of effects that it was right to have.
+//! Classifies an error as a definite rejection or an unknown outcome. A call counts as rejected only if it certainly
+//! had no effect. If a call that took effect were recorded as rejected, the checker would report a false violation.
 
 use gatehouse::platform::is_unsent;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::Outcome;
 use tonic::{Code, Status};
 
-/// How etcd's own messages begin. gRPC's own errors (an answer too large to decode, say) lack it, and come after the
-/// effect.
+/// Prefix of the error messages that etcd itself produces. An error without this prefix comes from gRPC, for example
+/// because a response is too large to decode. A gRPC error can occur after the call has taken effect.
 const SERVER_PREFIX: &str = "etcdserver: ";
 
-/// What the leader says of a change of the members that it does not propose while members are away.
+/// Error with which the leader rejects a membership change while some members are unreachable. The leader does not
+/// propose the change, so the call certainly had no effect.
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
-/// The outcome that an error stands for.
+/// Returns the outcome for an error: `Refused` if the call certainly had no effect, otherwise `Unknown`.
 pub(super) fn classify(status: &Status) -> Outcome {
     let (code, message) = (code_name(status).into(), status.message().into());
     if is_definite(status) {
@@ -23,12 +24,12 @@ pub(super) fn classify(status: &Status) -> Outcome {
     }
 }
 
-/// The name of an error's gRPC code, `PermissionDenied`, which is its debug form.
+/// Returns the name of the status's gRPC code in its `Debug` form, such as `PermissionDenied`.
 pub fn code_name(status: &Status) -> String {
     format!("{:?}", status.code())
 }
 
-/// Whether the call certainly had no effect and never will.
+/// Returns whether the error proves that the call had no effect and never will.
 fn is_definite(status: &Status) -> bool {
     if is_unsent(status) {
         return true;
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_certain_no_is_a_refusal() {
+    fn only_errors_that_rule_out_any_effect_are_classified_as_refused() {
         let rows = [
             (
                 Code::PermissionDenied,
@@ -111,7 +112,7 @@ mod tests {
         let Outcome::Refused { code, .. } =
             classify(&Status::permission_denied("etcdserver: permission denied"))
         else {
-            panic!("a denial is a refusal");
+            panic!("PermissionDenied must be classified as Refused");
         };
         assert_eq!(code, "PermissionDenied");
     }

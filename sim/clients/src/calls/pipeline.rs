@@ -1,8 +1,9 @@
-//! Many calls in flight on one connection, and many keep-alives on one stream.
+//! Pipelined calls: many calls in flight on one connection, or many keep-alives on one stream.
 //!
-//! In a history a client has one call open at a time, so the second call of client `a` belongs to `a#2`, and so on.
+//! In a history, each client has at most one call in flight. The second concurrent call of client `a` is therefore
+//! recorded under the name `a#2`, and so on.
 
-use super::{Call, Called, Caller, Transport, answer};
+use super::{CallParams, CallTransport, CompletedCall, RecordingClient, reply};
 use futures_util::future::join_all;
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
@@ -10,67 +11,79 @@ use gatehouse_judge::record::{Op, Reply, What};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
-impl Caller {
-    /// Makes `count` calls like `call` at once, and waits for all of them. Calls about leases take consecutive ids.
+impl RecordingClient {
+    /// Sends `count` copies of `call` concurrently and waits for all of them. Copies of a lease call get consecutive
+    /// lease IDs.
     pub(crate) async fn call_many(
         &mut self,
-        transport: Transport,
-        call: Call<'_>,
+        transport: CallTransport,
+        call: CallParams<'_>,
         count: u64,
-    ) -> Vec<Called> {
+    ) -> Vec<CompletedCall> {
         let ops: Vec<Op> = (0..count)
             .map(|offset| with_lease_offset(call.op, offset))
             .collect();
         let token = call.token.map(|token| token.login);
         let mut calls = Vec::with_capacity(ops.len());
         for (lane, op) in (1..).zip(&ops) {
-            let client = self.lane_name(lane);
+            let client = self.concurrent_call_client_name(lane);
             calls.push((
-                self.site.invoke(&client, call.member, token, op),
-                Call { op, ..call },
+                self.environment.invoke(&client, call.member, token, op),
+                CallParams { op, ..call },
             ));
         }
         let channel = self.channel(call.member);
-        let ended = if let Op::LeaseKeepAlive { .. } = call.op {
+        let completed = if let Op::LeaseKeepAlive { .. } = call.op {
             self.renew_on_one_stream(channel, &calls).await
         } else {
             let (this, channel) = (&*self, &channel);
             join_all(calls.iter().map(|(number, call)| async move {
-                let answer = this.send(channel.clone(), transport, *number, *call).await;
-                let error = answer.as_ref().err().cloned();
-                (this.record_end(*number, *call, answer), error)
+                let result = this.send(channel.clone(), transport, *number, *call).await;
+                let error = result.as_ref().err().cloned();
+                (this.record_end(*number, *call, result), error)
             }))
             .await
         };
-        for error in ended.iter().filter_map(|(_, error)| error.as_ref()) {
-            self.after_failure(call.member, error);
+        for error in completed.iter().filter_map(|(_, error)| error.as_ref()) {
+            self.disconnect_on_timeout(call.member, error);
         }
-        ended.into_iter().map(|(called, _)| called).collect()
+        completed
+            .into_iter()
+            .map(|(finished, _)| finished)
+            .collect()
     }
 
-    /// Client name of the call in position `lane`, from 1. A new name gets the client's certificate.
-    fn lane_name(&mut self, lane: u64) -> String {
+    /// Returns the client name under which the history records one of several concurrent calls. `lane` is the call's
+    /// position among those calls, counting from 1. For the client `a`, the names are `a`, `a#2`, `a#3` and so on. When
+    /// a name is first used, the method also records in the history that the name has this client's certificate.
+    fn concurrent_call_client_name(&mut self, lane: u64) -> String {
         if lane == 1 {
             return self.name.clone();
         }
         let name = format!("{}#{lane}", self.name);
-        if let Some(user) = self.certificate.as_deref().filter(|_| lane > self.lanes) {
-            self.site.event(What::Certified {
+        if let Some(user) = self
+            .certificate
+            .as_deref()
+            .filter(|_| lane > self.max_concurrent_calls)
+        {
+            self.environment.event(What::Certified {
                 client: name.as_str().into(),
                 user: user.into(),
             });
         }
-        self.lanes = self.lanes.max(lane);
+        self.max_concurrent_calls = self.max_concurrent_calls.max(lane);
         name
     }
 
-    /// Sends all renewals, then reads the answers. The calls have consecutive numbers, which the member's request ids
-    /// (`FIRST/POSITION`) rely on.
+    /// Sends all keep-alive calls in `calls` on one stream, then reads the responses.
+    ///
+    /// The calls must have consecutive call numbers. The stream carries only the number of the first call. The member
+    /// derives the number of each later call from the call's position in the stream.
     async fn renew_on_one_stream(
         &self,
         channel: gatehouse::platform::Channel,
-        calls: &[(u64, Call<'_>)],
-    ) -> Vec<(Called, Option<Status>)> {
+        calls: &[(u64, CallParams<'_>)],
+    ) -> Vec<(CompletedCall, Option<Status>)> {
         let Some((first, call)) = calls.first() else {
             return Vec::new();
         };
@@ -80,62 +93,64 @@ impl Caller {
             _ => None,
         });
         let requests: Vec<_> = leases.map(|id| pb::LeaseKeepAliveRequest { id }).collect();
-        let wire = self.wire(channel, *first, *call);
+        let wire = self.call_context(channel, *first, *call);
         let mut client = wire.leases.clone();
-        let mut answers = wire
-            .finish(client.lease_keep_alive(wire.request(stream::iter(requests.clone()))))
+        let mut responses = wire
+            .await_response(client.lease_keep_alive(wire.request(stream::iter(requests.clone()))))
             .await;
-        let mut ended = Vec::with_capacity(calls.len());
+        let mut completed = Vec::with_capacity(calls.len());
         for ((number, call), request) in calls.iter().zip(requests) {
-            let answer = match &mut answers {
-                Ok(answers) => next_renewal(answers, request.id, deadline).await,
+            let result = match &mut responses {
+                Ok(responses) => next_renewal(responses, request.id, deadline).await,
                 Err(status) => Err(status.clone()),
             };
-            let error = answer.as_ref().err().cloned();
+            let error = result.as_ref().err().cloned();
             if error.is_some() {
-                // The member may have applied the later renewals all the same.
-                answers = Err(Status::unknown(
-                    "the stream ended before this renewal was answered",
+                // The member may still have applied the later renewals, so their outcome is unknown.
+                responses = Err(Status::unknown(
+                    "the keep-alive stream ended before this lease renewal got a response",
                 ));
             }
             if let Some(status) = error
                 .as_ref()
                 .filter(|status| status.code() == Code::DataLoss)
             {
-                self.site
+                self.environment
                     .unmet(*number, format!("call {number}: {}", status.message()));
             }
-            ended.push((
-                self.record_end(*number, *call, answer.map(|reply| (reply, None))),
+            completed.push((
+                self.record_end(*number, *call, result.map(|reply| (reply, None))),
                 error,
             ));
         }
-        ended
+        completed
     }
 }
 
-/// Reads the answer for `lease`. An answer for another lease is a [`Code::DataLoss`].
+/// Reads the keep-alive response for `lease`. A response for a different lease is reported as [`Code::DataLoss`].
 async fn next_renewal(
-    answers: &mut Streaming<pb::LeaseKeepAliveResponse>,
+    responses: &mut Streaming<pb::LeaseKeepAliveResponse>,
     lease: i64,
     deadline: Instant,
 ) -> Result<Reply, Status> {
-    let answer = timeout(
+    let response = timeout(
         deadline.saturating_duration_since(Instant::now()),
-        answers.message(),
+        responses.message(),
     )
     .await;
-    let answer = answer.map_err(|_| Status::deadline_exceeded("the call's deadline passed"))??;
-    let answer = answer.ok_or_else(|| Status::unknown("the stream ended unanswered"))?;
-    if answer.id != lease {
+    let response =
+        response.map_err(|_| Status::deadline_exceeded("the call's deadline passed"))??;
+    let response =
+        response.ok_or_else(|| Status::unknown("the stream ended without a response"))?;
+    if response.id != lease {
         return Err(Status::data_loss(format!(
-            "the renewal of lease {lease} was answered for lease {}",
-            answer.id
+            "expected a keep-alive response for lease {lease}, got one for lease {}",
+            response.id
         )));
     }
     Ok(Reply {
-        ttl: Some(answer.ttl),
-        ..answer::header(answer.header.as_ref())
+        ttl: Some(response.ttl),
+        ..reply::header(response.header.as_ref())
     })
 }
 

@@ -1,67 +1,79 @@
-//! Clients: each runs its steps one after the other, and has one call open unless a step says otherwise. A plain client never repeats a call:
-//! a hidden repetition would turn a lost answer into a duplicate that the judge cannot see.
+//! Runs the clients of a plan. Each client runs its steps in order, with one call in flight unless a step sets
+//! `in_flight`.
+//!
+//! A client without `retry` never resends a call. After a lost response, a hidden retry could execute the call twice,
+//! and the checker would not know.
 
 mod resume;
 mod retry;
 
-use crate::calls::{Call, Called, Caller, Transport};
-use crate::chance::{Purpose, Rng};
-use crate::plan::{DEFAULT_SESSION, Members, Step, TIMEOUT_MS};
-use crate::site::Site;
-use crate::token::Token;
+use crate::calls::{CallParams, CallTransport, CompletedCall, RecordingClient};
+use crate::environment::ClientEnvironment;
+use crate::plan::{DEFAULT_SESSION, MemberSelector, PlanStep, TIMEOUT_MS};
+use crate::rng::{Rng, RngPurpose};
+use crate::token::ClientToken;
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
-use retry::{Advice, advise};
+use retry::{RetryDecision, retry_decision};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often a repeating client tries one step before it gives up.
+/// Maximum number of attempts that a retrying client makes for one step.
 const ATTEMPTS_MAX: u32 = 20;
 
-/// How long a repeating client waits before it tries again: short against an election, so that it measures the cluster's
-/// gap and not its own.
+/// Pause between two attempts at a step. The pause is much shorter than a leader election. A measured period of
+/// unavailability is therefore caused by the cluster, not by the client's pauses.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// A client's way to prove who it is: the token, and what it was got with, to get another.
+/// A client's login session: the current token, and the login request with which to get a new token.
 #[derive(Default)]
-struct Session {
-    token: Option<Token>,
+struct LoginSession {
+    token: Option<ClientToken>,
     login: Option<Op>,
-    /// Where it logged in, if that was said: not every member can sign tokens.
-    giver: Option<Members>,
-    /// Whether no new token was ever good, as happens where the clocks of those who sign and of those who verify lie farther apart
-    /// than tokens live. Then nobody logs in again for it.
-    is_in_vain: bool,
+    /// The member that the session's login step named in its `member` field, if any. If the cluster uses JWTs, the
+    /// client sends its automatic re-logins to the same member, because not every member can sign JWTs.
+    login_member: Option<MemberSelector>,
+    /// Whether the client has stopped logging in again after a rejected token. The flag is set when a step uses up all
+    /// its attempts because every new token was rejected. That can happen with JWTs, if the clock of the signing member
+    /// and the clock of the verifying member differ by more than the token TTL.
+    relogin_is_futile: bool,
 }
 
-/// One client.
-struct Client {
-    site: Arc<dyn Site>,
-    caller: Caller,
-    members: Members,
+/// The state of one client while it runs its steps.
+struct ClientRunner {
+    environment: Arc<dyn ClientEnvironment>,
+    caller: RecordingClient,
+    members: MemberSelector,
     retry: bool,
     turn: usize,
     rng: Rng,
-    sessions: BTreeMap<String, Session>,
-    /// Revision at which its last watch would go on.
+    sessions: BTreeMap<String, LoginSession>,
+    /// Revision at which the client's next watch starts, if the step of that watch sets `resume`. It follows the last
+    /// revision that the previous watch received.
     resume_at: Option<i64>,
 }
 
-/// Runs the plan's client at `planned`, called `name` and numbered from 1, to the end of its steps.
-pub async fn run(site: Arc<dyn Site>, planned: usize, name: String, number: u64) {
-    let plan = Arc::clone(site.plan());
+/// Runs all steps of one client. `planned` is the client's index in `plan.clients`. `name` is the client's name in the
+/// history. `number` selects the client's random number generator; clients are numbered from 1.
+pub async fn run(
+    environment: Arc<dyn ClientEnvironment>,
+    planned: usize,
+    name: String,
+    number: u64,
+) {
+    let plan = Arc::clone(environment.plan());
     let planned = &plan.clients[planned];
-    let mut client = Client {
-        caller: Caller::new(&site, name, planned.certificate.as_deref()),
+    let mut client = ClientRunner {
+        caller: RecordingClient::new(&environment, name, planned.certificate.as_deref()),
         members: planned.member.clone(),
         retry: planned.retry,
         turn: 0,
-        rng: Rng::new(site.seed(), Purpose::Client(number)),
+        rng: Rng::new(environment.seed(), RngPurpose::Client(number)),
         sessions: BTreeMap::new(),
         resume_at: None,
-        site,
+        environment,
     };
     for step in &planned.steps {
         for _ in 0..step.times() {
@@ -70,10 +82,10 @@ pub async fn run(site: Arc<dyn Site>, planned: usize, name: String, number: u64)
     }
 }
 
-impl Client {
-    async fn step(&mut self, step: &Step) {
-        let site = Arc::clone(&self.site);
-        let (labels, when) = (site.labels(), &step.when);
+impl ClientRunner {
+    async fn step(&mut self, step: &PlanStep) {
+        let environment = Arc::clone(&self.environment);
+        let (labels, when) = (environment.labels(), &step.when);
         if let Some(label) = &when.wait_for_start {
             labels.wait_sent(label).await;
         }
@@ -98,41 +110,42 @@ impl Client {
         | Op::AlarmRaise { of: member }
         | Op::AlarmDisarm { of: member }
         | Op::MoveLeader { to: member } = &step.op
-            && site.id_of(*member).is_none()
+            && environment.id_of(*member).is_none()
         {
-            // It has not been added, and so nobody can name it.
+            // The member has not been added, so it has no ID to put in the request. Skip the step.
             return labels.returned(when.label.as_ref(), None);
         }
         labels.sent(when.label.as_ref());
-        let called = self.perform(step, borrowed).await;
+        let completed = self.perform(step, borrowed).await;
         if let Some(expected) = when.expect
-            && !expected.met_by(&called.outcome)
+            && !expected.met_by(&completed.outcome)
         {
-            let sentence = format!(
-                "client \"{}\", call {}: the scenario expects \"{}\" of {}, and it was {}",
+            let message = format!(
+                "client \"{}\", call {}: the scenario expects the outcome \"{}\" for {}, but the call was {}",
                 self.caller.name(),
-                called.number,
+                completed.number,
                 expected.name(),
                 words::describe_op(&step.op),
-                words::outcome(&called.outcome)
+                words::outcome(&completed.outcome)
             );
-            site.unmet(called.number, sentence);
+            environment.unmet(completed.number, message);
         }
-        labels.returned(when.label.as_ref(), called.token);
+        labels.returned(when.label.as_ref(), completed.token);
     }
 
-    /// Makes the step's call, and repeats it if the client is of that kind.
-    async fn perform(&mut self, step: &Step, borrowed: Option<Token>) -> Called {
+    /// Makes the call that `step` describes, and retries the call if the client has `retry` set. `borrowed` is a token
+    /// from another step's login, to be sent instead of the client's own token.
+    async fn perform(&mut self, step: &PlanStep, borrowed: Option<ClientToken>) -> CompletedCall {
         let name = step.when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let own_session = borrowed.is_none() && !step.when.anonymous;
-        let mut called = self.once(step, borrowed.as_ref()).await;
-        let is_in_vain = self.sessions.get(name).is_some_and(|s| s.is_in_vain);
+        let mut completed = self.attempt(step, borrowed.as_ref()).await;
+        let relogin_is_futile = self.sessions.get(name).is_some_and(|s| s.relogin_is_futile);
         let mut attempts = 1;
         while self.retry && step.when.in_flight.is_none() && attempts < ATTEMPTS_MAX {
-            match advise(&step.op, &called.outcome) {
-                Advice::Accept => break,
-                Advice::Repeat => {}
-                Advice::LoginFirst if own_session && !is_in_vain => {
+            match retry_decision(&step.op, &completed.outcome) {
+                RetryDecision::Accept => break,
+                RetryDecision::Retry => {}
+                RetryDecision::LoginFirst if own_session && !relogin_is_futile => {
                     let Some(login) = self
                         .sessions
                         .get(name)
@@ -141,36 +154,42 @@ impl Client {
                         break;
                     };
                     sleep(RETRY_PAUSE).await;
-                    let mut again = login_again(step, login);
-                    if self.site.plan().cluster.signed_tokens.is_some() {
+                    let mut relogin = relogin_step(step, login);
+                    if self.environment.plan().cluster.signed_tokens.is_some() {
                         let session = self.sessions.get(name);
-                        again.when.member = session.and_then(|session| session.giver.clone());
+                        relogin.when.member =
+                            session.and_then(|session| session.login_member.clone());
                     }
-                    let renewed = self.once(&again, None).await;
-                    if is_final(&renewed.outcome) {
+                    let renewed = self.attempt(&relogin, None).await;
+                    if is_permanent_rejection(&renewed.outcome) {
                         break;
                     }
                 }
-                Advice::LoginFirst => break,
+                RetryDecision::LoginFirst => break,
             }
             sleep(RETRY_PAUSE).await;
-            called = self.once(step, borrowed.as_ref()).await;
+            completed = self.attempt(step, borrowed.as_ref()).await;
             attempts += 1;
         }
         if attempts == ATTEMPTS_MAX
-            && advise(&step.op, &called.outcome) == Advice::LoginFirst
+            && retry_decision(&step.op, &completed.outcome) == RetryDecision::LoginFirst
             && let Some(session) = self.sessions.get_mut(name)
         {
-            session.is_in_vain = true;
+            session.relogin_is_futile = true;
         }
-        called
+        completed
     }
 
-    /// Makes one call, or several at once. Of several, returns the first that does not meet the step's expectation, else the last.
-    async fn once(&mut self, step: &Step, borrowed: Option<&Token>) -> Called {
+    /// Makes one attempt at the step, without retrying, and returns the finished call.
+    ///
+    /// A step that sets `in_flight` sends several calls concurrently. In that case, returns the first call whose
+    /// outcome differs from the step's expectation. If every outcome is as expected, returns the last call.
+    async fn attempt(&mut self, step: &PlanStep, borrowed: Option<&ClientToken>) -> CompletedCall {
         let when = &step.when;
         let members = when.member.as_ref().unwrap_or(&self.members);
-        let member = self.site.choose(members, &mut self.turn, &mut self.rng);
+        let member = self
+            .environment
+            .choose(members, &mut self.turn, &mut self.rng);
         let name = when.session.as_deref().unwrap_or(DEFAULT_SESSION);
         let login = matches!(step.op, Op::Login { .. });
         let token = if login || when.anonymous {
@@ -185,117 +204,121 @@ impl Client {
         let timeout = Duration::from_millis(when.timeout_ms.unwrap_or(TIMEOUT_MS));
         let resumed = self.resume_at.filter(|_| when.resume);
         let resumed = resumed.map(|revision| resume::starting_at(&step.op, revision));
-        let call = Call {
+        let call = CallParams {
             member,
             op: resumed.as_ref().unwrap_or(&step.op),
             token,
             timeout,
         };
         if let Some(issue) = &when.issue {
-            let called = self.caller.issue(call, issue).await;
-            if called.token.is_some() {
+            let completed = self.caller.issue(call, issue).await;
+            if completed.token.is_some() {
                 let session = self.sessions.entry(name.to_owned()).or_default();
-                session.token.clone_from(&called.token);
+                session.token.clone_from(&completed.token);
             }
-            return called;
+            return completed;
         }
         let transport = if when.json {
-            Transport::Json
+            CallTransport::Json
         } else {
-            Transport::Grpc
+            CallTransport::Grpc
         };
         if let Some(count) = when.in_flight {
             let mut all = self.caller.call_many(transport, call, count).await;
-            let unmet = all.iter().position(|called| {
+            let unmet = all.iter().position(|completed| {
                 when.expect
-                    .is_some_and(|expected| !expected.met_by(&called.outcome))
+                    .is_some_and(|expected| !expected.met_by(&completed.outcome))
             });
             return all.swap_remove(unmet.unwrap_or(all.len() - 1));
         }
-        let called = self.caller.call_over(transport, call).await;
-        self.resume_at = resume::next_revision(call.op, &called.outcome).or(self.resume_at);
+        let completed = self.caller.call_over(transport, call).await;
+        self.resume_at = resume::next_revision(call.op, &completed.outcome).or(self.resume_at);
         if login {
             let session = self.sessions.entry(name.to_owned()).or_default();
             session.login = Some(step.op.clone());
-            session.giver.clone_from(&when.member);
-            session.is_in_vain = false;
-            if called.token.is_some() {
-                session.token.clone_from(&called.token);
+            session.login_member.clone_from(&when.member);
+            session.relogin_is_futile = false;
+            if completed.token.is_some() {
+                session.token.clone_from(&completed.token);
             }
         }
-        called
+        completed
     }
 }
 
-/// Whether a login was refused for what it said, so that saying it again is no use.
-fn is_final(outcome: &Outcome) -> bool {
+/// Returns whether a login was rejected for a reason that a retry cannot fix.
+fn is_permanent_rejection(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { code, .. } if code != "Unavailable")
 }
 
-/// The login that renews the session of `step`, wherever the step goes.
-fn login_again(step: &Step, login: Op) -> Step {
-    let mut again = Step::plain(login);
-    again.when.session.clone_from(&step.when.session);
-    again.when.member.clone_from(&step.when.member);
-    again.when.timeout_ms = step.when.timeout_ms;
-    again
+/// Returns a step that sends the operation `login`, to get a new token for `step`. The new step copies the `session`,
+/// `member` and `timeout_ms` fields of `step`.
+fn relogin_step(step: &PlanStep, login: Op) -> PlanStep {
+    let mut relogin = PlanStep::plain(login);
+    relogin.when.session.clone_from(&step.when.session);
+    relogin.when.member.clone_from(&step.when.member);
+    relogin.when.timeout_ms = step.when.timeout_ms;
+    relogin
 }
 
-/// Why the set-up did not come to its end.
+/// The reason why a plan's set-up did not finish.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SetupFailure {
-    /// A step was refused: the plan is wrong, or the server.
+    /// A step was rejected, which indicates a mistake in the plan or a bug in the server.
     Refused(String),
-    /// The cluster did not get it done.
+    /// The cluster did not elect a leader or complete a step in time.
     Stuck(String),
 }
 
-/// How long the whole set-up may take. No fault strikes before its end, so a healthy cluster needs one election and a
-/// few round trips.
-const SETUP_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout for all set-up steps of a plan together. No fault is injected during the set-up, so a healthy cluster needs
+/// only one leader election and a few round trips.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs the plan's set-up: each step until it is done.
+/// Runs the plan's set-up steps in order, retrying each until it succeeds.
 ///
 /// # Errors
-/// The step that was not done.
-pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
-    let plan = Arc::clone(site.plan());
+/// Returns an error if a step is rejected or the set-up times out.
+pub async fn set_up(environment: Arc<dyn ClientEnvironment>) -> Result<(), SetupFailure> {
+    let plan = Arc::clone(environment.plan());
     let start = tokio::time::Instant::now();
-    while !site.has_leader() {
-        if start.elapsed() > SETUP_LIMIT {
+    while !environment.has_leader() {
+        if start.elapsed() > SETUP_TIMEOUT {
             return Err(SetupFailure::Stuck("no leader was elected".to_owned()));
         }
         sleep(Duration::from_millis(10)).await;
     }
-    let mut client = Client {
-        caller: Caller::new(&site, "setup", None),
-        members: Members::default(),
+    let mut client = ClientRunner {
+        caller: RecordingClient::new(&environment, "setup", None),
+        members: MemberSelector::default(),
         retry: false,
         turn: 0,
-        rng: Rng::new(site.seed(), Purpose::Client(0)),
+        rng: Rng::new(environment.seed(), RngPurpose::Client(0)),
         sessions: BTreeMap::new(),
         resume_at: None,
-        site: Arc::clone(&site),
+        environment: Arc::clone(&environment),
     };
     for step in &plan.setup {
         let mut maybe_done = false;
         loop {
-            let called = client.once(step, None).await;
-            match &called.outcome {
+            let completed = client.attempt(step, None).await;
+            match &completed.outcome {
                 Outcome::Ok(_) => {
-                    site.labels()
-                        .returned(step.when.label.as_ref(), called.token.clone());
+                    environment
+                        .labels()
+                        .returned(step.when.label.as_ref(), completed.token.clone());
                     break;
                 }
-                // A repetition of something that was done after all is refused, because it is done.
+                // An earlier attempt with an unknown outcome took effect, so the retry is rejected as a duplicate.
                 Outcome::Refused { code, .. } if code != "Unavailable" && maybe_done => {
-                    site.labels().returned(step.when.label.as_ref(), None);
+                    environment
+                        .labels()
+                        .returned(step.when.label.as_ref(), None);
                     break;
                 }
                 Outcome::Refused { code, message } if code != "Unavailable" => {
                     let refusal = format!(
                         "call {}: set-up step \"{}\" was refused: {message}",
-                        called.number,
+                        completed.number,
                         words::describe_op(&step.op)
                     );
                     return Err(SetupFailure::Refused(refusal));
@@ -303,9 +326,9 @@ pub async fn set_up(site: Arc<dyn Site>) -> Result<(), SetupFailure> {
                 Outcome::Refused { .. } => {}
                 Outcome::Unknown { .. } => maybe_done = true,
             }
-            if start.elapsed() > SETUP_LIMIT {
+            if start.elapsed() > SETUP_TIMEOUT {
                 return Err(SetupFailure::Stuck(format!(
-                    "set-up step \"{}\" was never done",
+                    "set-up step \"{}\" did not succeed before the timeout",
                     words::describe_op(&step.op)
                 )));
             }

@@ -1,34 +1,38 @@
-//! When a client that follows etcd's documentation repeats a call: never if it may have been executed and changes
-//! something; reads and logins on another member when one is unavailable; anything, after a new login, when the
-//! server says that the token or its revision is out of date.
+//! The retry policy of a client that follows etcd's documentation:
+//!
+//! - A write that may have been executed is never retried.
+//! - Reads and logins are retried on another member when a member is unavailable.
+//! - Any call is retried after a new login when the server reports an invalid token or an old auth revision.
 
 use gatehouse_judge::record::{Op, Outcome};
 
-/// What to do after a call.
+/// The action that a retrying client takes after a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Advice {
-    /// Take the outcome as it is.
+pub(crate) enum RetryDecision {
+    /// Accept the outcome and do not retry.
     Accept,
-    /// Make the call again, elsewhere if the client has a choice.
-    Repeat,
-    /// Log in again, then make the call again.
+    /// Retry the call. If the client uses several members, the retry can go to another one.
+    Retry,
+    /// Log in again, then retry the call.
     LoginFirst,
 }
 
-/// Advice after `op` ended with `outcome`.
-pub(crate) fn advise(op: &Op, outcome: &Outcome) -> Advice {
+/// Decides whether to retry `op` after `outcome`.
+pub(crate) fn retry_decision(op: &Op, outcome: &Outcome) -> RetryDecision {
     match outcome {
-        Outcome::Ok(_) => Advice::Accept,
-        Outcome::Refused { code, .. } if code == "Unavailable" => Advice::Repeat,
-        Outcome::Refused { message, .. } if renews(message) => Advice::LoginFirst,
-        Outcome::Refused { .. } => Advice::Accept,
-        Outcome::Unknown { .. } if repeatable(op) => Advice::Repeat,
-        Outcome::Unknown { .. } => Advice::Accept,
+        Outcome::Ok(_) => RetryDecision::Accept,
+        Outcome::Refused { code, .. } if code == "Unavailable" => RetryDecision::Retry,
+        Outcome::Refused { message, .. } if requires_new_token(message) => {
+            RetryDecision::LoginFirst
+        }
+        Outcome::Refused { .. } => RetryDecision::Accept,
+        Outcome::Unknown { .. } if is_idempotent(op) => RetryDecision::Retry,
+        Outcome::Unknown { .. } => RetryDecision::Accept,
     }
 }
 
-/// The texts on which etcd's client gets itself another token.
-fn renews(message: &str) -> bool {
+/// Returns whether `message` is one of the errors on which etcd's client fetches a new token.
+fn requires_new_token(message: &str) -> bool {
     [
         "etcdserver: invalid auth token",
         "etcdserver: revision of auth store is old",
@@ -36,8 +40,8 @@ fn renews(message: &str) -> bool {
     .contains(&message)
 }
 
-/// Whether executing it twice is as good as once.
-fn repeatable(op: &Op) -> bool {
+/// Returns whether executing `op` twice has the same effect as executing it once.
+fn is_idempotent(op: &Op) -> bool {
     match op {
         Op::Login { .. }
         | Op::AuthStatus {}
@@ -70,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_safe_is_repeated() {
+    fn calls_are_retried_only_when_a_retry_is_safe() {
         let put = Op::Put {
             key: "k".into(),
             value: "v".into(),
@@ -90,17 +94,17 @@ mod tests {
             message: message.into(),
         };
         let rows = [
-            (&put, lost.clone(), Advice::Accept),
-            (&login, lost, Advice::Repeat),
+            (&put, lost.clone(), RetryDecision::Accept),
+            (&login, lost, RetryDecision::Retry),
             (
                 &put,
                 refused("Unavailable", "not sent: connection refused"),
-                Advice::Repeat,
+                RetryDecision::Retry,
             ),
             (
                 &put,
                 refused("Unauthenticated", "etcdserver: invalid auth token"),
-                Advice::LoginFirst,
+                RetryDecision::LoginFirst,
             ),
             (
                 &put,
@@ -108,16 +112,16 @@ mod tests {
                     "InvalidArgument",
                     "etcdserver: revision of auth store is old",
                 ),
-                Advice::LoginFirst,
+                RetryDecision::LoginFirst,
             ),
             (
                 &put,
                 refused("PermissionDenied", "etcdserver: permission denied"),
-                Advice::Accept,
+                RetryDecision::Accept,
             ),
         ];
-        for (op, outcome, advice) in rows {
-            assert_eq!(advise(op, &outcome), advice, "{outcome:?}");
+        for (op, outcome, decision) in rows {
+            assert_eq!(retry_decision(op, &outcome), decision, "{outcome:?}");
         }
     }
 }

@@ -1,218 +1,241 @@
-//! What clients do: admins who change things, and users who log in, use their tokens here and there, lend them, or have
-//! none.
+//! Generates the main clients of a broad plan. Admin clients change users and roles. Ordinary clients log in and use
+//! their token on various members, use another client's token, or send no token.
 
-use super::admin_calls::{AdminCalls, any_password};
-use super::cast::{Cast, ORDINARY};
-use super::data_calls::DataCalls;
-use crate::chance::Rng;
-use crate::plan::{Client, Cluster, Expect, MemberName, Members, Span, Step, When};
+use super::calls::admin::{AdminCallGenerator, any_password};
+use super::calls::key_value::KeyValueCallGenerator;
+use super::initial_state::{InitialKeysAndPermissions, ORDINARY_USERS};
+use super::ops::password;
+use super::steps::{ANY_MEMBER, LEADER, after, after_pause, new_client};
+use crate::plan::{
+    ClientSpec, ClusterSpec, MemberRole, MemberSelector, PlanStep, RandomRange, RunExpectations,
+};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
+use gatehouse_judge::text::Text;
 
-/// Longest pause of a busy client, and of one that comes by now and then, milliseconds.
+/// Upper bounds on the pause between a client's calls, in milliseconds. One bound is picked at random. The lowest bound
+/// makes a client busy, and the highest makes it mostly idle.
 const PAUSES_MS: [u64; 3] = [50, 400, 1_500];
 
-/// How a client behaves.
+/// The behaviour of a client that is not an admin.
 #[derive(Clone, Copy, Debug)]
-enum Manner {
-    /// Logs in once and goes on.
-    Steady,
-    /// Logs in again every few calls.
+enum ClientBehaviour {
+    /// The client logs in once and uses that token for all its calls.
+    LogsInOnce,
+    /// The client logs in again every few calls.
     LogsInOften,
-    /// Has somebody else's token.
-    Borrows,
-    /// Presents none.
+    /// The client does not log in. It uses the token from another client's login as the user `alice`.
+    BorrowsToken,
+    /// The client does not log in, and sends no token.
     Anonymous,
-    /// Reads what its member has.
-    Local,
-    /// Has no rights, and writes all the same.
-    Refused,
+    /// The client makes all of its gets serializable.
+    SerializableReads,
+    /// The client sends puts as a user who has no permissions at the start.
+    Unauthorised,
 }
 
-const MANNERS: [Manner; 8] = [
-    Manner::Steady,
-    Manner::Steady,
-    Manner::LogsInOften,
-    Manner::LogsInOften,
-    Manner::Borrows,
-    Manner::Anonymous,
-    Manner::Local,
-    Manner::Refused,
+const BEHAVIOURS: [ClientBehaviour; 8] = [
+    ClientBehaviour::LogsInOnce,
+    ClientBehaviour::LogsInOnce,
+    ClientBehaviour::LogsInOften,
+    ClientBehaviour::LogsInOften,
+    ClientBehaviour::BorrowsToken,
+    ClientBehaviour::Anonymous,
+    ClientBehaviour::SerializableReads,
+    ClientBehaviour::Unauthorised,
 ];
 
-pub(super) fn clients(cast: &Cast, cluster: &Cluster, rng: &mut Rng) -> Vec<Client> {
-    let admin_calls = AdminCalls::new(rng);
-    let mut data_calls = DataCalls::new(rng);
+pub(super) fn clients(
+    initial_state: &InitialKeysAndPermissions,
+    cluster: &ClusterSpec,
+    rng: &mut Rng,
+) -> Vec<ClientSpec> {
+    let admin_calls = AdminCallGenerator::new(rng);
+    let mut data_calls = KeyValueCallGenerator::new(rng);
     let calls = (&admin_calls, &mut data_calls);
-    let mut clients = vec![admin("admin", "root", cast, cluster, calls, rng)];
+    let mut clients = vec![admin_client(
+        "admin",
+        "root",
+        initial_state,
+        cluster,
+        calls,
+        rng,
+    )];
     if rng.chance(0.6) {
         let calls = (&admin_calls, &mut data_calls);
-        clients.push(admin("boss", "boss", cast, cluster, calls, rng));
+        clients.push(admin_client(
+            "boss",
+            "boss",
+            initial_state,
+            cluster,
+            calls,
+            rng,
+        ));
     }
-    // Whose rights and tokens the others use, and who is there in every plan.
-    clients.push(alice(cluster, &mut data_calls, rng));
+    // Alice is in every plan, because other clients use her permissions and her token.
+    clients.push(alice_client(cluster, &mut data_calls, rng));
     for number in 1..=rng.between(1, 4) {
-        let manner = *rng.pick(&MANNERS).expect("not empty");
+        let behaviour = rng.one_of(&BEHAVIOURS);
         let name = format!("client-{number}");
-        clients.push(ordinary(&name, manner, cluster, &mut data_calls, rng));
+        clients.push(ordinary_client(
+            &name,
+            behaviour,
+            cluster,
+            &mut data_calls,
+            rng,
+        ));
     }
     clients
 }
 
-/// What a run must have seen at least: the clients that repeat have logged in, and somebody was allowed something.
-pub(super) fn expect(cast: &Cast) -> Expect {
-    Expect {
-        logins_ok: u64::from(cast.auth_on),
+/// Returns the minimum activity that a run must show for its result to be meaningful. At least one call must be
+/// allowed. If the set-up enables auth, at least one login must also succeed.
+pub(super) fn expect(initial_state: &InitialKeysAndPermissions) -> RunExpectations {
+    RunExpectations {
+        logins_ok: u64::from(initial_state.auth_on),
         allowed: 1,
-        ..Expect::default()
+        ..RunExpectations::default()
     }
 }
 
-fn pause(rng: &mut Rng) -> Span {
-    let high = *rng.pick(&PAUSES_MS).expect("not empty");
-    Span { low: 0, high }
+fn pause(rng: &mut Rng) -> RandomRange {
+    let high = rng.one_of(&PAUSES_MS);
+    RandomRange { low: 0, high }
 }
 
-fn step(op: Op, pause: Span) -> Step {
-    Step {
-        op,
-        when: When {
-            after_ms: Some(pause),
-            ..When::default()
-        },
-    }
-}
-
-fn members(cluster: &Cluster, rng: &mut Rng) -> Members {
+fn random_members(cluster: &ClusterSpec, rng: &mut Rng) -> MemberSelector {
     match rng.between(1, 6) {
-        1 => Members::Named(MemberName::Leader),
-        2 => Members::Named(MemberName::Follower),
-        3 => Members::Named(MemberName::LastFollower),
-        4 => Members::One(rng.between(1, cluster.members)),
-        _ => Members::Named(MemberName::Any),
+        1 => LEADER,
+        2 => MemberSelector::Named(MemberRole::Follower),
+        3 => MemberSelector::Named(MemberRole::LastFollower),
+        4 => MemberSelector::One(rng.between(1, cluster.members)),
+        _ => ANY_MEMBER,
     }
 }
 
-fn login(user: &str, password: gatehouse_judge::text::Text, pause: Span) -> Step {
+fn login(user: &str, password: Text, pause: RandomRange) -> PlanStep {
     let login = Op::Login {
         user: user.into(),
         password,
     };
-    step(login, pause)
+    after_pause(pause, login)
 }
 
-fn admin(
+fn admin_client(
     name: &str,
     user: &str,
-    cast: &Cast,
-    cluster: &Cluster,
-    (calls, data): (&AdminCalls, &mut DataCalls),
+    initial_state: &InitialKeysAndPermissions,
+    cluster: &ClusterSpec,
+    (calls, data): (&AdminCallGenerator, &mut KeyValueCallGenerator),
     rng: &mut Rng,
-) -> Client {
+) -> ClientSpec {
     let mut steps = Vec::new();
-    if !cast.auth_on && user == "root" {
-        steps.push(step(
-            Op::AuthEnable {},
-            Span {
-                low: 0,
-                high: 1_000,
-            },
-        ));
+    if !initial_state.auth_on && user == "root" {
+        steps.push(after(0, 1_000, Op::AuthEnable {}));
     }
-    steps.push(login(user, format!("{user}-1").into(), Span::default()));
-    // Nobody takes a right from `root`, so that something is allowed in every run.
+    steps.push(login(
+        user,
+        password(user, 1).into(),
+        RandomRange::default(),
+    ));
+    // `root` never loses its permissions, so this put gives every run an allowed call.
     if user == "root" {
-        steps.push(step(data.put(rng), Span::default()));
+        steps.push(after(0, 0, data.put(rng)));
     }
     for _ in 0..rng.between(3, 8) {
         let pause = pause(rng);
-        for (at, op) in calls.draw(rng).into_iter().enumerate() {
-            // Calls that belong together follow each other closely.
-            let after = if at == 0 {
+        for (at, op) in calls.generate(rng).into_iter().enumerate() {
+            // The calls of one action follow each other closely.
+            let pause = if at == 0 {
                 pause
             } else {
-                Span { low: 0, high: 50 }
+                RandomRange { low: 0, high: 50 }
             };
-            steps.push(step(op, after));
+            steps.push(after_pause(pause, op));
         }
     }
     if user == "root" {
-        // Faults may have cost it its first login; and its member may be lost for good, so it asks whoever answers.
+        // Faults may have made the first login fail, and the client's member may be permanently down. Log in and put
+        // again, on any member.
         let mut last = [
-            login(user, format!("{user}-1").into(), pause(rng)),
-            step(data.put(rng), Span::default()),
+            login(user, password(user, 1).into(), pause(rng)),
+            after(0, 0, data.put(rng)),
         ];
         for step in &mut last {
-            step.when.member = Some(Members::Named(MemberName::Any));
+            step.when.member = Some(ANY_MEMBER);
         }
-        // The answer of one put may be lost with its member.
+        // Repeat the put, because a response can be lost when its member fails.
         last[1].when.repeat = Some(3);
         steps.extend(last);
     }
-    Client {
-        name: name.to_owned(),
-        member: members(cluster, rng),
+    let member = random_members(cluster, rng);
+    ClientSpec {
         retry: user == "root" || rng.chance(0.5),
-        copies: None,
-        certificate: None,
-        steps,
+        ..new_client(name, member, steps)
     }
 }
 
-fn alice(cluster: &Cluster, calls: &mut DataCalls, rng: &mut Rng) -> Client {
-    let mut first = login("alice", "alice-1".into(), Span { low: 0, high: 200 });
+fn alice_client(
+    cluster: &ClusterSpec,
+    calls: &mut KeyValueCallGenerator,
+    rng: &mut Rng,
+) -> ClientSpec {
+    let mut first = login("alice", "alice-1".into(), RandomRange { low: 0, high: 200 });
     first.when.label = Some("alice-in".to_owned());
     let mut steps = vec![first];
     for _ in 0..rng.between(4, 10) {
-        steps.push(step(calls.draw(rng), pause(rng)));
+        let op = calls.generate(rng);
+        steps.push(after_pause(pause(rng), op));
     }
-    Client {
-        name: "alice".to_owned(),
-        member: members(cluster, rng),
+    let member = random_members(cluster, rng);
+    ClientSpec {
         retry: true,
-        copies: None,
-        certificate: None,
-        steps,
+        ..new_client("alice", member, steps)
     }
 }
 
-fn ordinary(
+fn ordinary_client(
     name: &str,
-    manner: Manner,
-    cluster: &Cluster,
-    calls: &mut DataCalls,
+    behaviour: ClientBehaviour,
+    cluster: &ClusterSpec,
+    calls: &mut KeyValueCallGenerator,
     rng: &mut Rng,
-) -> Client {
-    let user = match manner {
-        Manner::Refused => "dave",
-        _ => rng.pick(&ORDINARY).expect("not empty"),
+) -> ClientSpec {
+    let user = match behaviour {
+        ClientBehaviour::Unauthorised => "dave",
+        _ => rng.one_of(&ORDINARY_USERS),
     };
-    let elsewhere = rng.chance(0.4).then(|| members(cluster, rng));
+    let login_member = rng.chance(0.4).then(|| random_members(cluster, rng));
     let mut steps = Vec::new();
-    if !matches!(manner, Manner::Borrows | Manner::Anonymous) {
+    if !matches!(
+        behaviour,
+        ClientBehaviour::BorrowsToken | ClientBehaviour::Anonymous
+    ) {
         let mut first = login(user, any_password(user, rng), pause(rng));
-        first.when.member = elsewhere;
+        first.when.member = login_member;
         steps.push(first);
     }
     for number in 1..=rng.between(3, 10) {
-        if matches!(manner, Manner::LogsInOften) && number % 3 == 0 {
+        if matches!(behaviour, ClientBehaviour::LogsInOften) && number % 3 == 0 {
             steps.push(login(user, any_password(user, rng), pause(rng)));
         }
-        steps.push(one_call(manner, calls, rng));
+        steps.push(one_call(behaviour, calls, rng));
     }
-    Client {
-        name: name.to_owned(),
-        member: members(cluster, rng),
+    let member = random_members(cluster, rng);
+    ClientSpec {
         retry: rng.chance(0.4),
-        copies: None,
-        certificate: None,
-        steps,
+        ..new_client(name, member, steps)
     }
 }
 
-fn one_call(manner: Manner, calls: &mut DataCalls, rng: &mut Rng) -> Step {
-    let op = match manner {
-        Manner::Refused => calls.put(rng),
-        Manner::Local => match calls.draw(rng) {
+fn one_call(
+    behaviour: ClientBehaviour,
+    calls: &mut KeyValueCallGenerator,
+    rng: &mut Rng,
+) -> PlanStep {
+    let op = match behaviour {
+        ClientBehaviour::Unauthorised => calls.put(rng),
+        ClientBehaviour::SerializableReads => match calls.generate(rng) {
             Op::Get {
                 key,
                 range_end,
@@ -231,11 +254,11 @@ fn one_call(manner: Manner, calls: &mut DataCalls, rng: &mut Rng) -> Step {
             },
             other => other,
         },
-        _ => calls.draw(rng),
+        _ => calls.generate(rng),
     };
-    let mut step = step(op, pause(rng));
-    step.when.anonymous = matches!(manner, Manner::Anonymous);
-    if matches!(manner, Manner::Borrows) {
+    let mut step = after_pause(pause(rng), op);
+    step.when.anonymous = matches!(behaviour, ClientBehaviour::Anonymous);
+    if matches!(behaviour, ClientBehaviour::BorrowsToken) {
         step.when.use_token_of = Some("alice-in".to_owned());
     }
     if rng.chance(0.1) {

@@ -1,47 +1,49 @@
-//! What a fuzzing session is after.
+//! Fuzzing profiles, which select what generated plans test.
 
 use gatehouse::planted::Bug;
 
-/// What plans are after.
+/// The mix of calls and faults from which plans are generated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Profile {
-    /// Everything.
+pub enum FuzzProfile {
+    /// Generates plans with all kinds of v3 calls and all kinds of faults.
     Default,
-    /// Auth changes against calls, with few faults.
+    /// Generates plans in which changes to users, roles and permissions race with other calls. These plans have few
+    /// faults.
     Auth,
-    /// Crashes, disks, logs that are cut short and snapshots.
+    /// Generates plans that test crashes, disk faults, log truncation and snapshots.
     Disk,
-    /// Signed tokens on clocks that are wrong, with few other faults.
+    /// Generates plans that test JWT authentication. Clock drift and clock jumps are frequent in these plans, and other
+    /// faults are few.
     Jwt,
-    /// Etcd's v2 API, with few faults.
+    /// Generates plans that test etcd's v2 API. These plans have few faults.
     V2,
 }
 
-impl Profile {
-    /// Every profile.
-    pub const ALL: [Profile; 5] = [
-        Profile::Default,
-        Profile::Auth,
-        Profile::Disk,
-        Profile::Jwt,
-        Profile::V2,
+impl FuzzProfile {
+    /// All profiles.
+    pub const ALL: [FuzzProfile; 5] = [
+        FuzzProfile::Default,
+        FuzzProfile::Auth,
+        FuzzProfile::Disk,
+        FuzzProfile::Jwt,
+        FuzzProfile::V2,
     ];
 
-    /// The name on the command line.
+    /// Returns the profile's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
-            Profile::Default => "default",
-            Profile::Auth => "auth",
-            Profile::Disk => "disk",
-            Profile::Jwt => "jwt",
-            Profile::V2 => "v2",
+            FuzzProfile::Default => "default",
+            FuzzProfile::Auth => "auth",
+            FuzzProfile::Disk => "disk",
+            FuzzProfile::Jwt => "jwt",
+            FuzzProfile::V2 => "v2",
         }
     }
 
-    /// The profile whose plans are after bugs of this kind.
-    pub fn showing(bug: Bug) -> Profile {
+    /// Returns the fuzzing profile whose plans are designed to expose the planted bug `bug`.
+    pub fn showing(bug: Bug) -> FuzzProfile {
         match bug {
-            // Those need a start, a snapshot, a change of the members or a disk that has lost something.
+            // These bugs need a restart, a snapshot, a membership change or data loss on a disk.
             Bug::TokenTableVolatile
             | Bug::StaleMemberCheckB
             | Bug::CommitSkipsSync
@@ -68,20 +70,20 @@ impl Profile {
             | Bug::DefragmentStoresIndexOnly
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
-            | Bug::TokenKeeperLockCycle => Profile::Disk,
-            // Those are about what signed tokens say.
+            | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
+            // These bugs concern the claims of JWTs.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {
-                Profile::Jwt
+                FuzzProfile::Jwt
             }
-            Bug::V2DecidedByReceiver => Profile::V2,
-            // All others need auth changes beside calls.
-            _ => Profile::Auth,
+            Bug::V2DecidedByReceiver => FuzzProfile::V2,
+            // All other bugs need auth changes that race with other calls.
+            _ => FuzzProfile::Auth,
         }
     }
 
-    /// The profile of this name.
-    pub fn named(name: &str) -> Option<Profile> {
-        Profile::ALL
+    /// Returns the profile called `name`, if there is one.
+    pub fn named(name: &str) -> Option<FuzzProfile> {
+        FuzzProfile::ALL
             .into_iter()
             .find(|profile| profile.name() == name)
     }

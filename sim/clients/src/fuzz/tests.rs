@@ -1,15 +1,15 @@
-//! Generated plans make sense, and cover what they are after.
+//! Tests that generated plans are valid and cover the intended calls and faults.
 
 use super::*;
-use crate::plan::{Client, FaultKind};
+use crate::plan::{ClientSpec, FaultKind};
 use gatehouse_judge::record::Op;
 use std::collections::BTreeSet;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
 
 #[test]
-fn every_plan_makes_sense_and_survives_being_written_and_read() {
-    for profile in Profile::ALL {
+fn generated_plans_are_valid_and_round_trip_through_toml() {
+    for profile in FuzzProfile::ALL {
         for seed in SEEDS {
             let plan = plan(profile, seed);
             assert_eq!(plan.check(), Ok(()), "{} {seed}", profile.name());
@@ -20,26 +20,26 @@ fn every_plan_makes_sense_and_survives_being_written_and_read() {
 }
 
 #[test]
-fn only_plans_that_lose_their_only_signer_expect_no_allowed_call() {
-    let is_exempt = |seed: &u64| broad_plan(Profile::Jwt, *seed).expect.allowed == 0;
+fn plans_expect_a_successful_call_unless_no_member_can_sign_jwts() {
+    let is_exempt = |seed: &u64| broad_plan(FuzzProfile::Jwt, *seed).expect.allowed == 0;
     let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
     assert!((1..100).contains(&exempt.len()), "{exempt:?}");
     for seed in exempt {
-        let cluster = broad_plan(Profile::Jwt, seed).cluster;
+        let cluster = broad_plan(FuzzProfile::Jwt, seed).cluster;
         let verifiers = cluster.signed_tokens.unwrap().verify_only.len() as u64;
         assert_eq!(verifiers + 1, cluster.members, "seed {seed}");
     }
 }
 
 #[test]
-fn a_seed_is_one_plan_and_no_two_are_the_same() {
-    for profile in Profile::ALL {
+fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
+    for profile in FuzzProfile::ALL {
         let texts: BTreeSet<String> = SEEDS
             .map(|seed| {
-                let mut drawn = plan(profile, seed);
-                assert_eq!(drawn, plan(profile, seed));
-                (drawn.why, drawn.seeds) = Default::default();
-                toml::to_string(&drawn).unwrap()
+                let mut generated = plan(profile, seed);
+                assert_eq!(generated, plan(profile, seed));
+                (generated.why, generated.seeds) = Default::default();
+                toml::to_string(&generated).unwrap()
             })
             .collect();
         assert_eq!(texts.len() as u64, *SEEDS.end());
@@ -47,19 +47,21 @@ fn a_seed_is_one_plan_and_no_two_are_the_same() {
 }
 
 #[test]
-fn some_seeds_have_leases_and_some_have_watches() {
-    let count = |is_meant: fn(&Op) -> bool| {
-        let has_it = |seed: &u64| {
-            let clients = broad_plan(Profile::Default, *seed).clients;
-            // Whoever wants a lock has a lease for that alone, and one client is there to use them.
-            let is_other = |client: &&Client| {
-                !client.name.starts_with("locker") && client.name != options::USER
+fn leases_and_watches_each_appear_in_about_a_third_of_broad_plans() {
+    let count = |matches_op: fn(&Op) -> bool| {
+        let has_op = |seed: &u64| {
+            let clients = broad_plan(FuzzProfile::Default, *seed).clients;
+            // Skip the clients that use leases for another purpose: those that take locks, and the one that tests
+            // request options.
+            let is_other = |client: &&ClientSpec| {
+                !client.name.starts_with("locker")
+                    && client.name != topics::auth::request_options::USER
             };
             let others = clients.iter().filter(is_other);
             let mut steps = others.flat_map(|client| &client.steps);
-            steps.any(|step| is_meant(&step.op))
+            steps.any(|step| matches_op(&step.op))
         };
-        SEEDS.filter(has_it).count()
+        SEEDS.filter(has_op).count()
     };
     for count in [
         count(Op::is_about_leases),
@@ -70,9 +72,9 @@ fn some_seeds_have_leases_and_some_have_watches() {
 }
 
 #[test]
-fn nothing_is_set_up_after_auth_is_on() {
+fn auth_enable_is_the_last_setup_step_of_generated_plans() {
     for seed in SEEDS {
-        let mut setup = plan(Profile::Disk, seed).setup.into_iter();
+        let mut setup = plan(FuzzProfile::Disk, seed).setup.into_iter();
         let before = setup.position(|step| step.op == Op::AuthEnable {});
         assert_eq!(
             setup.next().map(|step| step.op),
@@ -83,14 +85,14 @@ fn nothing_is_set_up_after_auth_is_on() {
 }
 
 #[test]
-fn every_kind_of_fault_is_drawn_by_some_seed() {
+fn every_fault_kind_is_generated_by_some_seed() {
     let kinds_of = |profile| -> BTreeSet<String> {
         SEEDS
             .flat_map(|seed| broad_plan(profile, seed).faults)
             .map(|fault| kind(&fault.kind))
             .collect()
     };
-    let of_disks = [
+    let disk_profile_kinds = [
         "kill",
         "power-cut",
         "disk-error",
@@ -103,10 +105,10 @@ fn every_kind_of_fault_is_drawn_by_some_seed() {
         "messages",
         "join",
     ];
-    let disk = kinds_of(Profile::Disk);
-    assert_eq!(disk, of_disks.map(str::to_owned).into());
-    let all = kinds_of(Profile::Default);
-    // `restart`, `resume` and `heal` are the ends of others.
+    let disk = kinds_of(FuzzProfile::Disk);
+    assert_eq!(disk, disk_profile_kinds.map(str::to_owned).into());
+    let all = kinds_of(FuzzProfile::Default);
+    // `restart`, `resume` and `heal` are not generated, because they only end other faults.
     assert_eq!(all.len(), 19, "{all:?}");
 }
 
@@ -116,13 +118,13 @@ fn kind(kind: &FaultKind) -> String {
 }
 
 #[test]
-fn plans_about_costs_are_healthy_unless_they_have_faults() {
+fn generated_slow_clusters_without_faults_count_as_healthy() {
     let is_about_costs = |seed: &u64| {
-        let rng = &mut generator(Profile::Default, *seed, Part::Costs);
-        costs::is_topic(Profile::Default, rng)
+        let rng = &mut part_rng(FuzzProfile::Default, *seed, GeneratedPlanPart::Costs);
+        costs::is_slow_cluster_plan(FuzzProfile::Default, rng)
     };
     let seeds = SEEDS.filter(is_about_costs);
-    let plans = seeds.map(|seed| plan(Profile::Default, seed));
+    let plans = seeds.map(|seed| plan(FuzzProfile::Default, seed));
     let plans: Vec<Plan> = plans.filter(|plan| plan.faults.is_empty()).collect();
     assert!(plans.len() > 30, "{}", plans.len());
     for mut plan in plans {

@@ -1,20 +1,22 @@
-//! Varies how the steps of a generated plan are sent: through the JSON gateway, or several at once.
+//! Varies how the steps of a generated plan are sent: through the JSON gateway, or as several concurrent calls.
 
-use crate::chance::Rng;
-use crate::plan::Client;
+use crate::plan::ClientSpec;
+use crate::rng::Rng;
 
-/// Share of the plans that use each way.
-const SEEDS: f64 = 0.15;
+/// Probability that a generated plan sends some of its calls through the JSON gateway. The value is also used, in an
+/// independent decision, as the probability that a plan sends some of its calls concurrently.
+const SEED_SHARE: f64 = 0.15;
 
-pub(super) fn vary(clients: &mut [Client], rng: &mut Rng) {
-    let (uses_json, pipelines) = (rng.chance(SEEDS), rng.chance(SEEDS));
+pub(super) fn vary(clients: &mut [ClientSpec], rng: &mut Rng) {
+    let (uses_json, pipelines) = (rng.chance(SEED_SHARE), rng.chance(SEED_SHARE));
     for client in clients {
         for step in &mut client.steps {
             if uses_json && step.has_json_form() && client.certificate.is_none() && rng.chance(0.4)
             {
                 step.when.json = true;
             }
-            // Calls that are sent at once are not retried, and a plan counts on the success of its retrying clients.
+            // Concurrent calls are not retried, so leave out the retrying clients, whose calls the plan expects to
+            // succeed.
             if pipelines && !client.retry && step.op.is_data() && rng.chance(0.15) {
                 step.when.in_flight = Some(rng.between(2, 8));
             }

@@ -1,66 +1,71 @@
-//! Estimates the time that a plan's work takes on its network, disks and processors, and decides whether the plan describes a healthy
-//! cluster: one that is slow at most, and configured for that as `docs/server.md` asks in "Slow networks and disks".
+//! Estimates how long a plan's work takes on its network, disks and CPUs, and decides whether the plan describes a
+//! healthy cluster. A healthy cluster may be slow, but has no faults and is configured as "Slow networks and disks" in
+//! `docs/server.md` recommends.
 
-use super::{Plan, Step};
+use super::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
-/// Bytes of a log entry besides keys and values, with the messages that carry it: an upper estimate.
+/// Overhead of one log entry and its raft messages, in bytes, not counting the entry's keys and values. The estimate
+/// errs on the high side.
 const ENTRY_OVERHEAD_BYTES: u64 = 200;
 
-/// Rows in a step of a compaction on an idle simulated member.
-const SWEEP_STEP_ROWS: u64 = 8;
+/// Number of database rows that a simulated member processes in one step of a compaction, if the member has no other
+/// work.
+const COMPACTION_STEP_ROWS: u64 = 8;
 
-/// Time that a packet waits for those of other connections on a link of limited bandwidth, there and back, milliseconds.
+/// Queueing delay per round trip on a network with limited bandwidth, in milliseconds. Packets wait this long behind
+/// those of other connections.
 const QUEUEING_MS: u64 = 40;
 
-/// Least that a link must carry in one heartbeat interval, bits.
+/// Minimum capacity of a network link between members, in bits per heartbeat interval. A cluster with slower links does
+/// not count as healthy.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
-/// Longest mean round trip of a network that counts as local, milliseconds.
+/// Highest mean round-trip time at which a network counts as local, in milliseconds.
 const LOCAL_ROUND_TRIP_MS: u64 = 100;
 
-/// An amount of work for a cluster.
+/// An estimate of the network bytes and database rows that a cluster must process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Work {
-    /// Bytes that go from the leader to each follower.
+pub struct WorkEstimate {
+    /// Bytes sent from the leader to each follower.
     pub bytes: u64,
-    /// Rows that each member writes.
+    /// Number of database rows that each member writes.
     pub rows: u64,
 }
 
-impl Work {
-    fn of(op: &Op) -> Work {
+impl WorkEstimate {
+    fn of(op: &Op) -> WorkEstimate {
         let (bytes, rows) = match op {
             Op::Put { key, value, .. } => (key.len() + value.len(), 1),
             Op::Txn {
                 success, failure, ..
             } => {
-                let inner = success.iter().chain(failure).map(Work::of);
-                return inner.fold(Work::default(), Work::plus);
+                let inner = success.iter().chain(failure).map(WorkEstimate::of);
+                return inner.fold(WorkEstimate::default(), WorkEstimate::plus);
             }
             _ => (0, 1),
         };
         let bytes = bytes as u64 + ENTRY_OVERHEAD_BYTES;
-        Work { bytes, rows }
+        WorkEstimate { bytes, rows }
     }
 
-    fn plus(self, other: Work) -> Work {
-        Work {
+    fn plus(self, other: WorkEstimate) -> WorkEstimate {
+        WorkEstimate {
             bytes: self.bytes + other.bytes,
             rows: self.rows + other.rows,
         }
     }
 
-    fn times(self, count: u64) -> Work {
-        Work {
+    fn times(self, count: u64) -> WorkEstimate {
+        WorkEstimate {
             bytes: self.bytes * count,
             rows: self.rows * count,
         }
     }
 
-    fn max(self, other: Work) -> Work {
-        Work {
+    fn max(self, other: WorkEstimate) -> WorkEstimate {
+        WorkEstimate {
             bytes: self.bytes.max(other.bytes),
             rows: self.rows.max(other.rows),
         }
@@ -68,61 +73,71 @@ impl Work {
 }
 
 impl Plan {
-    /// Longest round trip, milliseconds.
+    /// Returns the longest round-trip time, including queueing, in milliseconds.
     pub fn round_trip_ms(&self) -> u64 {
         let queueing = self.network.bandwidth_kbit.map_or(0, |_| QUEUEING_MS);
         2 * self.network.latency_ms.high + queueing
     }
 
-    /// Mean round trip in milliseconds, unless the network is a local one.
+    /// Returns the mean round-trip time in milliseconds if it is long, or `None` if it is short enough for a local
+    /// network.
     pub fn long_round_trip_ms(&self) -> Option<u64> {
         let latency = self.network.latency_ms;
         Some(latency.low + latency.high).filter(|ms| *ms > LOCAL_ROUND_TRIP_MS)
     }
 
-    /// Longest sync that the plan asks for, milliseconds; 0 for ordinary disks.
+    /// Returns the upper end of the plan's range for the duration of a disk sync, in milliseconds. Returns 0 if the
+    /// plan does not set that range.
     pub fn sync_ms(&self) -> u64 {
         self.cluster.sync_ms.map_or(0, |span| span.high)
     }
 
-    /// Time after which a member gives up a request, milliseconds.
+    /// Returns the time after which a member gives up on a request, in milliseconds. It depends on the plan's election
+    /// timeout.
     pub fn request_timeout_ms(&self) -> u64 {
         5_000 + 2 * self.cluster.election_ms
     }
 
-    /// The work of all steps.
-    pub fn total_work(&self) -> Work {
+    /// Returns an estimate of the bytes and database rows that the set-up and all clients cause the cluster to process.
+    pub fn total_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().flat_map(|client| {
             let copies = client.copies.unwrap_or(1);
             client.steps.iter().map(move |step| (step, copies))
         });
         let steps = self.setup.iter().map(|step| (step, 1)).chain(clients);
-        let work = steps.map(|(step, copies)| Work::of(&step.op).times(step.times() * copies));
-        work.fold(Work::default(), Work::plus)
+        let work =
+            steps.map(|(step, copies)| WorkEstimate::of(&step.op).times(step.times() * copies));
+        work.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
-    /// Time that a link needs for `work`, milliseconds.
-    pub fn transfer_ms(&self, work: Work) -> u64 {
+    /// Returns the time needed to send the bytes of `work` from one member to another, in milliseconds.
+    pub fn transfer_ms(&self, work: WorkEstimate) -> u64 {
         let bandwidth = self.network.bandwidth_kbit;
         bandwidth.map_or(0, |kbit| (work.bytes * 8).div_ceil(kbit))
     }
 
-    /// Time that the slowest processor needs for `work`, milliseconds.
-    pub fn apply_ms(&self, work: Work) -> u64 {
+    /// Returns the time that the slowest member needs to apply `work`, in milliseconds.
+    pub fn apply_ms(&self, work: WorkEstimate) -> u64 {
         let row_us = self.cluster.row_us.map_or(0, |span| span.high);
         (work.rows * row_us).div_ceil(1_000)
     }
 
-    /// Shortest election timeout that suits the plan's costs, milliseconds: five round trips and two turns of the event loop.
+    /// Returns the shortest election timeout that is safe for the speed of the plan's network, disks and CPUs, in
+    /// milliseconds. The result is the time of five network round trips plus two iterations of a member's event loop.
     pub fn suitable_election_ms(&self) -> u64 {
-        // A turn applies what is in flight, and takes a step of a compaction that is twice as large.
-        let rows = 3 * self.peak_work().rows + SWEEP_STEP_ROWS;
-        let turn = self.apply_ms(Work { bytes: 0, rows }) + 2 * self.sync_ms();
-        5 * self.round_trip_ms() + 2 * turn
+        // One iteration applies the work in flight, and runs a compaction step of twice that size.
+        let rows = 3 * self.peak_work().rows + COMPACTION_STEP_ROWS;
+        let iteration_ms = self.apply_ms(WorkEstimate { bytes: 0, rows }) + 2 * self.sync_ms();
+        5 * self.round_trip_ms() + 2 * iteration_ms
     }
 
-    /// Whether the cluster must keep its leader and answer every call: nothing fails, the election timeout suits the costs, the load
-    /// fits into the request timeout, and every client waits for that long.
+    /// Returns whether the plan describes a healthy cluster, which must keep its leader and serve every call. This
+    /// requires that:
+    ///
+    /// - the plan has no faults;
+    /// - the election timeout is long enough for the speed of the network, disks and CPUs;
+    /// - every call can finish within the members' request timeout;
+    /// - no client times out before the members do.
     pub fn is_healthy(&self) -> bool {
         let (cluster, network) = (&self.cluster, &self.network);
         let is_undisturbed = self.faults.is_empty()
@@ -134,27 +149,30 @@ impl Plan {
             .bandwidth_kbit
             .is_none_or(|kbit| kbit * cluster.heartbeat_ms >= BITS_PER_HEARTBEAT_MIN);
         let clients = self.clients.iter().flat_map(|client| &client.steps);
-        let is_judged = |step: &Step| {
+        let is_checkable = |step: &PlanStep| {
             has_known_cost(&step.op) && step.when.timeout_ms >= Some(self.request_timeout_ms())
         };
         is_undisturbed
             && carries_heartbeats
-            && self.setup.iter().chain(clients).all(is_judged)
+            && self.setup.iter().chain(clients).all(is_checkable)
             && cluster.election_ms >= self.suitable_election_ms()
             && self.longest_call_ms() <= self.request_timeout_ms()
     }
 
-    /// The most work that is in flight at one time.
-    fn peak_work(&self) -> Work {
+    /// Returns an estimate of the peak work, in bytes and database rows, that all clients together can have in flight
+    /// at one time.
+    fn peak_work(&self) -> WorkEstimate {
         let clients = self.clients.iter().map(|client| {
-            let steps = client.steps.iter().map(|step| Work::of(&step.op));
-            let largest = steps.fold(Work::default(), Work::max);
+            let steps = client.steps.iter().map(|step| WorkEstimate::of(&step.op));
+            let largest = steps.fold(WorkEstimate::default(), WorkEstimate::max);
             largest.times(client.copies.unwrap_or(1))
         });
-        clients.fold(Work::default(), Work::plus)
+        clients.fold(WorkEstimate::default(), WorkEstimate::plus)
     }
 
-    /// Upper estimate for a call at a follower, whose data crosses a link twice, and which may have the whole log to catch up with.
+    /// Returns an upper bound on the duration of a call that is sent to a follower, in milliseconds. The bound covers
+    /// the transfer of the call's data to the leader and back. It also assumes that the follower must apply the whole
+    /// log before it responds.
     fn longest_call_ms(&self) -> u64 {
         2 * self.transfer_ms(self.peak_work())
             + self.apply_ms(self.total_work())
@@ -162,7 +180,9 @@ impl Plan {
     }
 }
 
-/// Whether [`Work::of`] is an upper estimate for `op`, and the call waits for nothing but the cluster's own work.
+/// Returns whether an upper bound on the duration of `op` can be calculated. Two conditions must hold. First,
+/// [`WorkEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only for the
+/// cluster to process it, unlike a Lock call, for example.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

@@ -1,229 +1,238 @@
-//! Faults as values: what strikes, whom, when and for how long.
+//! The faults of a plan: their kind, target, start and duration.
 
 use super::split::split;
-use super::{Members, Span};
+use super::{MemberSelector, RandomRange};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// One fault.
+/// A fault that a plan injects.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Fault {
-    /// What it does, and to whom.
+    /// The kind of the fault and its target.
     #[serde(flatten)]
     pub kind: FaultKind,
-    /// When it strikes, and for how long.
+    /// The start and duration of the fault.
     #[serde(flatten)]
     pub when: FaultTime,
 }
 
-/// When a fault strikes and for how long.
+/// The start and duration of a fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct FaultTime {
-    /// Virtual time since the clients started, or since the label was reached, milliseconds.
-    pub at_ms: Span,
-    /// Counts from the moment in which the step of this label returned.
+    /// Time at which the fault starts, in milliseconds of virtual time. By default, the time counts from the start of
+    /// the clients. If `wait_for` or `wait_for_start` names a step, the time counts from that step instead.
+    pub at_ms: RandomRange,
+    /// Label of a step that triggers the fault. If set, `at_ms` counts from the time at which that step returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
-    /// Counts from the moment in which the step of this label was sent.
+    /// Label of a step that triggers the fault. If set, `at_ms` counts from the time at which that step is sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_start: Option<String>,
-    /// How long it lasts, milliseconds; without it, until something undoes it or the healing at the end.
+    /// Duration of the fault, in milliseconds. If unset, the fault lasts until another fault undoes it, or until all
+    /// faults are healed at the end of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub for_ms: Option<Span>,
+    pub for_ms: Option<RandomRange>,
 }
 
-/// Names of the fields of [`FaultTime`]; a test keeps the two in step.
+/// Names of all fields of [`FaultTime`]. A test checks that this list is complete.
 const TIME_FIELDS: [&str; 4] = ["at_ms", "wait_for", "wait_for_start", "for_ms"];
 
-/// What strikes.
+/// The kind of a fault, with its target and parameters.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum FaultKind {
-    /// Cuts the power of a member: what its disk had not synced may be lost or torn. `for_ms` later it boots again.
+    /// Cuts a member's power. Data that was not synced may be lost or torn. The member restarts after `for_ms`.
     Kill {
-        /// Member without power.
-        member: Members,
+        /// The member that loses power.
+        member: MemberSelector,
     },
-    /// Boots a member again, killed before or not.
+    /// Restarts a member, whether or not it was killed before.
     Restart {
-        /// Member that boots.
-        member: Members,
-        /// Installs this version before; a member never gets an older one.
+        /// The member to restart.
+        member: MemberSelector,
+        /// Version of Gatehouse to install on the member before it restarts. A member is never downgraded.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         version: Option<String>,
     },
-    /// Switches on a spare machine for the first time: it joins the cluster to which it has been added.
+    /// Starts a spare machine for the first time. It then joins the cluster, to which it must have been added.
     Join {
-        /// Which spare.
+        /// Number of the spare machine.
         member: u64,
     },
-    /// Freezes a member; its connections stay open. `for_ms` later it goes on.
+    /// Pauses a member, leaving its connections open. The member resumes after `for_ms`.
     Pause {
-        /// Member that stands still.
-        member: Members,
+        /// The member to pause.
+        member: MemberSelector,
     },
-    /// Lets a frozen member go on.
+    /// Resumes a paused member.
     Resume {
-        /// Member that stood still.
-        member: Members,
+        /// The member to resume.
+        member: MemberSelector,
     },
-    /// Cuts the links between two groups of members; clients still reach both.
+    /// Partitions the network between two groups of members. Clients can still reach both groups.
     Partition {
-        /// Members of one side.
+        /// The members of the first group.
         a: Vec<u64>,
-        /// Members of the other side.
+        /// The members of the second group.
         b: Vec<u64>,
-        /// Which way nothing passes.
-        #[serde(default, skip_serializing_if = "Direction::is_both")]
-        direction: Direction,
+        /// The directions in which messages are blocked.
+        #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
+        direction: LinkDirection,
     },
-    /// Cuts a member off from its peers, so that it lags; clients still reach it.
+    /// Cuts a member off from its peers, so that it lags. Clients can still reach it.
     CutOff {
-        /// Member that lags.
-        member: Members,
-        /// One way: nothing reaches it, and what it sends arrives.
-        #[serde(default, skip_serializing_if = "Direction::is_both")]
-        direction: Direction,
+        /// The member to cut off.
+        member: MemberSelector,
+        /// The directions in which messages are blocked. With `OneWay`, the member receives nothing, but its own
+        /// messages arrive.
+        #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
+        direction: LinkDirection,
     },
-    /// Cuts a member, the leader as a rule, off from its peers until the others have a leader; `for_ms` later it is joined
-    /// to them again. Clients still reach it: what they propose to it meanwhile is a log tail that must be removed.
+    /// Cuts a member, usually the leader, off from its peers. The fault waits until the peers have elected a leader,
+    /// and reconnects the member `for_ms` after that. Clients can still reach the member in the meantime. Their writes
+    /// leave uncommitted entries at the end of the member's log, which the member must later truncate.
     CutPeers {
-        /// Member whose log gets the tail.
-        member: Members,
+        /// The member to cut off.
+        member: MemberSelector,
     },
-    /// Cuts a member off from everything, clients included.
+    /// Cuts a member off from both its peers and all clients.
     Isolate {
-        /// Member that nobody reaches.
-        member: Members,
+        /// The member to isolate.
+        member: MemberSelector,
     },
-    /// Makes every message travel this long.
+    /// Changes the latency of all messages.
     Latency {
-        /// How long, milliseconds.
-        ms: Span,
+        /// The new one-way latency, in milliseconds.
+        ms: RandomRange,
     },
-    /// Makes the links between two groups of members slow: they hold messages back in bursts of this length.
+    /// Slows down the network links between two groups of members. The links hold messages back and deliver them in
+    /// bursts.
     SlowLink {
-        /// Members of one side.
+        /// The members of the first group.
         a: Vec<u64>,
-        /// Members of the other side.
+        /// The members of the second group.
         b: Vec<u64>,
-        /// Length of a burst, milliseconds.
-        ms: Span,
-        /// Which way is slow.
-        #[serde(default, skip_serializing_if = "Direction::is_both")]
-        direction: Direction,
+        /// Time for which messages are held back, in milliseconds.
+        ms: RandomRange,
+        /// The directions in which messages are held back.
+        #[serde(default, skip_serializing_if = "LinkDirection::is_both")]
+        direction: LinkDirection,
     },
-    /// Loses this share of all messages.
+    /// Drops a fraction of all network messages.
     Loss {
-        /// 0 to below 1.
+        /// Fraction of the messages to drop, from 0 to 0.9.
         rate: f64,
     },
-    /// Lets single messages of raft between members be lost, doubled or late, so that they come out of order; and a call that one
-    /// member hands to another be lost or late.
+    /// Drops, duplicates or delays individual raft messages, which also reorders them. Also drops or delays calls that
+    /// one member forwards to another.
     Messages {
-        /// How many of them.
-        fates: MessageFates,
+        /// The fractions of messages to drop, duplicate and delay.
+        fates: MessageFaultRates,
     },
-    /// Makes a member's clock run fast, or slow below 0: its ticks, and how long its tokens live. Instead of what the plan
-    /// says for it.
+    /// Makes a member's clock run fast or slow, which affects its raft ticks and token lifetimes. Overrides the
+    /// member's `cluster.drift_ppm`.
     ClockDrift {
-        /// Member whose clock is wrong.
-        member: Members,
-        /// How much faster than true time it runs, millionths.
+        /// The member whose clock drifts.
+        member: MemberSelector,
+        /// The drift in parts per million. A positive value makes the clock fast.
         ppm: i64,
     },
-    /// Puts a member's time of day forward, or back below 0; how fast it runs stays.
+    /// Sets a member's wall clock forward or back. The clock's rate does not change.
     ClockJump {
-        /// Member whose time of day is wrong.
-        member: Members,
-        /// How far from the true time, milliseconds.
+        /// The member whose wall clock jumps.
+        member: MemberSelector,
+        /// Offset of the member's wall clock from the true time, in milliseconds. A negative value sets the clock back.
         ms: i64,
     },
-    /// Cuts a member's power after so many more operations of its disk, so that it fails inside a commit. `for_ms` later
-    /// the member boots again.
+    /// Cuts a member's power once it has performed a given number of disk operations, so that it can crash in the
+    /// middle of a commit to disk. The member restarts `for_ms` later.
     PowerCut {
-        /// Member whose disk counts its operations.
-        member: Members,
-        /// Reads, writes and syncs until then.
-        operations: Span,
+        /// The member that loses power.
+        member: MemberSelector,
+        /// Number of disk operations (reads, writes and syncs) that the member performs before its power is cut.
+        operations: RandomRange,
     },
-    /// Changes bytes on a member's disk. Its power is cut before, and `for_ms` later it boots from what is left; or it
-    /// goes on meanwhile.
+    /// Corrupts bytes on a member's disk (bit rot). Unless `running` is set, the member's power is cut first, and it
+    /// restarts from the damaged disk after `for_ms`.
     DiskRot {
-        /// Member whose disk rots.
-        member: Members,
-        /// How many bytes, all of them in blocks in use.
+        /// The member whose disk is corrupted.
+        member: MemberSelector,
+        /// Number of bytes to corrupt. Only bytes in allocated disk blocks are chosen.
         #[serde(default = "one", skip_serializing_if = "is_one")]
         bytes: u64,
-        /// Leaves its power on.
+        /// Whether the member keeps running while its disk is corrupted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         running: bool,
     },
-    /// Takes everything that a member's disk held. Its power is cut before, and `for_ms` later it boots with an empty disk, as the
-    /// member that it was: the others know it, and it is to find that out.
+    /// Erases a member's disk. The member first loses power. After `for_ms`, it restarts with its old identity but an
+    /// empty disk. The member must then detect that it has lost its data. It can do so because its peers already know
+    /// its identity.
     DiskLoss {
-        /// Member whose data is gone.
-        member: Members,
+        /// The member whose disk is erased.
+        member: MemberSelector,
     },
-    /// Lets operations of a member's disk fail with an input/output error. At its end, a member that stopped for it boots
-    /// again.
+    /// Makes a member's disk operations fail with an I/O error. If the member stops because of the errors, it is
+    /// restarted when the fault ends.
     DiskError {
-        /// Member whose disk fails.
-        member: Members,
-        /// Kind of operation that fails.
+        /// The member whose disk fails.
+        member: MemberSelector,
+        /// The kind of operation that fails.
         operation: DiskOperation,
-        /// How many of them; all until the end if not said.
+        /// Number of operations that fail, starting with the next one. By default, all operations of the selected kind
+        /// fail until the fault ends.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         next: Option<u64>,
     },
-    /// Leaves a member's disk so much room, bytes; a write that needs more fails. At its end there is room again, and a
-    /// member that stopped for it boots again.
+    /// Limits the free space on a member's disk, so that a write that needs more space fails. When the fault ends, the
+    /// limit is lifted, and the member is restarted if it has stopped because of the full disk.
     DiskFull {
-        /// Member whose disk is full.
-        member: Members,
-        /// Room left, bytes, in blocks of 4096.
-        room: Span,
+        /// The member whose disk is full.
+        member: MemberSelector,
+        /// Remaining free space in bytes. Space is allocated in blocks of 4096 bytes.
+        room: RandomRange,
     },
-    /// Lets a member's disk make nothing durable, as if it had stopped.
+    /// Stalls a member's disk, so that nothing becomes durable.
     DiskStall {
-        /// Member whose disk hangs.
-        member: Members,
+        /// The member whose disk stalls.
+        member: MemberSelector,
     },
-    /// Makes every sync of a member's disk take so long.
+    /// Makes every sync on a member's disk slow.
     DiskSlow {
-        /// Member whose disk is slow.
-        member: Members,
-        /// Time for one sync, milliseconds.
-        ms: Span,
+        /// The member whose disk is slow.
+        member: MemberSelector,
+        /// Duration of one sync, in milliseconds.
+        ms: RandomRange,
     },
-    /// Undoes everything that other faults did, but rot.
+    /// Undoes all other faults, except disk corruption.
     Heal {},
 }
 
-/// Shares of the messages that do not simply arrive, each 0 to below 1.
+/// The fractions of messages that are dropped, duplicated or delayed. Each is from 0 to 0.9.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct MessageFates {
-    /// Never arrive.
+pub struct MessageFaultRates {
+    /// Fraction of messages that never arrive.
     #[serde(default)]
     pub lost: f64,
-    /// Of the others, arrive twice, the second time later.
+    /// Fraction of messages that arrive twice. The fraction applies only to the messages that are not lost. The second
+    /// copy of a message is delayed.
     #[serde(default)]
     pub twice: f64,
-    /// Of the others, arrive later.
+    /// Fraction of messages that are delayed. The fraction applies only to the messages that are neither lost nor
+    /// duplicated.
     #[serde(default)]
     pub late: f64,
-    /// How much later, milliseconds.
-    pub ms: Span,
+    /// Length of the delay, in milliseconds.
+    pub ms: RandomRange,
 }
 
-/// An operation of a disk that can fail.
+/// A disk operation that can be made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskOperation {
-    /// Writes.
+    /// A write.
     Write,
-    /// Syncs. What one was to make durable is then lost in part.
+    /// A sync (fsync). A failed sync loses part of the data that it should have made durable.
     Sync,
 }
 
@@ -239,24 +248,24 @@ fn is_one(count: &u64) -> bool {
     *count == 1
 }
 
-/// Which way nothing passes.
+/// The directions of a network link that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Direction {
-    /// Neither way.
+pub enum LinkDirection {
+    /// Both directions.
     #[default]
     Both,
-    /// From `a` to `b` nothing passes, from `b` to `a` everything does.
+    /// The fault affects only messages from group `a` to group `b`.
     OneWay,
 }
 
-impl Direction {
+impl LinkDirection {
     #[expect(
         clippy::trivially_copy_pass_by_ref,
         reason = "serde passes a reference"
     )]
     fn is_both(&self) -> bool {
-        *self == Direction::Both
+        *self == LinkDirection::Both
     }
 }
 
@@ -268,7 +277,7 @@ impl<'de> Deserialize<'de> for Fault {
 }
 
 impl FaultKind {
-    /// Whether `for_ms` means anything for it.
+    /// Returns whether this kind of fault has a duration, so that `for_ms` applies to it.
     pub fn lasts(&self) -> bool {
         !matches!(
             self,
@@ -286,12 +295,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_of_fields_is_complete() {
+    fn list_of_fault_time_field_names_is_complete() {
         let time = FaultTime {
-            at_ms: Span { low: 1, high: 2 },
+            at_ms: RandomRange { low: 1, high: 2 },
             wait_for: Some("a".into()),
             wait_for_start: Some("b".into()),
-            for_ms: Some(Span { low: 3, high: 3 }),
+            for_ms: Some(RandomRange { low: 3, high: 3 }),
         };
         let table = toml::Table::try_from(time).unwrap();
         let mut names = TIME_FIELDS.to_vec();
@@ -300,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_survives_being_written_and_read() {
+    fn faults_round_trip_through_toml() {
         for text in [
             "kind = \"partition\"\na = [1]\nb = [2, 3]\ndirection = \"one-way\"\nat_ms = [5, 9]\nfor_ms = 70\n",
             "kind = \"power-cut\"\nmember = \"leader\"\noperations = [0, 40]\nfor_ms = 70\n",

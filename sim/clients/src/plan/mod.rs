@@ -1,28 +1,28 @@
-//! A plan says everything about a run but its seed: cluster, set-up, what each client does, faults, windows, planted
-//! bug and what the run must have seen. A scenario file is a plan; so is what a fuzzer draws and what a shrinker
-//! leaves over. Build, plan and seed decide a run to the last byte.
+//! Test plans. A plan describes everything about a run except its seed: the cluster, the set-up, the clients' steps,
+//! faults, injected delays, a planted bug, and the minimum activity that the run must show. Scenario files, the fuzzer
+//! and the minimiser all produce plans. The build, the plan and the seed determine a run completely.
 //!
-//! Parsing refuses unknown fields and names the line; [`Plan::check`] refuses values that no run could make sense of.
-//! Nothing here runs anything.
+//! Parsing rejects unknown fields and reports their line. [`Plan::check`] rejects values that cannot be run. This
+//! module does not run plans.
 
 mod check;
 mod cost;
 mod fault;
-mod nearest;
+mod jwt;
 mod read;
 pub mod scenarios;
-mod signed_tokens;
 mod split;
 mod step;
+mod suggestions;
 mod write;
 
 pub use check::{MEMBERS_MAX, PlanError};
-pub use cost::Work;
-pub use fault::{Direction, DiskOperation, Fault, FaultKind, FaultTime, MessageFates};
-pub use nearest::{bug_names, no_such_bug};
-pub use read::{ReadError, read};
-pub use signed_tokens::{Issue, SignedTokens};
-pub use step::{DEFAULT_SESSION, Expected, Step, TIMEOUT_MS, When};
+pub use cost::WorkEstimate;
+pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
+pub use jwt::{ExternalJwt, JwtConfig};
+pub use read::{PlanReadError, read};
+pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
+pub use suggestions::{bug_names, no_such_bug};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};
@@ -30,59 +30,64 @@ use gatehouse_judge::record::{Retention, SignedRules, TokenRules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The version of the plan language that this build speaks.
+pub use crate::deprecated::plan::*;
+
+/// Version of the plan format that this build reads and writes.
 pub const VERSION: u32 = 1;
 
-/// One plan.
+/// A complete description of a run, except for its seed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// [`VERSION`] of the writer.
+    /// Version of the plan format. Must equal [`VERSION`].
     pub version: u32,
-    /// Short name, as in file names: lower-case letters, digits, hyphens.
+    /// Short name of the plan, also used in file names. May contain lower-case letters, digits and hyphens.
     pub name: String,
-    /// Why this plan exists, for the reader of a report.
+    /// The plan's purpose, shown in reports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
-    /// The seeds that `cargo test` and a plain `run` use; the first one must show every bug in `shows`.
+    /// Seeds with which `cargo test` and `gatehouse-sim run` run this plan by default. With the first seed, the plan
+    /// must expose each planted bug that the field `shows` lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seeds: Vec<u64>,
-    /// A planted bug that belongs to the plan (a stored find).
+    /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
+    /// were saved from a failing run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
-    /// The planted bugs that this plan was written to show.
+    /// The planted bugs that this plan was written to expose.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shows: Vec<Shown>,
-    /// Virtual time after which the run counts as stuck, milliseconds.
+    pub shows: Vec<ExpectedBug>,
+    /// Virtual time after which the run counts as stuck, in milliseconds.
     #[serde(default = "default_limit_ms", skip_serializing_if = "is_default_limit")]
     pub limit_ms: u64,
-    /// Steps of an implicit client that repeats each until it is done; they end before the clients start.
+    /// Set-up steps, which finish before the clients start. A built-in client runs them in order, and retries each
+    /// until it succeeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub setup: Vec<Step>,
-    /// How many members there are, and what they are told at start.
+    pub setup: Vec<PlanStep>,
+    /// The number of members and their configuration.
     #[serde(default)]
-    pub cluster: Cluster,
-    /// How long simple tokens live, and how many there may be.
+    pub cluster: ClusterSpec,
+    /// TTL and limits of simple tokens.
     #[serde(default)]
-    pub tokens: Tokens,
-    /// What lies between them.
+    pub tokens: SimpleTokenConfig,
+    /// Latency, loss and bandwidth of the network.
     #[serde(default)]
-    pub network: Network,
-    /// Who proves at the end that the cluster works again.
+    pub network: NetworkSpec,
+    /// Settings of the liveness check, which logs in at the end of the run and verifies that the cluster has recovered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub liveness: Option<Liveness>,
-    /// The least that the run must have seen.
+    pub liveness: Option<LivenessCheck>,
+    /// The minimum activity, such as successful logins, that a run must show for its result to be meaningful.
     #[serde(default)]
-    pub expect: Expect,
-    /// Who calls, all at the same time.
+    pub expect: RunExpectations,
+    /// The clients, which all run concurrently.
     #[serde(default, rename = "client", skip_serializing_if = "Vec::is_empty")]
-    pub clients: Vec<Client>,
-    /// What strikes meanwhile.
+    pub clients: Vec<ClientSpec>,
+    /// The faults injected while the clients run.
     #[serde(default, rename = "fault", skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
-    /// The windows held open.
+    /// The delays that the simulator injects at named points in the server (delay windows).
     #[serde(default, rename = "window", skip_serializing_if = "Vec::is_empty")]
-    pub windows: Vec<Window>,
+    pub windows: Vec<DelayWindow>,
 }
 
 fn default_limit_ms() -> u64 {
@@ -97,53 +102,59 @@ fn is_default_limit(limit_ms: &u64) -> bool {
     *limit_ms == default_limit_ms()
 }
 
-/// The servers.
+/// The size and configuration of a plan's cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Cluster {
-    /// How many, 1 to 7; they are numbered from 1.
+pub struct ClusterSpec {
+    /// Number of initial members, from 1 to 7. Members are numbered from 1.
     pub members: u64,
-    /// Machines more, numbered on, that belong to the cluster once they are added (`member-add`) and switched on (fault `join`).
+    /// Number of spare machines, which are not members at the start. Their numbers follow those of the members. A spare
+    /// becomes a member once a `member-add` step has added it and a `join` fault has started it.
     #[serde(skip_serializing_if = "is_zero")]
     pub spares: u64,
-    /// One raft tick, milliseconds.
+    /// Heartbeat interval (one raft tick), in milliseconds.
     pub heartbeat_ms: u64,
-    /// How long a follower waits for a leader, milliseconds; at least five heartbeats.
+    /// Election timeout, in milliseconds. Must be at least five heartbeats.
     pub election_ms: u64,
-    /// Duration of every sync of every disk, milliseconds; 0.5 to 4.5 if not given.
+    /// Duration of each disk sync on all members, in milliseconds. By default, a sync takes 0.5 to 4.5 ms.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub sync_ms: Option<Span>,
-    /// CPU time for each row that a member applies, compacts or defragments, microseconds. The seed picks one value for each member.
+    pub sync_ms: Option<RandomRange>,
+    /// CPU time that a member needs to write, compact or defragment one database row, in microseconds. For each member,
+    /// one value is picked at random from this range.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub row_us: Option<Span>,
-    /// How much faster (or slower, below 0) than true time each member's clock runs, millionths, in order of members;
-    /// those that are not named run true.
+    pub row_us: Option<RandomRange>,
+    /// Clock drift of each member in parts per million, in member order. A positive value makes the clock fast. Members
+    /// that are not listed have no drift.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drift_ppm: Vec<i64>,
-    /// Which version of the server each member begins with, in order of members; those that are not named, and spares, have the newest.
+    /// Version of Gatehouse that each member runs at the start, beginning with member 1. A member without an entry runs
+    /// the newest version, and so does every spare machine.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<String>,
-    /// Applied entries after which a member truncates its log; one that needs what is gone gets a snapshot.
+    /// Number of applied log entries after which a member truncates its raft log. A follower that needs truncated
+    /// entries gets a snapshot.
     #[serde(skip_serializing_if = "is_default_snapshot_count")]
     pub snapshot_count: u64,
-    /// Size at which a part of a snapshot ends, bytes.
+    /// Size of the parts into which a snapshot is split for transfer, in bytes.
     #[serde(skip_serializing_if = "is_default_snapshot_part")]
     pub snapshot_part_bytes: usize,
-    /// How often whoever leads compares the states of all members, milliseconds; 0: never.
+    /// Time between two corruption checks, in milliseconds. In a corruption check, the leader compares the states of
+    /// all members. A value of 0 disables the check.
     #[serde(skip_serializing_if = "is_zero")]
     pub compare_ms: u64,
-    /// Members that start compare their state with that of others before they serve.
+    /// Whether a member runs a corruption check when it starts. In that check, the member compares its state with the
+    /// state of its peers before it serves clients.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub compare_at_start: bool,
-    /// Everybody speaks TLS, and a client without a token is whom its certificate names.
+    /// Whether all connections use TLS. A client without a token is then authenticated by its certificate's CN.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tls: bool,
-    /// What can still be read of the past of keys, where the cluster compacts by itself.
+    /// The amount of key history that automatic compaction retains. `None` disables automatic compaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Logins give signed tokens instead of simple ones.
+    /// JWT settings. If set, logins return JWTs instead of simple tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub signed_tokens: Option<SignedTokens>,
+    pub signed_tokens: Option<JwtConfig>,
 }
 
 #[expect(
@@ -162,9 +173,9 @@ fn is_default_snapshot_part(bytes: &usize) -> bool {
     *bytes == SNAPSHOT_PART_BYTES
 }
 
-impl Default for Cluster {
-    fn default() -> Cluster {
-        Cluster {
+impl Default for ClusterSpec {
+    fn default() -> ClusterSpec {
+        ClusterSpec {
             members: 3,
             spares: 0,
             heartbeat_ms: 100,
@@ -184,13 +195,16 @@ impl Default for Cluster {
     }
 }
 
-/// A planted bug that a plan shows: its slug alone, or `{ bug = "…", by = ["client"] }`.
+/// A planted bug that a plan is expected to expose. In a plan file, it is written as the bug's name, or as `{ bug =
+/// "…", by = ["client"] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ShownForm", into = "ShownForm")]
-pub struct Shown {
-    /// Slug of the planted bug.
+#[serde(from = "ExpectedBugRepr", into = "ExpectedBugRepr")]
+pub struct ExpectedBug {
+    /// Name (slug) of the planted bug.
     pub bug: String,
-    /// Clients, one of whose calls the verdict must name first on the first pinned seed; empty: whoever's.
+    /// Names of the clients that are expected to expose the bug. The expectation applies to a run with the plan's first
+    /// seed. The verdict of that run lists the offending calls, and the first of them must come from one of these
+    /// clients. If this list is empty, the call may come from any client.
     pub by: Vec<String>,
 }
 
@@ -199,62 +213,63 @@ pub struct Shown {
     untagged,
     expecting = "expected a planted bug's slug or { bug = \"slug\", by = [\"client\"] }"
 )]
-enum ShownForm {
+enum ExpectedBugRepr {
     Slug(String),
-    By(ShownBy),
+    By(ExpectedBugTomlTable),
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ShownBy {
+struct ExpectedBugTomlTable {
     bug: String,
     by: Vec<String>,
 }
 
-impl From<ShownForm> for Shown {
-    fn from(form: ShownForm) -> Shown {
+impl From<ExpectedBugRepr> for ExpectedBug {
+    fn from(form: ExpectedBugRepr) -> ExpectedBug {
         match form {
-            ShownForm::Slug(bug) => Shown {
+            ExpectedBugRepr::Slug(bug) => ExpectedBug {
                 bug,
                 by: Vec::new(),
             },
-            ShownForm::By(ShownBy { bug, by }) => Shown { bug, by },
+            ExpectedBugRepr::By(ExpectedBugTomlTable { bug, by }) => ExpectedBug { bug, by },
         }
     }
 }
 
-impl From<Shown> for ShownForm {
-    fn from(shown: Shown) -> ShownForm {
-        let Shown { bug, by } = shown;
+impl From<ExpectedBug> for ExpectedBugRepr {
+    fn from(shown: ExpectedBug) -> ExpectedBugRepr {
+        let ExpectedBug { bug, by } = shown;
         if by.is_empty() {
-            ShownForm::Slug(bug)
+            ExpectedBugRepr::Slug(bug)
         } else {
-            ShownForm::By(ShownBy { bug, by })
+            ExpectedBugRepr::By(ExpectedBugTomlTable { bug, by })
         }
     }
 }
 
-/// Simple tokens: the same on every member.
+/// TTL and limits of simple tokens. All members use the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Tokens {
-    /// Lifetime after the last use, milliseconds of a member's own clock.
+pub struct SimpleTokenConfig {
+    /// Time for which a token stays valid after its last use, in milliseconds. Each member measures this time on its
+    /// own clock.
     pub ttl_ms: u64,
-    /// Most live tokens of one user.
+    /// Maximum number of live tokens per user.
     pub per_user_max: u64,
-    /// Most live tokens of all users.
+    /// Maximum number of live tokens of all users together.
     pub total_max: u64,
 }
 
-impl Default for Tokens {
-    fn default() -> Tokens {
+impl Default for SimpleTokenConfig {
+    fn default() -> SimpleTokenConfig {
         let TokenRules {
             ttl_ms,
             per_user_max,
             total_max,
             drift_ppm: _,
         } = TokenRules::default();
-        Tokens {
+        SimpleTokenConfig {
             ttl_ms,
             per_user_max,
             total_max,
@@ -262,38 +277,42 @@ impl Default for Tokens {
     }
 }
 
-/// What lies between the servers, and between them and the clients.
+/// The simulated network, both between members and between members and clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Network {
-    /// How long a message travels, milliseconds.
-    pub latency_ms: Span,
-    /// Share of messages lost, 0 to below 1. Inside a connection a loss is a delay, as with TCP.
+pub struct NetworkSpec {
+    /// One-way latency of a message, in milliseconds.
+    pub latency_ms: RandomRange,
+    /// Fraction of network messages that are lost, from 0 to 0.5. On a connection, a lost message still arrives, but
+    /// late, as it would after a TCP retransmission.
     pub loss: f64,
-    /// Bandwidth from each member to each other one, kilobits a second; unlimited if not given.
+    /// Bandwidth from each member to each other member, in kbit/s. The default is unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth_kbit: Option<u64>,
 }
 
-impl Default for Network {
-    fn default() -> Network {
-        Network {
-            latency_ms: Span { low: 1, high: 10 },
+impl Default for NetworkSpec {
+    fn default() -> NetworkSpec {
+        NetworkSpec {
+            latency_ms: RandomRange { low: 1, high: 10 },
             loss: 0.0,
             bandwidth_kbit: None,
         }
     }
 }
 
-/// Who logs in and writes on every member once the faults are healed.
+/// Settings of the liveness check: the user that the check logs in as, and the key that it writes. The check runs after
+/// all faults have ended. It logs in and writes through every member, to verify that the cluster has recovered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Liveness {
-    /// The user; it must hold role `root`, because it also reads the members' hashes.
+pub struct LivenessCheck {
+    /// The user that the liveness check logs in as. The user must have the role `root`, because the check also calls
+    /// HashKV on the members.
     pub user: String,
-    /// Id of its password at the end of the plan.
+    /// The password that the user has at the end of the plan. It is written as a placeholder such as `root-1`, not as
+    /// the actual password.
     pub password: String,
-    /// The key it writes.
+    /// The key that the liveness check writes.
     #[serde(default = "default_liveness_key")]
     pub key: String,
 }
@@ -302,60 +321,67 @@ fn default_liveness_key() -> String {
     "liveness".to_owned()
 }
 
-/// One client: its steps run one after the other, so only a step with `in_flight` has several calls open.
+/// A client in a plan. It runs its steps in order, one call at a time, unless a step sets `in_flight` to send
+/// concurrent calls.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Client {
-    /// Its name in histories and reports.
+pub struct ClientSpec {
+    /// The client's name in histories and reports.
     pub name: String,
-    /// Whom its certificate names, where everybody speaks TLS; nobody if not said.
+    /// The common name (CN) in the client's TLS certificate. It is used only if the cluster uses TLS. By default, the
+    /// client has a certificate that names no user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// Where it sends its calls.
+    /// The member or members to which the client sends its calls.
     #[serde(default)]
-    pub member: Members,
-    /// Repeats as etcd's documentation advises: reads and logins on another member when one is unavailable, everything
-    /// that was certainly not executed, and any call after a new login when its token was refused. Each repetition is
-    /// a call of its own in the history. Without it, a failed call is simply over.
+    pub member: MemberSelector,
+    /// Whether the client retries failed calls, as etcd's documentation advises. Each retry is a separate call in the
+    /// history. The client retries in these cases:
+    ///
+    /// - If a member is unavailable, the client retries a read or a login on another member.
+    /// - If a call was certainly not executed, the client sends it again.
+    /// - If the server rejects the token of a call, the client logs in again and then repeats the call.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retry: bool,
-    /// How many clients do the same, each with draws of its own; they are called `name-1`, `name-2` and so on. 1 if not
-    /// said. Only labels of other clients can be waited for then.
+    /// Number of identical clients to run, each with its own random number generator. The default is 1. The copies are
+    /// named `name-1`, `name-2` and so on. If this field is set, the client's steps cannot have labels, but can wait
+    /// for the labelled steps of other clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copies: Option<u64>,
-    /// Calls, one after the other.
-    pub steps: Vec<Step>,
+    /// The client's steps, in order.
+    pub steps: Vec<PlanStep>,
 }
 
-impl Cluster {
-    /// All machines, spares included.
+impl ClusterSpec {
+    /// Returns the number of initial members plus the number of spare machines, which can join later.
     pub fn machines(&self) -> u64 {
         self.members.saturating_add(self.spares)
     }
 }
 
 impl Plan {
-    /// Steps of all clients, repetitions and copies counted.
+    /// Returns the total number of calls that the clients make. Repeated steps and copies of clients are counted;
+    /// retries are not.
     pub fn calls(&self) -> u64 {
         self.clients
             .iter()
-            .map(Client::calls)
+            .map(ClientSpec::calls)
             .fold(0, u64::saturating_add)
     }
 
-    /// What the judge must know about signed tokens, if there are any.
+    /// Returns the JWT settings that the checker needs, or `None` if the plan uses simple tokens.
     pub fn signed_rules(&self) -> Option<SignedRules> {
         let signed = self.cluster.signed_tokens.as_ref();
-        signed.map(SignedTokens::rules)
+        signed.map(JwtConfig::rules)
     }
 
-    /// What the judge must know about tokens.
+    /// Returns the simple-token settings that the checker needs, including the largest clock drift in the plan.
     pub fn token_rules(&self) -> TokenRules {
-        let turned = self.faults.iter().filter_map(|fault| match &fault.kind {
+        let fault_drifts = self.faults.iter().filter_map(|fault| match &fault.kind {
             FaultKind::ClockDrift { ppm, .. } => Some(ppm),
             _ => None,
         });
-        let drifts = self.cluster.drift_ppm.iter().chain(turned);
+        let drifts = self.cluster.drift_ppm.iter().chain(fault_drifts);
         TokenRules {
             ttl_ms: self.tokens.ttl_ms,
             per_user_max: self.tokens.per_user_max,
@@ -365,15 +391,15 @@ impl Plan {
     }
 }
 
-impl Client {
-    /// Steps of all its copies, repetitions counted.
+impl ClientSpec {
+    /// Returns the number of calls that all copies of the client make, counting repetitions.
     fn calls(&self) -> u64 {
-        let once = self.steps.iter().map(Step::calls);
+        let once = self.steps.iter().map(PlanStep::calls);
         let once = once.fold(0, u64::saturating_add);
         once.saturating_mul(self.copies.unwrap_or(1))
     }
 
-    /// The names under which it runs: its own, or one for each copy.
+    /// Returns the names under which the client runs: its own name, or one name per copy.
     pub fn names(&self) -> Vec<String> {
         match self.copies {
             None => vec![self.name.clone()],
@@ -383,7 +409,8 @@ impl Client {
         }
     }
 
-    /// Whether `name` is one of its names.
+    /// Returns whether `name` is the name of this client. A client that sets `copies` runs as several instances, named
+    /// like `alice-1` and `alice-2`. In that case, returns whether `name` is the name of one of the instances.
     pub fn is_called(&self, name: &str) -> bool {
         match self.copies {
             None => self.name == name,
@@ -396,54 +423,58 @@ impl Client {
     }
 }
 
-/// One member or several: `2`, `[1, 3]` (taken in turn), `"any"`, `"leader"`, `"follower"` or `"last-follower"`.
+/// Selects the member that a call or fault targets: `2`, `[1, 3]` (round-robin), `"any"`, `"leader"`, `"follower"` or
+/// `"last-follower"`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     untagged,
     expecting = "expected a member's number, a list of numbers, \"any\", \"leader\", \"follower\" or \"last-follower\""
 )]
-pub enum Members {
-    /// This one.
+pub enum MemberSelector {
+    /// The member with this number.
     One(u64),
-    /// These, in turn.
+    /// Selects the listed members in turn (round-robin).
     Rotate(Vec<u64>),
-    /// Whichever fits at that moment.
-    Named(MemberName),
+    /// Selects the member by its raft role at the time of the call or fault, for example the current leader.
+    Named(MemberRole),
 }
 
-impl Default for Members {
-    fn default() -> Members {
-        Members::Named(MemberName::Any)
+impl Default for MemberSelector {
+    fn default() -> MemberSelector {
+        MemberSelector::Named(MemberRole::Any)
     }
 }
 
-/// A member by what it is at that moment.
+/// Selects a member by its raft role at the time of a call or fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum MemberName {
-    /// Any, drawn anew each time.
+pub enum MemberRole {
+    /// Any member, chosen at random each time.
     Any,
-    /// The last one that became leader.
+    /// The member that most recently became leader.
     Leader,
-    /// Any but the leader, drawn anew each time.
+    /// Any member except the leader, chosen at random each time.
     Follower,
-    /// The one with the highest number that is not the leader: so a fault and a client can mean the same member.
+    /// The follower with the highest member number. This choice is not random, so a fault and a client can both use it
+    /// to target the same follower.
     LastFollower,
 }
 
-/// A window that the run holds open: a stretch of virtual time between two steps of the server. Like the faults, it
-/// ends when the clients are done.
+/// A delay that the simulator injects at a named point in the server's code. The delay opens a window of time in which
+/// other events can happen before the server takes its next step. Like faults, delays are no longer injected once the
+/// clients have finished.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Window {
-    /// Its name, as `gatehouse::window::Window::name` gives it.
+pub struct DelayWindow {
+    /// Name of the point in the server's code at which to inject the delay. The valid names are those that
+    /// `gatehouse::window::DelayWindow::name` returns.
     pub name: String,
-    /// On this member only.
+    /// The member on which to inject the delay. By default, the delay is injected on all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
-    /// For how long, milliseconds.
-    pub ms: Span,
-    /// Share of passages that are held, 0 to 1.
+    /// Range from which the length of the delay is picked, in milliseconds.
+    pub ms: RandomRange,
+    /// Probability that the delay is injected each time that the server reaches the named point, from 0 to 1.
     #[serde(default = "always", skip_serializing_if = "is_always")]
     pub chance: f64,
 }
@@ -460,28 +491,36 @@ fn is_always(chance: &f64) -> bool {
     *chance >= 1.0
 }
 
-/// The least that the run must have seen; a run that saw less proves nothing and is `undecided`. `max_gap_ms` alone
-/// is an expectation of the scenario itself, which `--general` takes out.
+/// The minimum activity that a run must show, such as a number of successful logins. A run with less activity proves
+/// nothing, so its verdict is `undecided`.
+///
+/// The field `max_gap_ms` is an exception, because it is an upper limit on how long a client waits. The simulator
+/// ignores that limit when it runs with the flag `--general`, which turns off the expectations that are specific to a
+/// scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Expect {
-    /// Logins that gave a token.
+pub struct RunExpectations {
+    /// Minimum number of successful logins.
     #[serde(skip_serializing_if = "is_zero")]
     pub logins_ok: u64,
-    /// Logins that were refused as wrong.
+    /// Minimum number of logins rejected for wrong credentials.
     #[serde(skip_serializing_if = "is_zero")]
     pub logins_refused: u64,
-    /// Key-value calls that were allowed.
+    /// Minimum number of key-value calls that must succeed.
     #[serde(skip_serializing_if = "is_zero")]
     pub allowed: u64,
-    /// Calls that were refused for lack of a right.
+    /// Minimum number of calls rejected for lack of permission.
     #[serde(skip_serializing_if = "is_zero")]
     pub denied: u64,
-    /// Passages of named windows, and marks of the history, by name.
+    /// Minimum number of times that the run must reach certain points, keyed by the name of the point. A point is
+    /// either a delay window or a coverage point. A delay window is a place in the server's code where the simulator
+    /// can inject a delay. A coverage point is a rare situation that the simulator counts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<String, u64>,
-    /// Longest time that a client with `retry` may wait between two successful calls, milliseconds. Counted from the
-    /// start of the first call after a success to its eventual success, so that a client's own pauses do not count.
+    /// Maximum time that a client with `retry` may have to wait for a definite response, in milliseconds. A definite
+    /// response is a success or a `PermissionDenied` error. The wait starts when the client sends a call, and continues
+    /// across failed calls until the next definite response. A pause between that response and the client's next call
+    /// does not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
 }
@@ -494,41 +533,41 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// A number to be drawn: `[low, high]`, both included, or one number.
+/// An inclusive range from which a random number is picked. Written as `[low, high]` or as a single number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "SpanForm", into = "SpanForm")]
-pub struct Span {
-    /// Lowest number that can be drawn.
+#[serde(from = "RandomRangeRepr", into = "RandomRangeRepr")]
+pub struct RandomRange {
+    /// Lowest possible value.
     pub low: u64,
-    /// Highest number that can be drawn.
+    /// Highest possible value.
     pub high: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a number or [lowest, highest]")]
-enum SpanForm {
+enum RandomRangeRepr {
     Exact(u64),
     Between([u64; 2]),
 }
 
-impl From<SpanForm> for Span {
-    fn from(form: SpanForm) -> Span {
+impl From<RandomRangeRepr> for RandomRange {
+    fn from(form: RandomRangeRepr) -> RandomRange {
         match form {
-            SpanForm::Exact(exact) => Span {
+            RandomRangeRepr::Exact(exact) => RandomRange {
                 low: exact,
                 high: exact,
             },
-            SpanForm::Between([low, high]) => Span { low, high },
+            RandomRangeRepr::Between([low, high]) => RandomRange { low, high },
         }
     }
 }
 
-impl From<Span> for SpanForm {
-    fn from(span: Span) -> SpanForm {
+impl From<RandomRange> for RandomRangeRepr {
+    fn from(span: RandomRange) -> RandomRangeRepr {
         if span.low == span.high {
-            SpanForm::Exact(span.low)
+            RandomRangeRepr::Exact(span.low)
         } else {
-            SpanForm::Between([span.low, span.high])
+            RandomRangeRepr::Between([span.low, span.high])
         }
     }
 }

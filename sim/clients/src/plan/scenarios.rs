@@ -1,69 +1,72 @@
-//! Finds scenarios: those in files that are named, or all in `scenarios/`, or, where there are none, those that are part of the
-//! program.
+//! Finds scenarios (stored test plans). They come from files that the user names or from the `scenarios/` directory. If
+//! that directory has none, the scenarios built into the program are used.
 
-use super::nearest::nearest;
-use super::{Plan, ReadError, read};
+use super::suggestions::nearest;
+use super::{Plan, PlanReadError, read};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-// `BUILT_IN`: name and text of each scenario, and `BUILT_IN_FOUND`: the same of real finds. See the build script.
+// Defines `BUILT_IN` and `BUILT_IN_FOUND`: the name and text of each scenario, and of each plan that found a real bug.
+// See the build script.
 include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
-/// A plan and where it came from.
+/// A scenario (a stored test plan), with the file that it came from.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// Its file; the bare name of one that is part of the program.
+    /// Path of the scenario's file, or only the name for a built-in scenario.
     pub file: PathBuf,
-    /// The plan.
+    /// The scenario's plan.
     pub plan: Arc<Plan>,
 }
 
-/// Why there are no scenarios to run.
+/// An error from finding or loading scenarios.
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
-    /// A file gave no plan.
+    /// A scenario file could not be loaded.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] PlanReadError),
     /// The directory cannot be listed.
     #[error("{}: {cause}", path.display())]
     Directory {
-        /// Directory where scenarios were looked for.
+        /// The directory that was searched.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         cause: io::Error,
     },
-    /// The directory holds no scenario.
-    #[error("{}: no *.toml in it", path.display())]
+    /// The directory contains no scenario files.
+    #[error("{}: the directory contains no *.toml files", path.display())]
     Empty {
-        /// Directory where scenarios were looked for.
+        /// The directory that was searched.
         path: PathBuf,
     },
-    /// No scenario has this name.
+    /// No scenario has the requested name.
     #[error(
-        "there is no scenario \"{name}\"; did you mean \"{near}\"? The files in {} are the scenarios",
+        "there is no scenario \"{name}\"; did you mean \"{near}\"? See the directory {} for all scenarios",
         directory.display()
     )]
     Unknown {
-        /// Name that was asked for.
+        /// The requested name.
         name: String,
-        /// The nearest name that exists.
+        /// The most similar existing name.
         near: String,
-        /// Where they all are.
+        /// The directory that holds the scenarios.
         directory: PathBuf,
     },
-    /// No file is where a plan was said to be.
+    /// The requested plan file does not exist.
     #[error("{cause}; did you mean {}?", near.display())]
     Missing {
-        /// What was said to be read.
-        cause: ReadError,
-        /// The scenario whose file has the nearest name.
+        /// The error from opening the file.
+        cause: PlanReadError,
+        /// The file of the scenario with the most similar name.
         near: PathBuf,
     },
 }
 
-/// The directory with the scenarios: `scenarios` here, or, when run from elsewhere, that of the source tree which this
-/// program was built from, unless it has them itself.
+/// Returns the directory in which to look for scenario files.
+///
+/// The result is `./scenarios` if that directory exists, or if scenarios were embedded in the program at build time.
+/// Otherwise the result is the `scenarios` directory of the source tree from which the program was built.
 pub fn directory() -> PathBuf {
     let here = PathBuf::from("scenarios");
     if here.is_dir() || !BUILT_IN.is_empty() {
@@ -74,72 +77,77 @@ pub fn directory() -> PathBuf {
     root.join("scenarios")
 }
 
-/// Every scenario in the directory, by file name; those of the program where there are none.
+/// Returns all scenarios in the scenario directory, sorted by file name. If the directory has no scenarios, returns the
+/// scenarios that were embedded in the program at build time.
 ///
 /// # Errors
-/// The directory, or the first file that gave no plan.
+/// Returns an error if a file cannot be loaded, or if there are no scenarios at all.
 pub fn all() -> Result<Vec<Scenario>, ScenarioError> {
-    within(directory(), BUILT_IN)
+    load_directory(directory(), BUILT_IN)
 }
 
-/// The plans of real finds, by file name.
+/// Returns the plans in `scenarios/found`, sorted by file name. Each of them once exposed a real bug.
 ///
 /// # Errors
-/// As [`all`].
+/// Fails in the same cases as [`all`].
 pub fn found() -> Result<Vec<Scenario>, ScenarioError> {
-    within(directory().join("found"), BUILT_IN_FOUND)
+    load_directory(directory().join("found"), BUILT_IN_FOUND)
 }
 
-fn within(path: PathBuf, built_in: &[(&str, &str)]) -> Result<Vec<Scenario>, ScenarioError> {
-    let files = match listed(&path) {
+fn load_directory(
+    path: PathBuf,
+    built_in: &[(&str, &str)],
+) -> Result<Vec<Scenario>, ScenarioError> {
+    let files = match scenario_files(&path) {
         Ok(files) if !files.is_empty() => files,
-        _ if !built_in.is_empty() => return built_in.iter().map(part_of_program).collect(),
+        _ if !built_in.is_empty() => return built_in.iter().map(parse_built_in).collect(),
         Ok(_) => return Err(ScenarioError::Empty { path }),
         Err(error) => return Err(error),
     };
     from_files(&files)
 }
 
-fn part_of_program((name, text): &(&str, &str)) -> Result<Scenario, ScenarioError> {
+fn parse_built_in((name, text): &(&str, &str)) -> Result<Scenario, ScenarioError> {
     let file = PathBuf::from(name);
-    let plan = Arc::new(read::plan(&file, text)?);
+    let plan = Arc::new(read::parse(&file, text)?);
     Ok(Scenario { file, plan })
 }
 
-/// Name and text of every scenario, as its author wrote it: of those of the program, if it has them.
+/// Returns the name and the TOML text of every scenario. If scenarios were embedded in the program at build time,
+/// returns those instead of the files on disk.
 ///
 /// # Errors
-/// As [`all`].
+/// Fails in the same cases as [`all`].
 pub fn texts() -> Result<Vec<(String, String)>, ScenarioError> {
     if !BUILT_IN.is_empty() {
         let owned = |(name, text): &(&str, &str)| ((*name).to_owned(), (*text).to_owned());
         return Ok(BUILT_IN.iter().map(owned).collect());
     }
-    let text = |Scenario { file, plan }| Ok((plan.name.clone(), read::text_of(&file)?));
+    let text = |Scenario { file, plan }| Ok((plan.name.clone(), read::read_text(&file)?));
     all()?.into_iter().map(text).collect()
 }
 
-/// The text of the scenario or real find of this name, if there is one.
+/// Returns the TOML text of the scenario called `name`. The scenario may also be one of the plans in `scenarios/found`.
 pub fn text_of(name: &str) -> Option<String> {
     let is_own = |(own, _): &&(&str, &str)| *own == name;
     if let Some((_, text)) = BUILT_IN.iter().chain(BUILT_IN_FOUND).find(is_own) {
         return Some((*text).to_owned());
     }
-    // The name comes from a history, and may be anything.
+    // The name comes from a history file, so it is untrusted and must not be able to form a path.
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     if !name.chars().all(is_plain) {
         return None;
     }
     let file = format!("{name}.toml");
-    let places = [directory(), directory().join("found")];
-    let texts = places
+    let directories = [directory(), directory().join("found")];
+    let texts = directories
         .iter()
-        .map(|place| std::fs::read_to_string(place.join(&file)));
+        .map(|folder| std::fs::read_to_string(folder.join(&file)));
     texts.flatten().next()
 }
 
-/// The scenario files in the directory `path`, by name.
-fn listed(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
+/// Returns the scenario files in the directory `path`, sorted by name.
+fn scenario_files(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     let failed = |cause| ScenarioError::Directory {
         path: path.to_owned(),
         cause,
@@ -158,10 +166,10 @@ fn listed(path: &Path) -> Result<Vec<PathBuf>, ScenarioError> {
     Ok(files)
 }
 
-/// The plans in these files, in this order. A scenario's name will do where no such file is.
+/// Loads the plans in `files`, in order. A path that does not exist is also tried as the name of a scenario.
 ///
 /// # Errors
-/// The first file that gave no plan.
+/// Returns the error for the first file that cannot be loaded.
 pub fn from_files(files: &[PathBuf]) -> Result<Vec<Scenario>, ScenarioError> {
     files.iter().map(|file| from_file(file)).collect()
 }
@@ -176,9 +184,8 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
         }
         Err(cause) => cause,
     };
-    let is_missing =
-        matches!(&cause, ReadError::Io { cause, .. } if cause.kind() == io::ErrorKind::NotFound);
-    // A directory may have a scenario's name by chance.
+    let is_missing = matches!(&cause, PlanReadError::Io { cause, .. } if cause.kind() == io::ErrorKind::NotFound);
+    // A directory may happen to have the same name as a scenario.
     if !is_missing && !file.is_dir() {
         return Err(cause.into());
     }
@@ -187,12 +194,12 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
         return from_file(&in_directory);
     }
     if let Some(own) = BUILT_IN.iter().find(|(name, _)| Path::new(name) == file) {
-        return part_of_program(own);
+        return parse_built_in(own);
     }
     if !is_missing {
         return Err(cause.into());
     }
-    // What is wrong with other scenarios does not explain why this one is missing.
+    // Ignore errors in other scenarios, because they do not explain why this file is missing.
     let known = all().unwrap_or_default();
     let typed = file.file_stem().and_then(|stem| stem.to_str());
     let names = known.iter().map(|known| known.plan.name.as_str());
@@ -209,10 +216,11 @@ fn from_file(file: &Path) -> Result<Scenario, ScenarioError> {
     }
 }
 
-/// The scenario of this name.
+/// Returns the scenario called `name`.
 ///
 /// # Errors
-/// As [`all`], or that there is none, with the nearest name that exists.
+/// Fails in the same cases as [`all`]. Also fails if no scenario has this name, and then suggests the most similar
+/// name.
 pub fn named(name: &str) -> Result<Scenario, ScenarioError> {
     let scenarios = all()?;
     let names = scenarios.iter().map(|scenario| scenario.plan.name.as_str());

@@ -1,10 +1,11 @@
-//! Reads a table whose fields belong to two types. serde's `flatten` cannot refuse unknown fields, and a plan that is
-//! misspelt must not run as something else.
+//! Deserialises one TOML table into two types. serde's `flatten` is not used because it cannot reject unknown fields,
+//! so a misspelt field would silently change the meaning of a plan.
 
 use serde::de::{DeserializeOwned, Deserializer, Error, MapAccess, Visitor};
 use std::marker::PhantomData;
 
-/// Reads the fields named in `own` as `Own` and all others as `Rest`; both refuse what they do not know.
+/// Deserialises one table into two values. The fields whose names are listed in `own` become the value of type `Own`.
+/// All other fields become the value of type `Rest`. Both types must reject unknown fields.
 pub(super) fn split<'de, D, Own, Rest>(
     deserializer: D,
     own: &'static [&'static str],
@@ -14,19 +15,22 @@ where
     Own: DeserializeOwned,
     Rest: DeserializeOwned,
 {
-    deserializer.deserialize_map(Split {
+    deserializer.deserialize_map(SplitTableVisitor {
         own,
         types: PhantomData,
     })
 }
 
-/// Does the whole work inside the visit, because only an error that comes from there gets the table's line.
-struct Split<Own, Rest> {
+/// The serde visitor with which the function `split` deserialises one TOML table into two types. The visitor does all
+/// its work inside `visit_map`, because only errors raised there get the line number of the table.
+struct SplitTableVisitor<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,
 }
 
-impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for Split<Own, Rest> {
+impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
+    for SplitTableVisitor<Own, Rest>
+{
     type Value = (Own, Rest);
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -48,7 +52,7 @@ impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de> for Split<
             .map_err(|error: toml::de::Error| A::Error::custom(error.message()))?;
         let rest = others.try_into().map_err(|error: toml::de::Error| {
             A::Error::custom(format!(
-                "{} (always allowed at the outermost level: {})",
+                "{} (these fields are also accepted, except inside a transaction: {})",
                 error.message(),
                 self.own.join(", ")
             ))

@@ -1,84 +1,90 @@
-//! One step of a client: an operation, when it runs, where it goes and whose token goes with it.
+//! A step of a client: an operation, with its timing, target member and token.
 
 use super::split::split;
-use super::{Issue, Members, Span};
+use super::{ExternalJwt, MemberSelector, RandomRange};
 use gatehouse::platform::UNSENT;
 use gatehouse_judge::Refusal;
 use gatehouse_judge::record::{Op, Outcome};
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// How long a call may take from its client's view when the step does not say, milliseconds.
+/// Default client-side timeout of a call, in milliseconds.
 pub const TIMEOUT_MS: u64 = 2_000;
 
-/// The session of a client that logs in once.
+/// Default for the `session` field of a step. That field is the name under which a client stores an auth token.
 pub const DEFAULT_SESSION: &str = "default";
 
-/// One step.
+/// One step of a client or of the set-up.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Step {
-    /// What it asks.
+pub struct PlanStep {
+    /// The operation to send.
     #[serde(flatten)]
     pub op: Op,
-    /// When it runs, where it goes and whose token goes with it.
+    /// The step's timing, target member, token and other options.
     #[serde(flatten)]
-    pub when: When,
+    pub when: StepOptions,
 }
 
-/// When a step runs, where it goes and whose token goes with it.
+/// The options of a step: its timing, target member, token and expected outcome.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct When {
-    /// Pause before the call, milliseconds; after the wait, if there is one.
+pub struct StepOptions {
+    /// Pause before the call, in milliseconds. If the step waits for another step, the pause starts after that wait.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub after_ms: Option<Span>,
-    /// A name under which other steps and faults wait for this one.
+    pub after_ms: Option<RandomRange>,
+    /// A name by which other steps and faults can wait for this step.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Waits until the step of this label has returned.
+    /// Label of a step that must have returned before this step runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for: Option<String>,
-    /// Waits until the step of this label has been sent.
+    /// Label of a step that must have been sent before this step runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_start: Option<String>,
-    /// Where it goes, instead of the client's choice.
+    /// The member to send this step to. Overrides the client's `member`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub member: Option<Members>,
-    /// A login stores its token in this session of the client; any other step presents the session's token.
+    pub member: Option<MemberSelector>,
+    /// Name under which the client stores the auth token for this step. A login step stores its new token under this
+    /// name. Any other step sends the token that is stored under this name. By using several names, one client can hold
+    /// several tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
-    /// Presents no token.
+    /// Whether to send the call without a token.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub anonymous: bool,
-    /// Presents the token that the login of this label gave, whoever logged in; waits for that login. If it gave
-    /// none, the step is left out.
+    /// Label of a login step whose token this step sends. The login step may belong to any client. This step waits
+    /// until the login has finished, and is skipped if the login returned no token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub use_token_of: Option<String>,
-    /// How often the step runs, each time with new draws; 1 if not said.
+    /// Number of times that the step runs, each time with new random choices. The default is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeat: Option<u64>,
-    /// How long the whole call may take, milliseconds; [`TIMEOUT_MS`] if not said.
+    /// Timeout of the whole call, in milliseconds. The default is [`TIMEOUT_MS`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
-    /// The scenario's own expectation; an unknown outcome meets any.
+    /// The outcome that the scenario expects for this step. If the client cannot tell whether the call took effect, for
+    /// example after a timeout, the expectation counts as met.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub expect: Option<Expected>,
-    /// For an `auth-status`: somebody outside of the cluster signs a token with the auth revision that it tells. It is used
-    /// as if the step were a login.
+    pub expect: Option<ExpectedOutcome>,
+    /// Describes a JWT that the client signs itself, instead of logging in. This field is allowed only on an
+    /// `auth-status` step. The client takes the auth revision from that step's response, puts it into the JWT, and
+    /// sends the JWT with later steps.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub issue: Option<Issue>,
-    /// Sends this many calls at once over one connection, and keep-alives over one stream. Calls about leases take consecutive ids.
+    pub issue: Option<ExternalJwt>,
+    /// Number of copies of the call to send concurrently over one connection. Copies of a lease call get consecutive
+    /// lease IDs, and copies of a keep-alive share one stream.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight: Option<u64>,
-    /// For a watch: starts after the last event or progress notification of the client's previous watch, as etcd's clients do.
+    /// Whether this watch continues the client's previous watch, as etcd's clients do. If so, this watch starts after
+    /// the last event or progress notification that the previous watch received.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub resume: bool,
-    /// Sends the call through the JSON gateway.
+    /// Whether to send the call through the JSON gateway.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub json: bool,
 }
 
-/// Names of the fields of [`When`]; a test keeps the two in step.
-const WHEN_FIELDS: [&str; 15] = [
+/// Names of all fields of [`StepOptions`]. A test checks that this list is complete.
+const OPTION_FIELDS: [&str; 15] = [
     "after_ms",
     "label",
     "wait_for",
@@ -96,82 +102,83 @@ const WHEN_FIELDS: [&str; 15] = [
     "json",
 ];
 
-/// What a scenario expects of a step.
+/// The outcome that a scenario expects of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Expected {
-    /// It is done.
+pub enum ExpectedOutcome {
+    /// The call succeeds.
     Ok,
-    /// It is refused, for whatever reason.
+    /// The call is rejected, for any reason.
     Refused,
-    /// It is refused for lack of a right.
+    /// The call is rejected for lack of permission.
     Denied,
-    /// Its token is refused as invalid.
+    /// The call is rejected because its token is invalid.
     InvalidToken,
-    /// The cluster could not, now.
+    /// The call is rejected with `Unavailable`.
     Unavailable,
 }
 
-impl Expected {
-    /// As plans write it.
+impl ExpectedOutcome {
+    /// Returns the name used in plan files.
     pub fn name(self) -> &'static str {
         match self {
-            Expected::Ok => "ok",
-            Expected::Refused => "refused",
-            Expected::Denied => "denied",
-            Expected::InvalidToken => "invalid-token",
-            Expected::Unavailable => "unavailable",
+            ExpectedOutcome::Ok => "ok",
+            ExpectedOutcome::Refused => "refused",
+            ExpectedOutcome::Denied => "denied",
+            ExpectedOutcome::InvalidToken => "invalid-token",
+            ExpectedOutcome::Unavailable => "unavailable",
         }
     }
 
-    /// Whether `outcome` is what was expected. An unknown one may be anything, and so may the answer of a member that was not
-    /// asked, because it could not be reached.
+    /// Returns whether `outcome` satisfies this expectation. Two kinds of calls satisfy every expectation: a call whose
+    /// outcome is unknown, and a call that was never sent because the member was unreachable.
     pub fn met_by(self, outcome: &Outcome) -> bool {
         let (code, message) = match outcome {
             Outcome::Unknown { .. } => return true,
-            Outcome::Ok(_) => return self == Expected::Ok,
+            Outcome::Ok(_) => return self == ExpectedOutcome::Ok,
             Outcome::Refused { message, .. } if message.starts_with(UNSENT) => return true,
             Outcome::Refused { code, message } => (code.as_str(), message.as_str()),
         };
-        let says = |refusal| Refusal::from_message(message) == Some(refusal);
+        let is_refusal = |refusal| Refusal::from_message(message) == Some(refusal);
         match self {
-            Expected::Ok => false,
-            Expected::Refused => true,
-            Expected::Denied => code == "PermissionDenied",
-            Expected::InvalidToken => says(Refusal::InvalidToken),
-            Expected::Unavailable => code == "Unavailable",
+            ExpectedOutcome::Ok => false,
+            ExpectedOutcome::Refused => true,
+            ExpectedOutcome::Denied => code == "PermissionDenied",
+            ExpectedOutcome::InvalidToken => is_refusal(Refusal::InvalidToken),
+            ExpectedOutcome::Unavailable => code == "Unavailable",
         }
     }
 }
 
-impl<'de> Deserialize<'de> for Step {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Step, D::Error> {
-        let (when, op) = split(deserializer, &WHEN_FIELDS)?;
-        Ok(Step { op, when })
+impl<'de> Deserialize<'de> for PlanStep {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PlanStep, D::Error> {
+        let (when, op) = split(deserializer, &OPTION_FIELDS)?;
+        Ok(PlanStep { op, when })
     }
 }
 
-impl Step {
-    /// A step that only says what is asked.
-    pub fn plain(op: Op) -> Step {
-        Step {
+impl PlanStep {
+    /// Creates a step for `op` with default options.
+    pub fn plain(op: Op) -> PlanStep {
+        PlanStep {
             op,
-            when: When::default(),
+            when: StepOptions::default(),
         }
     }
 
-    /// How often it runs.
+    /// Returns the number of times that the step runs.
     pub fn times(&self) -> u64 {
         self.when.repeat.unwrap_or(1)
     }
 
-    /// Number of calls that it makes, without retries.
+    /// Returns the number of calls that the step makes, not counting retries.
     pub(super) fn calls(&self) -> u64 {
         self.times()
             .saturating_mul(self.when.in_flight.unwrap_or(1))
     }
 
-    /// Whether its call can be sent several times at once ([`When::in_flight`]).
+    /// Returns whether the step's operation supports [`StepOptions::in_flight`], which sends several copies of the call
+    /// concurrently.
     pub(crate) fn can_pipeline(&self) -> bool {
         self.op.is_data()
             || matches!(
@@ -180,7 +187,7 @@ impl Step {
             )
     }
 
-    /// Whether its call can be sent as JSON ([`When::json`]).
+    /// Returns whether the step's call can be sent through the JSON gateway ([`StepOptions::json`]).
     pub(crate) fn has_json_form(&self) -> bool {
         matches!(
             self.op,
@@ -194,17 +201,18 @@ impl Step {
         )
     }
 
-    /// Whether others can present the token that it gives.
+    /// Returns whether the step produces a token that other steps can use.
     pub(super) fn gives_token(&self) -> bool {
         matches!(self.op, Op::Login { .. }) || self.when.issue.is_some()
     }
 
-    /// The labels it waits for.
+    /// Returns the labels of the other steps that this step waits for.
     pub fn awaited(&self) -> impl Iterator<Item = &str> {
         self.waits().map(|(_, label)| label)
     }
 
-    /// The labels it waits for, each with the field that names it.
+    /// Returns the other steps that this step waits for. Each item is `(field, label)`. `field` is the name of the plan
+    /// field that causes the wait, such as `wait_for`, and `label` is the label of the awaited step.
     pub fn waits(&self) -> impl Iterator<Item = (&'static str, &str)> {
         [
             ("wait_for", &self.when.wait_for),
@@ -220,20 +228,20 @@ impl Step {
 mod tests {
     use super::*;
 
-    fn everything() -> When {
-        When {
-            after_ms: Some(Span { low: 1, high: 2 }),
+    fn all_options_set() -> StepOptions {
+        StepOptions {
+            after_ms: Some(RandomRange { low: 1, high: 2 }),
             label: Some("a".into()),
             wait_for: Some("b".into()),
             wait_for_start: Some("c".into()),
-            member: Some(Members::One(1)),
+            member: Some(MemberSelector::One(1)),
             session: Some("s".into()),
             anonymous: true,
             use_token_of: Some("d".into()),
             repeat: Some(2),
             timeout_ms: Some(3),
-            expect: Some(Expected::Denied),
-            issue: Some(Issue {
+            expect: Some(ExpectedOutcome::Denied),
+            issue: Some(ExternalJwt {
                 user: "alice".into(),
                 ttl_s: 4,
                 revision_off: -1,
@@ -246,21 +254,21 @@ mod tests {
     }
 
     #[test]
-    fn the_list_of_fields_is_complete() {
-        let table = toml::Table::try_from(everything()).unwrap();
-        let mut names: Vec<&str> = WHEN_FIELDS.to_vec();
+    fn list_of_step_option_field_names_is_complete() {
+        let table = toml::Table::try_from(all_options_set()).unwrap();
+        let mut names: Vec<&str> = OPTION_FIELDS.to_vec();
         names.sort_unstable();
         assert_eq!(table.keys().map(String::as_str).collect::<Vec<_>>(), names);
     }
 
     #[test]
-    fn an_expectation_is_named_as_plans_write_it() {
+    fn expected_outcome_names_match_their_serialised_form() {
         for expected in [
-            Expected::Ok,
-            Expected::Refused,
-            Expected::Denied,
-            Expected::InvalidToken,
-            Expected::Unavailable,
+            ExpectedOutcome::Ok,
+            ExpectedOutcome::Refused,
+            ExpectedOutcome::Denied,
+            ExpectedOutcome::InvalidToken,
+            ExpectedOutcome::Unavailable,
         ] {
             let written = toml::Value::try_from(expected).unwrap();
             assert_eq!(written.as_str(), Some(expected.name()));
@@ -268,25 +276,26 @@ mod tests {
     }
 
     #[test]
-    fn a_step_survives_being_written_and_read() {
-        let step = Step {
+    fn steps_round_trip_through_toml() {
+        let step = PlanStep {
             op: Op::Login {
                 user: "alice".into(),
                 password: "old".into(),
             },
-            when: everything(),
+            when: all_options_set(),
         };
         let text = toml::to_string(&step).unwrap();
-        assert_eq!(toml::from_str::<Step>(&text).unwrap(), step);
+        assert_eq!(toml::from_str::<PlanStep>(&text).unwrap(), step);
     }
 
     #[test]
-    fn a_misspelt_field_is_refused_by_name() {
-        let error =
-            toml::from_str::<Step>("do = \"put\"\nkey = \"a\"\nvalue = \"b\"\nwait_fro = \"x\"")
-                .unwrap_err();
+    fn misspelt_field_is_rejected_and_named_in_the_error() {
+        let error = toml::from_str::<PlanStep>(
+            "do = \"put\"\nkey = \"a\"\nvalue = \"b\"\nwait_fro = \"x\"",
+        )
+        .unwrap_err();
         assert!(error.message().contains("wait_fro"), "{error}");
-        // Operations without fields of their own refuse it too.
+        // Operations that have no fields of their own also reject unknown fields.
         for name in [
             "auth-enable",
             "auth-disable",
@@ -301,7 +310,7 @@ mod tests {
             "snapshot",
         ] {
             let text = format!("do = \"{name}\"\nexpcet = \"denied\"");
-            let error = toml::from_str::<Step>(&text).unwrap_err();
+            let error = toml::from_str::<PlanStep>(&text).unwrap_err();
             assert!(error.message().contains("expcet"), "{name}: {error}");
         }
         let error = toml::from_str::<super::super::Fault>("kind = \"heal\"\nzap = 3").unwrap_err();

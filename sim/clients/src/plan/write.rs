@@ -1,15 +1,16 @@
-//! Writes a plan as people write them: a step, a fault or a window to a line.
+//! Formats a plan as TOML in the style of the scenario files, with one step per line.
 
 use super::Plan;
 use std::fmt::Write as _;
 use toml::Value;
 
-/// What a reader wants to know first.
-const FIRST: [&str; 4] = ["version", "name", "why", "seeds"];
+/// Fields that are written first, because they identify the plan.
+const LEADING_FIELDS: [&str; 4] = ["version", "name", "why", "seeds"];
 
-/// The text of a plan, which [`super::read`] reads as the same plan.
+/// Formats `plan` as TOML. [`super::read`] parses the result to the same plan.
 pub fn text(plan: &Plan) -> String {
-    let mut table = toml::Table::try_from(plan).expect("a plan has no values that TOML lacks");
+    let mut table =
+        toml::Table::try_from(plan).expect("every value in a plan can be represented in TOML");
     let mut take = |name: &str| match table.remove(name) {
         Some(Value::Array(all)) => all,
         _ => Vec::new(),
@@ -17,61 +18,62 @@ pub fn text(plan: &Plan) -> String {
     let (setup, clients) = (take("setup"), take("client"));
     let (faults, windows) = (take("fault"), take("window"));
     let mut text = String::new();
-    for name in FIRST {
+    for name in LEADING_FIELDS {
         if let Some(value) = table.remove(name) {
-            line(&mut text, name, &value);
+            write_field(&mut text, name, &value);
         }
     }
-    // What stands in no section of its own comes before all that do, or it would belong to one of them.
+    // Top-level fields must come before all sections, or TOML would assign them to a section.
     let (sections, plain): (Vec<_>, Vec<_>) =
         table.into_iter().partition(|(_, value)| value.is_table());
     for (name, value) in &plain {
-        line(&mut text, name, value);
+        write_field(&mut text, name, value);
     }
-    list(&mut text, "setup", &setup);
+    write_list(&mut text, "setup", &setup);
     for (name, section) in &sections {
-        section_of(&mut text, &format!("[{name}]"), section);
+        write_section(&mut text, &format!("[{name}]"), section);
     }
     for client in &clients {
-        section_of(&mut text, "[[client]]", client);
+        write_section(&mut text, "[[client]]", client);
     }
     for (name, all) in [("[[fault]]", &faults), ("[[window]]", &windows)] {
         for one in all {
-            section_of(&mut text, name, one);
+            write_section(&mut text, name, one);
         }
     }
     text
 }
 
-fn section_of(text: &mut String, heading: &str, section: &Value) {
+fn write_section(text: &mut String, heading: &str, section: &Value) {
     let fields = section.as_table().into_iter().flatten();
-    // Nothing has to be said of what is as always.
+    // Omit a section that has only default values.
     if section.as_table().is_none_or(toml::Table::is_empty) {
         return;
     }
     let _ = writeln!(text, "\n{heading}");
     for (name, value) in fields {
         match value {
-            Value::Array(steps) if name == "steps" => list(text, name, steps),
-            value => line(text, name, value),
+            Value::Array(steps) if name == "steps" => write_list(text, name, steps),
+            value => write_field(text, name, value),
         }
     }
 }
 
-/// A list with an element to a line; nothing where there is none, unless it must be said.
-fn list(text: &mut String, name: &str, all: &[Value]) {
+/// Writes the TOML array `name` with one element per line. If the array is empty, the result depends on `name`. An
+/// empty `setup` array is omitted. An empty `steps` array is still written, because a client must have that field.
+fn write_list(text: &mut String, name: &str, all: &[Value]) {
     if all.is_empty() && name == "setup" {
         return;
     }
     let _ = writeln!(text, "{name} = [");
     for one in all {
-        let _ = writeln!(text, "  {},", step(one));
+        let _ = writeln!(text, "  {},", format_step(one));
     }
     let _ = writeln!(text, "]");
 }
 
-/// A step with what it does before all that qualifies it.
-fn step(step: &Value) -> String {
+/// Formats a plan step as a TOML inline table. The field `do`, which names the operation, comes first.
+fn format_step(step: &Value) -> String {
     let Some(fields) = step.as_table() else {
         return step.to_string();
     };
@@ -83,7 +85,7 @@ fn step(step: &Value) -> String {
     format!("{{ {} }}", fields.join(", "))
 }
 
-fn line(text: &mut String, name: &str, value: &Value) {
+fn write_field(text: &mut String, name: &str, value: &Value) {
     let _ = writeln!(text, "{name} = {value}");
 }
 
@@ -93,7 +95,7 @@ mod tests {
     use crate::plan::scenarios;
 
     #[test]
-    fn every_scenario_is_read_again_as_it_was_written() {
+    fn every_scenario_round_trips_through_the_plan_writer() {
         for scenario in scenarios::all().unwrap() {
             let text = text(&scenario.plan);
             let again: Plan =

@@ -1,25 +1,25 @@
-//! Histories of any size, made from a seed: clients of a key-value store whose calls take time, and take effect at one moment
-//! of it.
+//! Generates key-value histories of any size from a seed. Each call lasts for some time and takes effect at one point
+//! within it.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// How large a history is, and what is in it.
+/// Parameters that set the size and the contents of a generated history.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Size {
+pub(crate) struct HistoryGeneratorParams {
     pub(crate) clients: u64,
     pub(crate) calls: u64,
     pub(crate) keys: u64,
-    /// Answers lost, of a hundred.
+    /// Percentage of responses that are lost.
     pub(crate) lost: u64,
-    /// Whether a get late in the history is told of a value that was there before.
+    /// Whether to make the history non-linearizable: one get near the end then returns a value that was never written.
     pub(crate) is_wrong: bool,
 }
 
-/// A stream of numbers that its seed decides (xorshift).
-struct Numbers(u64);
+/// Seeded xorshift random number generator.
+struct Xorshift(u64);
 
-impl Numbers {
+impl Xorshift {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -28,92 +28,99 @@ impl Numbers {
     }
 }
 
-/// A call under way.
-struct Call {
+/// A call in progress.
+struct CallInProgress {
     function: &'static str,
     key: u64,
     value: String,
 }
 
-/// What a client does next.
-enum Next {
+/// The next action of a client in a generated history: it sends a call, the call takes effect, or the call returns.
+enum NextClientAction {
     Invoke,
-    TakeEffect(Call),
-    Return(Call),
+    TakeEffect(CallInProgress),
+    Return(CallInProgress),
 }
 
-/// The history as EDN, one event a line.
-pub(crate) fn history(seed: u64, size: Size) -> String {
-    let mut numbers = Numbers(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+/// Generates a history in Jepsen's EDN format, one event per line.
+pub(crate) fn history(seed: u64, size: HistoryGeneratorParams) -> String {
+    let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut text = String::new();
     let (mut store, mut before): (BTreeMap<u64, String>, BTreeMap<u64, String>) =
         Default::default();
-    // What is next, by time and client. A client whose answer is lost goes on under another name.
-    let mut next: BTreeMap<(u64, u64), Next> = BTreeMap::new();
+    // Pending steps by time and client. A client that loses a response continues under a new id.
+    let mut next: BTreeMap<(u64, u64), NextClientAction> = BTreeMap::new();
     for client in 0..size.clients {
-        next.insert((numbers.below(100), client), Next::Invoke);
+        next.insert((rng.below(100), client), NextClientAction::Invoke);
     }
-    let (mut calls, mut names, mut is_wrong) = (0, size.clients, size.is_wrong);
-    while let Some(((time, client), what)) = next.pop_first() {
-        let later = time + 1 + numbers.below(100);
-        match what {
-            Next::Invoke if calls == size.calls => {}
-            Next::Invoke => {
-                let function = match numbers.below(4) {
+    let (mut calls, mut next_client, mut is_wrong) = (0, size.clients, size.is_wrong);
+    while let Some(((time, client), step)) = next.pop_first() {
+        let later = time + 1 + rng.below(100);
+        match step {
+            NextClientAction::Invoke if calls == size.calls => {}
+            NextClientAction::Invoke => {
+                let function = match rng.below(4) {
                     0 => "put",
                     1 => "append",
                     _ => "get",
                 };
-                let (key, value) = (numbers.below(size.keys), format!("{calls} "));
+                let (key, value) = (rng.below(size.keys), format!("{calls} "));
                 calls += 1;
                 let value = if function == "get" {
                     String::new()
                 } else {
                     value
                 };
-                let call = Call {
+                let call = CallInProgress {
                     function,
                     key,
                     value,
                 };
-                line(&mut text, client, "invoke", &call);
-                next.insert((later, client), Next::TakeEffect(call));
+                write_event(&mut text, client, "invoke", &call);
+                next.insert((later, client), NextClientAction::TakeEffect(call));
             }
-            Next::TakeEffect(mut call) => {
-                let held = store.entry(call.key).or_default();
+            NextClientAction::TakeEffect(mut call) => {
+                let current = store.entry(call.key).or_default();
                 match call.function {
-                    "put" => before.insert(call.key, std::mem::replace(held, call.value.clone())),
+                    "put" => {
+                        before.insert(call.key, std::mem::replace(current, call.value.clone()))
+                    }
                     "append" => {
-                        before.insert(call.key, held.clone());
-                        held.push_str(&call.value);
+                        before.insert(call.key, current.clone());
+                        current.push_str(&call.value);
                         None
                     }
                     _ => {
-                        call.value.clone_from(held);
+                        call.value.clone_from(current);
                         None
                     }
                 };
-                next.insert((later, client), Next::Return(call));
+                next.insert((later, client), NextClientAction::Return(call));
             }
-            Next::Return(_) if numbers.below(100) < size.lost => {
-                next.insert((later, names), Next::Invoke);
-                names += 1;
+            NextClientAction::Return(_) if rng.below(100) < size.lost => {
+                next.insert((later, next_client), NextClientAction::Invoke);
+                next_client += 1;
             }
-            Next::Return(mut call) => {
+            NextClientAction::Return(mut call) => {
                 if is_wrong && call.function == "get" && calls > size.calls * 9 / 10 {
-                    call.value = format!("{}x", before.get(&call.key).map_or("", |it| it));
+                    call.value = format!(
+                        "{}x",
+                        before
+                            .get(&call.key)
+                            .map_or("", |value_before| value_before)
+                    );
                     is_wrong = false;
                 }
-                line(&mut text, client, "ok", &call);
-                next.insert((later, client), Next::Invoke);
+                write_event(&mut text, client, "ok", &call);
+                next.insert((later, client), NextClientAction::Invoke);
             }
         }
     }
     text
 }
 
-fn line(text: &mut String, client: u64, stage: &str, call: &Call) {
-    let Call {
+fn write_event(text: &mut String, client: u64, stage: &str, call: &CallInProgress) {
+    let CallInProgress {
         function,
         key,
         value,
@@ -126,5 +133,5 @@ fn line(text: &mut String, client: u64, stage: &str, call: &Call) {
         text,
         "{{:process {client}, :type :{stage}, :f :{function}, :key \"{key}\", :value {value}}}"
     )
-    .expect("a String takes everything");
+    .expect("writing to a String cannot fail");
 }

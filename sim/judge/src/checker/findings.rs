@@ -1,38 +1,41 @@
-//! What was found, and which of it the verdict names: the finding that the history's own order puts first, so that a
-//! defect is blamed and not what follows from it.
+//! Collects the problems that the checks find. The verdict reports the one that occurs first in the history, so that it
+//! names the cause and not a consequence.
 
 use crate::verdict::{Verdict, VerdictKind};
 
-/// What is held against the cluster.
+/// A violation that one of the checks has found. It names the violated correctness property, such as `P4`, and the
+/// calls that are involved.
 #[derive(Clone, Debug)]
-pub(crate) struct Accusation {
-    /// The event that shows it.
+pub(crate) struct PropertyViolation {
+    /// Index of the history event that reveals the violation.
     pub(crate) event: usize,
     pub(crate) property: &'static str,
     pub(crate) sentence: String,
     pub(crate) calls: Vec<u64>,
 }
 
-/// Findings so far: the first violation and the first reason not to decide.
+/// The problems that the checks have found in a history so far. Only two problems are kept: the violation that occurs
+/// first in the history, and the first reason why the history cannot be checked. The latter leads to an `Undecided`
+/// verdict if there is no violation.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
-    violation: Option<(usize, Verdict)>,
-    doubt: Option<(usize, Verdict)>,
+pub(crate) struct CheckFindings {
+    first_violation: Option<(usize, Verdict)>,
+    first_undecided: Option<(usize, Verdict)>,
 }
 
-impl Findings {
-    /// Takes what is held against the cluster.
-    pub(crate) fn accuse(&mut self, accusation: Accusation) {
-        let Accusation {
+impl CheckFindings {
+    /// Records a violation.
+    pub(crate) fn record(&mut self, violation: PropertyViolation) {
+        let PropertyViolation {
             event,
             property,
             sentence,
             calls,
-        } = accusation;
+        } = violation;
         self.violation(event, property, &sentence, calls);
     }
 
-    /// A property is broken; the event is the one that shows it.
+    /// Records a violation of `property`. `event` is the index of the history event that reveals it.
     pub(crate) fn violation(
         &mut self,
         event: usize,
@@ -42,23 +45,25 @@ impl Findings {
     ) {
         let sentence = format!("{sentence} [{property}]");
         let verdict = Verdict::violation(property, sentence, calls);
-        keep_first(&mut self.violation, event, verdict);
+        keep_first(&mut self.first_violation, event, verdict);
     }
 
-    /// Something that is needed is missing; the event is the one that needs it.
-    pub(crate) fn doubt(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
-        keep_first(&mut self.doubt, event, undecided(sentence, calls));
+    /// Records that the checker cannot decide whether the history is correct, because information is missing. `event`
+    /// is the index of the history event that cannot be checked, and `sentence` explains why.
+    pub(crate) fn undecided(&mut self, event: usize, sentence: String, calls: Vec<u64>) {
+        keep_first(&mut self.first_undecided, event, undecided(sentence, calls));
     }
 
-    /// A violation stands whatever else could not be decided.
+    /// Returns the final verdict. If both a violation and a reason for `Undecided` were recorded, the violation is
+    /// reported.
     pub(crate) fn verdict(self) -> Verdict {
-        self.violation
-            .or(self.doubt)
+        self.first_violation
+            .or(self.first_undecided)
             .map_or_else(Verdict::ok, |(_, verdict)| verdict)
     }
 }
 
-/// The verdict that the history does not tell.
+/// Returns an `Undecided` verdict for a history that is incomplete or inconsistent.
 pub(crate) fn undecided(sentence: String, calls: Vec<u64>) -> Verdict {
     Verdict {
         kind: VerdictKind::Undecided,

@@ -1,14 +1,14 @@
-//! Checks what a member reports about itself: its applied index, its health, and that it is a learner (P4). None of these may
-//! come from a state below the member's floor (`evidence/bounds.rs`).
+//! Checks a member's responses about itself: its applied index, its health and whether it is a learner (P4). None of
+//! them may come from a state that is older than the member is allowed to serve (see `evidence/bounds.rs`).
 
-use super::evidence::{Call, Evidence, describe};
-use super::findings::Findings;
-use crate::noncommittal::LEARNER;
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use crate::inconclusive_errors::LEARNER;
 use crate::record::{HealthProbe, Op, Outcome};
 
-pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
+pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     for call in evidence.run.calls.values() {
-        let Some((end, outcome)) = call.answer() else {
+        let Some((end, outcome)) = call.known_outcome() else {
             continue;
         };
         let problem = match (call.op, outcome) {
@@ -28,17 +28,26 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
     }
 }
 
-fn wrong_applied_index(evidence: &Evidence<'_>, call: &Call<'_>, reported: i64) -> Option<String> {
+fn wrong_applied_index(
+    evidence: &IndexedHistory<'_>,
+    call: &ClientCall<'_>,
+    reported: i64,
+) -> Option<String> {
     let view = call.served.map_or(0, |served| served.index);
-    let least = evidence.bounds.window(call.number).floor.max(view);
-    let most = evidence.reach.most_during(call);
+    let least = evidence.bounds.of_call(call.number).floor.max(view);
+    let most = evidence.applied_indices.max_during(call);
     let is_right = u64::try_from(reported).is_ok_and(|index| (least..=most).contains(&index));
-    (!is_right).then(|| format!("reported the applied index {reported}, but n{} must report at least {least} and had applied {most}", call.member))
+    (!is_right).then(|| {
+        format!(
+            "reported the applied index {reported}, but n{} must report an index between {least} and {most}",
+            call.member
+        )
+    })
 }
 
 fn wrong_health(
-    evidence: &Evidence<'_>,
-    call: &Call<'_>,
+    evidence: &IndexedHistory<'_>,
+    call: &ClientCall<'_>,
     probe: HealthProbe,
     is_healthy: bool,
 ) -> Option<String> {
@@ -46,18 +55,19 @@ fn wrong_health(
         // A supervisor would restart the member, and a restart does not help one that waits for a quorum.
         return (!is_healthy).then(|| "reported a running member as not live".to_owned());
     }
-    let floor = evidence.bounds.window(call.number).floor;
-    let applied = evidence.reach.most_during(call);
+    let floor = evidence.bounds.of_call(call.number).floor;
+    let applied = evidence.applied_indices.max_during(call);
     (is_healthy && applied < floor).then(|| {
         format!(
-            "reported n{} as ready at index {applied}, but it may not serve below index {floor}",
+            "reported n{} as ready at applied index {applied}, but the member must not serve requests until it has \
+             applied index {floor}",
             call.member
         )
     })
 }
 
-fn wrong_learner(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<String> {
-    let window = evidence.bounds.window(call.number);
+fn wrong_learner(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<String> {
+    let window = evidence.bounds.of_call(call.number);
     let mut is_learner = false;
     for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
         let index = entry.applied.index;
@@ -73,7 +83,7 @@ fn wrong_learner(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<String> {
     }
     (!is_learner).then(|| {
         format!(
-            "was refused as by a learner, but n{} was a voter",
+            "was refused with the error that only a learner may return, but n{} was a voting member",
             call.member
         )
     })

@@ -1,98 +1,120 @@
-//! Judges by what members recorded: whether every decision was right where it stands in their log.
+//! Log-based checker: replays the raft log through the reference model, and verifies that the members correctly
+//! accepted or rejected each request.
 //!
-//! Each stage knows only those before it. [`evidence`] says what happened and whether that fits together. [`replay`] steps a
-//! model through the agreed log, holds every entry against it, and gives the [`pass`] that it made; at each state on its way
-//! [`views`], [`windows`] and [`watches`] look at what was answered there without an entry, [`queues`] at who has which lock, and [`observers`] at what observers of elections hear. [`member_status`] checks what members say about themselves. What needs the whole pass comes
-//! last: [`lifetimes`] holds the tokens' ages against virtual time, [`expiry`] those of signed tokens against the clocks of members, [`lease_times`] those of leases, [`staleness`] measures
-//! how long revocations took, [`retention`] what the cluster forgets by itself, [`local`] looks for another index behind local reads that do not fit. [`blame`] names the property. What each finds goes
-//! to [`findings`], and the earliest in the history's own order wins; [`state_shown`] adds the state around it.
+//! The check has five steps, each of which depends only on earlier ones:
+//!
+//! 1. [`evidence`] indexes the history, merges the members' records into one log and checks that they are consistent.
+//! 2. [`replay`] applies that log to the model and checks every log entry. The module [`pass`] holds the state of the
+//!    replay.
+//! 3. After each replayed entry, [`view_reads`], [`rejections`] and [`watches`] check responses that have no log entry,
+//!    [`queues`] checks lock holders, and [`observers`] checks election observers.
+//! 4. [`member_status`] checks the members' status and health responses.
+//! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
+//!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
+//!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
+//!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
+//!    another index that it matches.
+//!
+//! [`attribution`] determines which property a wrong decision violates. All checks report to [`findings`], which keeps
+//! the problem that occurs first in the history. [`state_summary`] adds the expected state before and after a violation
+//! to the verdict.
 
-mod blame;
-mod calm;
+mod attribution;
+mod disturbances;
 mod evidence;
-mod expiry;
 mod findings;
-mod lease_times;
-mod lifetimes;
-mod local;
+mod jwt_expiry;
+mod lease_expiry;
 mod member_status;
 mod observers;
 mod pass;
 mod queues;
+mod rejections;
 mod replay;
 mod retention;
+mod serializable_reads;
 mod staleness;
-mod state_shown;
+mod state_summary;
 #[cfg(test)]
 mod statistics;
-mod views;
+mod token_lifetimes;
+mod view_reads;
 mod watches;
-mod windows;
 
 #[cfg(test)]
 mod tests;
 
 pub use staleness::Staleness;
 #[cfg(test)]
-pub(crate) use statistics::{Counts, count};
+pub(crate) use statistics::{CallCounts, count};
 
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
-use evidence::{Evidence, Run};
-use findings::Findings;
-use observers::Observers;
-use queues::Queues;
-use views::Views;
-use watches::Watches;
-use windows::Windows;
+use evidence::{ClientCallTable, IndexedHistory};
+use findings::CheckFindings;
+use observers::ElectionObserveRpcChecker;
+use queues::LockQueueChecker;
+use rejections::RejectedCallChecker;
+use view_reads::ReadResponseChecker;
+use watches::WatchChecker;
 
-/// A history whose calls are known, so that it can be judged.
-pub(crate) struct Case<'h> {
+/// A history that has passed validation, together with the calls that were assembled from its events. It is ready to be
+/// checked.
+pub(crate) struct ParsedHistory<'h> {
     history: &'h History,
-    run: Run<'h>,
+    run: ClientCallTable<'h>,
 }
 
-impl<'h> Case<'h> {
-    /// Makes calls of the history's events.
+impl<'h> ParsedHistory<'h> {
+    /// Assembles the history's events into calls.
     ///
     /// # Errors
-    /// The verdict on a history that contradicts itself or leaves out what the answer needs.
-    pub(crate) fn open(history: &'h History) -> Result<Case<'h>, Verdict> {
-        match Run::read(history) {
-            Ok(run) => Ok(Case { history, run }),
+    /// Returns an `Undecided` verdict if the history is inconsistent or incomplete.
+    pub(crate) fn parse(history: &'h History) -> Result<ParsedHistory<'h>, Verdict> {
+        match ClientCallTable::read(history) {
+            Ok(run) => Ok(ParsedHistory { history, run }),
             Err(defect) => Err(findings::undecided(defect, Vec::new())),
         }
     }
 
-    /// Judges by what members recorded.
-    pub(crate) fn judge(&self) -> (Verdict, Staleness) {
-        let mut findings = Findings::default();
-        let evidence = Evidence::gather(self.history, &self.run, &mut findings);
-        let mut windows = Windows::of(&evidence, &mut findings);
-        let mut views = Views::of(&evidence, &mut findings);
-        let mut watches = Watches::of(&evidence);
-        let mut queues = Queues::of(&evidence);
-        let mut observers = Observers::of(&evidence);
+    /// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
+    /// verdict, and measurements of how long a revoked permission or token remained usable.
+    pub(crate) fn check(&self) -> (Verdict, Staleness) {
+        let mut findings = CheckFindings::default();
+        let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
+        let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);
+        let mut view_reads = ReadResponseChecker::of(&evidence, &mut findings);
+        let mut watches = WatchChecker::of(&evidence);
+        let mut queues = LockQueueChecker::of(&evidence);
+        let mut observers = ElectionObserveRpcChecker::of(&evidence);
         let pass = replay::replay(&evidence, &mut findings, |pass, indices, findings| {
-            views.look(pass, indices.clone(), findings);
-            windows.look(pass, indices.clone(), findings);
-            watches.look(pass, indices.clone());
-            observers.look(pass, indices.clone());
-            queues.look(pass, indices, findings);
+            view_reads.visit_state(pass, indices.clone(), findings);
+            rejections.visit_state(pass, indices.clone(), findings);
+            watches.visit_state(pass, indices.clone());
+            observers.visit_state(pass, indices.clone());
+            queues.visit_state(pass, indices, findings);
         });
-        views.give_up(&pass, &mut findings);
-        watches.settle(&pass, &mut findings);
-        observers.settle(&pass, &mut findings);
+        view_reads.finish(&pass, &mut findings);
+        watches.finish(&pass, &mut findings);
+        observers.finish(&pass, &mut findings);
         member_status::check(&evidence, &mut findings);
-        lifetimes::check(&pass, pass.uses.iter().chain(&views.uses), &mut findings);
-        expiry::check(&pass, pass.uses.iter().chain(&views.uses), &mut findings);
-        lease_times::check(&pass, &mut findings);
+        token_lifetimes::check(
+            &pass,
+            pass.uses.iter().chain(&view_reads.uses),
+            &mut findings,
+        );
+        jwt_expiry::check(
+            &pass,
+            pass.uses.iter().chain(&view_reads.uses),
+            &mut findings,
+        );
+        lease_expiry::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);
-        let staleness = staleness::measure(&evidence, &views.stale, &mut findings);
-        local::settle(&evidence, views.suspects, &mut findings);
+        let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);
+        serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
         let mut verdict = findings.verdict();
         if verdict.kind == VerdictKind::Violation {
-            let at = state_shown::around(&evidence, &verdict.calls);
+            let at = state_summary::around(&evidence, &verdict.calls);
             verdict.explanation.extend(at);
         }
         (verdict, staleness)

@@ -1,54 +1,62 @@
-//! Checks observers of elections. An observer gets the leader at its start and then every later leader and value, once and in
-//! order (P19), and nothing that was written after it lost the permission to read the election's keys (P13).
+//! Checks election observers. An observer receives the current leader and then every later leader and value, once and
+//! in order (P19). It receives nothing that was written after it lost the permission to read the election's keys (P13).
 
-use super::evidence::{Call, Evidence, describe};
-use super::findings::Findings;
-use super::pass::Pass;
-use crate::model::Watcher;
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::pass::ReplayState;
+use crate::model::WatcherIdentity;
 use crate::record::{Op, Outcome, Pair};
 use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The observers of a history, as far as the pass has come.
-pub(super) struct Observers {
-    /// Calls by the index at which they were let in.
-    opening: BTreeMap<u64, Vec<u64>>,
-    open: Vec<Observer>,
+/// Checks the responses to the Observe RPC of etcd's Election service. The check runs while the raft log is replayed.
+pub(super) struct ElectionObserveRpcChecker {
+    /// Call numbers of the Observe calls to etcd's Election service. The map's key is the log index at which the member
+    /// accepted the call.
+    by_start_index: BTreeMap<u64, Vec<u64>>,
+    open: Vec<TrackedElectionObserveRpc>,
 }
 
-struct Observer {
+struct TrackedElectionObserveRpc {
     call: u64,
-    watcher: Watcher,
-    /// Leaders since its start, one for each change.
+    watcher: WatcherIdentity,
+    /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
+    /// election's leader. There is one element for each change of the leader or its value since the call began.
     leaders: Vec<Pair>,
-    /// Number of leaders at the last index at which it had the permission.
-    permitted: usize,
+    /// Number of leading elements of `leaders` that the Observe call is allowed to receive. The remaining elements were
+    /// written after the caller lost read permission.
+    permitted_len: usize,
 }
 
-impl Observers {
-    pub(super) fn of(evidence: &Evidence<'_>) -> Observers {
+impl ElectionObserveRpcChecker {
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> ElectionObserveRpcChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values().filter(|call| call.is_ok()) {
             if let (Op::Observe { .. }, Some(served)) = (call.op, call.served) {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        Observers {
-            opening,
+        ElectionObserveRpcChecker {
+            by_start_index: opening,
             open: Vec::new(),
         }
     }
 
-    /// Follows the elections to the state at `indices`, whose last one is the model's.
-    pub(super) fn look(&mut self, pass: &Pass<'_>, indices: RangeInclusive<u64>) {
+    /// Records which election leader each open Observe call should receive in one state of the reference model.
+    /// `indices` is the range of log indices that have this state, and `pass.model` must hold this state.
+    pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.start();
-        for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
-            self.open.push(Observer {
+        for number in self
+            .by_start_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
+            self.open.push(TrackedElectionObserveRpc {
                 call: *number,
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
                 leaders: Vec::new(),
-                permitted: 0,
+                permitted_len: 0,
             });
         }
         for observer in &mut self.open {
@@ -56,60 +64,67 @@ impl Observers {
             let Op::Observe { name, .. } = call.op else {
                 continue;
             };
-            if index > pass.evidence.bounds.window(call.number).high {
+            if index > pass.evidence.bounds.of_call(call.number).high {
                 continue;
             }
             let leader = pass.model.keys().holder(name);
             if leader != observer.leaders.last() {
                 observer.leaders.extend(leader.cloned());
             }
-            if pass.model.keep(&observer.watcher, call.op).is_ok() {
-                observer.permitted = observer.leaders.len();
+            if pass.model.check_watch(&observer.watcher, call.op).is_ok() {
+                observer.permitted_len = observer.leaders.len();
             }
         }
     }
 
-    /// Compares what the observers were told, when the pass has ended.
-    pub(super) fn settle(&self, pass: &Pass<'_>, findings: &mut Findings) {
+    /// Compares the election leaders that each Observe call received with the leaders that it should have received.
+    /// Call this method after the raft log has been replayed.
+    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);
-            let Some((end, Outcome::Ok(reply))) = call.answer() else {
+            let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
                 continue;
             };
-            if pass.next <= pass.evidence.bounds.window(call.number).high {
-                continue; // The reason why the pass ended early has been reported.
+            if pass.stop_index <= pass.evidence.bounds.of_call(call.number).high {
+                continue; // The replay stopped early and has reported why.
             }
-            if let Some((property, sentence)) = observer.mistake(call, &reply.kvs) {
+            if let Some((property, sentence)) = observer.find_violation(call, &reply.kvs) {
                 findings.violation(end.event, property, &sentence, vec![call.number]);
             }
         }
     }
 }
 
-impl Observer {
-    fn mistake(&self, call: &Call<'_>, told: &[Pair]) -> Option<(&'static str, String)> {
+impl TrackedElectionObserveRpc {
+    fn find_violation(
+        &self,
+        call: &ClientCall<'_>,
+        received: &[Pair],
+    ) -> Option<(&'static str, String)> {
         let call = describe::call(call);
-        let wrong = told
+        let wrong = received
             .iter()
             .enumerate()
-            .find(|(at, told)| self.leaders.get(*at) != Some(told));
-        if let Some((at, told)) = wrong {
-            let right = self
+            .find(|(at, received)| self.leaders.get(*at) != Some(received));
+        if let Some((at, received)) = wrong {
+            let expected = self
                 .leaders
                 .get(at)
-                .map_or_else(|| "no other leader".to_owned(), words::pair);
+                .map_or_else(|| "no further leader".to_owned(), words::pair);
             return Some((
                 "P19",
                 format!(
-                    "{call} was told of {} where {right} came next",
-                    words::pair(told)
+                    "{call} received {}, expected {expected}",
+                    words::pair(received)
                 ),
             ));
         }
-        let late = words::pair(told.get(self.permitted)?);
+        let late = words::pair(received.get(self.permitted_len)?);
         Some((
             "P13",
-            format!("{call} was told of {late} after its user had lost the permission"),
+            format!(
+                "{call} received {late}, although its user had already lost read permission for the election"
+            ),
         ))
     }
 }

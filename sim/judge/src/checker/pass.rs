@@ -1,103 +1,121 @@
-//! How far the model has come through the agreed log, and what it saw on the way. [`replay`](super::replay) makes a pass;
-//! everybody else only looks at it.
+//! State of a replay of the raft log through the reference model: the model itself, and the facts collected so far.
+//! Only [`replay`](super::replay) modifies this state; the other checks read it.
 
-use super::evidence::{Call, Evidence};
-use crate::model::{Accounts, Model};
+use super::evidence::{ClientCall, IndexedHistory};
+use crate::model::{AuthAccounts, ReferenceModel};
 use crate::record::{Op, What};
 use std::collections::BTreeSet;
 
-/// An accepted auth change.
+/// An accepted auth change: its log index and the call that made it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Change {
+pub(crate) struct AuthChange {
     pub(crate) index: u64,
     pub(crate) call: u64,
 }
 
-/// A call that was accepted on the strength of its token.
+/// One successful use of a token: a call that needed its token and was accepted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Use {
+pub(crate) struct TokenUse {
     pub(crate) call: u64,
-    /// Where it was decided.
+    /// Log index of the state in which the call was authorised.
     pub(crate) index: u64,
 }
 
-/// A pass over the log.
+/// State that the checker keeps while it replays the raft log. A replay applies each log entry in turn to the reference
+/// model.
 #[derive(Debug)]
-pub(crate) struct Pass<'e> {
-    pub(crate) evidence: &'e Evidence<'e>,
-    /// The state that the rules give, behind the last index that was reached.
-    pub(crate) model: Model,
-    /// Auth changes so far, by index.
-    pub(crate) changes: Vec<Change>,
-    /// Last index after which auth was off.
-    pub(crate) last_off: u64,
-    /// Entries that needed their call's token.
-    pub(crate) uses: Vec<Use>,
-    /// Once the pass has ended: the first index that it did not reach, because the log says no more or because the model and
-    /// the cluster are in different states from there on.
-    pub(crate) next: u64,
+pub(crate) struct ReplayState<'e> {
+    pub(crate) evidence: &'e IndexedHistory<'e>,
+    /// Model state after the last replayed index.
+    pub(crate) model: ReferenceModel,
+    /// Auth changes replayed so far, in log order.
+    pub(crate) changes: Vec<AuthChange>,
+    /// Highest log index, among those replayed so far, at which auth was off.
+    pub(crate) last_auth_disabled: u64,
+    /// The calls that successfully used a token, among the log entries replayed so far. A call is listed only if it
+    /// needed its token.
+    pub(crate) uses: Vec<TokenUse>,
+    /// First log index that was not replayed. The replay stops there because the known log ends, or because the
+    /// reference model and the cluster disagree about that entry. The field is set when the replay ends.
+    pub(crate) stop_index: u64,
 }
 
-impl<'e> Pass<'e> {
-    /// A pass that has not begun.
-    pub(crate) fn new(evidence: &'e Evidence<'e>) -> Pass<'e> {
-        let mut model = Model::with_rules(evidence.rules());
-        // Also those of logins: a member that has not applied the login yet believes what the token says.
+impl<'e> ReplayState<'e> {
+    /// Creates the initial state of a log replay, in which no log entry has been applied yet.
+    pub(crate) fn new(evidence: &'e IndexedHistory<'e>) -> ReplayState<'e> {
+        let mut model = ReferenceModel::with_rules(evidence.token_rules());
+        // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
         let signed = evidence.run.signed.values();
-        signed.for_each(|signed| model.know(signed));
+        signed.for_each(|signed| model.register_jwt(signed));
         for (number, user) in &evidence.run.certificates {
-            model.certify(*number, user);
+            model.register_certificate(*number, user);
         }
-        model.set_founders(founders(evidence));
-        Pass {
+        model.set_initial_members(initial_members(evidence));
+        ReplayState {
             evidence,
             model,
             changes: Vec::new(),
-            last_off: evidence.log.base,
+            last_auth_disabled: evidence.log.base,
             uses: Vec::new(),
-            next: 0,
+            stop_index: 0,
         }
     }
 
-    /// Whether an accepted call needed its token here.
-    pub(crate) fn needs_token(&self, call: &Call<'_>) -> bool {
-        // To see the flag nobody needs one, and the entry that switches it on is decided while auth is off.
+    /// Whether the call presented a token and also needed that token. A call needs its token if its operation requires
+    /// authentication and auth is enabled in the reference model's current state.
+    pub(crate) fn needs_token(&self, call: &ClientCall<'_>) -> bool {
+        // AuthStatus needs no token, and the AuthEnable entry is decided while auth is still disabled.
         !matches!(call.op, Op::AuthStatus {} | Op::AuthEnable {})
             && call.token.is_some()
             && self.model.accounts().is_enabled()
     }
 
-    /// The auth change up to `index` that last turned the caller's right into what it is there.
-    pub(crate) fn turn(&self, call: &Call<'_>, index: u64) -> Option<Change> {
+    /// Returns the last auth change that gave the sender of `call` the permission for that call, or took the permission
+    /// away. Only changes up to log index `index` are considered.
+    pub(crate) fn last_permission_change(
+        &self,
+        call: &ClientCall<'_>,
+        index: u64,
+    ) -> Option<AuthChange> {
         let user = self.evidence.run.user_of(call);
-        let op = &*self.model.keys().in_full(call.op);
-        let mut accounts = Accounts::default();
+        let op = &*self.model.keys().with_leased_keys(call.op);
+        let mut accounts = AuthAccounts::default();
         let mut allowed = true;
-        let mut turn = None;
+        let mut last_change = None;
         for change in self.changes.iter().take_while(|c| c.index <= index) {
             accounts.perform(self.evidence.run.call(change.call).op);
             let now = !accounts.is_enabled() || accounts.may(user, op);
             if now != allowed {
                 allowed = now;
-                turn = Some(*change);
+                last_change = Some(*change);
             }
         }
-        turn
+        last_change
     }
 
-    /// The first change after `after` and up to `until` that moved the user's epoch, and so ended the credentials given
-    /// before.
-    pub(crate) fn epoch_moved(&self, user: &str, after: u64, until: u64) -> Option<Change> {
+    /// Returns the first auth change that invalidated all earlier tokens of `user`. Only changes at a log index in
+    /// `(after, until]` are considered.
+    ///
+    /// Four changes have this effect: creating the user, deleting the user, changing the user's password, and disabling
+    /// auth.
+    pub(crate) fn first_epoch_change(
+        &self,
+        user: &str,
+        after: u64,
+        until: u64,
+    ) -> Option<AuthChange> {
         let first = self.changes.partition_point(|c| c.index <= after);
         let later = self.changes[first..].iter();
         let mut within = later.take_while(|change| change.index <= until);
-        let moves = |change: &&Change| moves_epoch(self.evidence.run.call(change.call).op, user);
+        let moves =
+            |change: &&AuthChange| starts_new_epoch(self.evidence.run.call(change.call).op, user);
         within.find(moves).copied()
     }
 }
 
-/// The members that the cluster was created with: those that started or were removed, and that no call added.
-fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
+/// Returns the members that the cluster had at the beginning of the history. The method collects every member that was
+/// started or removed at some point. It then leaves out the members that a MemberAdd call added.
+fn initial_members(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
     let started = evidence
         .history
         .events
@@ -117,8 +135,9 @@ fn founders(evidence: &Evidence<'_>) -> BTreeSet<u64> {
     &members - &added
 }
 
-/// Whether an accepted auth change moves the user's epoch.
-fn moves_epoch(change: &Op, user: &str) -> bool {
+/// Whether the accepted auth change `change` invalidates all earlier tokens of `user`. Such a change is said to start a
+/// new credential epoch for the user.
+fn starts_new_epoch(change: &Op, user: &str) -> bool {
     match change {
         Op::AuthDisable {} => true,
         Op::UserAdd { user: other, .. }

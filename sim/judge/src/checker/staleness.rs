@@ -1,87 +1,108 @@
-//! How long after a revocation had returned some member still allowed what it took, through a local read. Any lag of a
-//! member may cause that, so it is a figure and no violation, until the faults are healed: then a member must catch up.
+//! Measures for how long serializable reads still succeeded after their permission or token had been revoked.
+//!
+//! Any lagging member can allow such reads, so they are measured and are not a violation. Once the faults are healed,
+//! however, every member must catch up within a time limit.
 
-use super::evidence::{Evidence, describe, place};
-use super::findings::{Accusation, Findings};
-use super::views::Stale;
+use super::evidence::{IndexedHistory, describe, log_position};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::view_reads::ReadAfterRevocation;
 use crate::record::{Event, What};
 
-/// How long a member may answer from before a revocation once the faults are healed, or once the revocation has returned
-/// if that is later. Healing was measured to take 3 s at worst, most of it for connections that must be found dead
-/// (`sim/src/run/liveness.rs`); an election and a few heartbeats come on top.
+/// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
+/// The time starts when all faults are healed, or when the revocation is acknowledged if that is later.
+///
+/// In measurements, recovery from faults took at most 3 s, mostly to detect dead connections (see
+/// `sim/src/run/liveness.rs`). The limit also leaves time for a leader election and a few heartbeats.
 const AFTER_HEALING_MAX_US: u64 = 10_000_000;
 
-/// How long revocations took to reach every member, as far as local reads showed it. A revocation here is whatever took
-/// a right or ended a token: a password change, a deletion and an expiry count too.
+/// Measures for how long clients could still read after their access had been revoked. This can happen when a lagging
+/// member serves a serializable read.
+///
+/// A revocation is any change that removes a permission or invalidates a token. Examples are a password change, the
+/// deletion of a user and the expiry of a token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Staleness {
-    /// The longest time between a revocation's return and a later call that was still allowed, milliseconds.
+    /// Longest time for which revoked access stayed usable, in milliseconds. The time starts when the revocation is
+    /// acknowledged. It ends when a client sends a read that still succeeds with the revoked access.
     pub max_ms: u64,
-    /// The most entries that some member had applied since a revocation when such a call was sent.
+    /// Largest number of log entries for which revoked access stayed usable.
+    ///
+    /// For each read that succeeded with revoked access, the checker takes the highest applied index of any member when
+    /// the read was sent. It subtracts the log index of the revocation. This field holds the largest difference.
     pub max_entries: u64,
-    /// Calls that were still allowed.
+    /// Number of serializable reads that succeeded although the caller's access had already been revoked.
     pub calls: u64,
 }
 
-/// Measures the stale reads, and reports those that come too late after the healing.
+/// Measures for how long clients could still read after their access had been revoked. `stale` lists these reads.
+///
+/// Such a read is normally allowed, because a member may lag. The function reports a violation only if the read was
+/// sent too long after the simulator had healed all faults.
 pub(super) fn measure(
-    evidence: &Evidence<'_>,
-    stale: &[Stale],
-    findings: &mut Findings,
+    evidence: &IndexedHistory<'_>,
+    stale: &[ReadAfterRevocation],
+    findings: &mut CheckFindings,
 ) -> Staleness {
     let mut staleness = Staleness::default();
     if stale.is_empty() {
         return staleness;
     }
-    let answered = answered(evidence);
+    let answered = acknowledged_indices(evidence);
     let mut events = evidence.history.events.iter();
     let healed = events.find(|e| e.what == What::Healed);
-    for Stale { call, since } in stale {
+    for ReadAfterRevocation {
+        call,
+        revoked_at: since,
+    } in stale
+    {
         let call = evidence.run.call(*call);
-        let Some(taken_us) = first_at(&answered, *since) else {
+        let Some(revoked_us) = first_acknowledged_at(&answered, *since) else {
             continue;
         };
         let sent_us = call.invoked.at_us;
-        let entries = evidence.reach.furthest(call.invoked.event);
+        let entries = evidence.applied_indices.max_before(call.invoked.event);
         staleness.calls += 1;
         staleness.max_ms = staleness
             .max_ms
-            .max(sent_us.saturating_sub(taken_us) / 1000);
+            .max(sent_us.saturating_sub(revoked_us) / 1000);
         staleness.max_entries = staleness.max_entries.max(entries.saturating_sub(*since));
         let Some(healed) = healed.filter(|healed| healed.at_us <= sent_us) else {
             continue;
         };
-        let lasted_us = sent_us.saturating_sub(healed.at_us.max(taken_us));
-        if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.answer()) {
+        let lasted_us = sent_us.saturating_sub(healed.at_us.max(revoked_us));
+        if let (true, Some((end, _))) = (lasted_us > AFTER_HEALING_MAX_US, call.known_outcome()) {
             let sentence = format!(
-                "{} was allowed from a view before index {since}, which had taken that, although the cluster had been \
-                 whole for {} ms; within {} ms every member must have caught up",
+                "{} was allowed by a stale state from before the revocation at index {since}, although there had \
+                 been no faults for {} ms; members must catch up within {} ms",
                 describe::call(call),
                 lasted_us / 1000,
                 AFTER_HEALING_MAX_US / 1000
             );
-            let accusation = Accusation {
+            let violation = PropertyViolation {
                 event: end.event,
                 property: "P17",
                 sentence,
                 calls: vec![call.number],
             };
-            findings.accuse(accusation);
+            findings.record(violation);
         }
     }
     staleness
 }
 
-/// When calls had been answered that stand up to which index: times, each with the greatest index so far.
-fn answered(evidence: &Evidence<'_>) -> Vec<(u64, u64)> {
+/// Returns how the highest log index that was acknowledged to any client grew over time. The list has one element for
+/// each response that raised this index. An element holds the time of the response, in microseconds, and the new index.
+fn acknowledged_indices(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {
         let What::Return { call, .. } = what else {
             continue;
         };
         let call = evidence.run.call(*call);
-        let place = call.answer().and_then(|_| place(call, &evidence.log));
-        let index = place.map_or(0, |place| place.index);
+        let position = call
+            .known_outcome()
+            .and_then(|_| log_position(call, &evidence.log));
+        let index = position.map_or(0, |position| position.index);
         if answered.last().map_or(0, |(_, last)| *last) < index {
             answered.push((*at_us, index));
         }
@@ -89,7 +110,7 @@ fn answered(evidence: &Evidence<'_>) -> Vec<(u64, u64)> {
     answered
 }
 
-fn first_at(answered: &[(u64, u64)], index: u64) -> Option<u64> {
+fn first_acknowledged_at(answered: &[(u64, u64)], index: u64) -> Option<u64> {
     let before = answered.partition_point(|(_, reached)| *reached < index);
     answered.get(before).map(|(at_us, _)| *at_us)
 }

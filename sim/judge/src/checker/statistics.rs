@@ -1,42 +1,43 @@
-//! How much a history has seen: a test whose histories are drawn must tell quiet ones from empty ones.
+//! Counts calls by outcome, so that tests can verify that generated histories contain a useful mix of outcomes.
 
 use crate::model::Refusal;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
-/// Calls by what became of them.
+/// Number of calls in a history, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
-    /// All of them.
+pub(crate) struct CallCounts {
+    /// Total number of calls.
     pub(crate) calls: u64,
-    /// Logins that gave a token.
+    /// Logins that issued a token.
     pub(crate) logins_ok: u64,
-    /// Logins that were refused.
+    /// Logins that were rejected.
     pub(crate) logins_refused: u64,
-    /// Other calls that were done.
+    /// Successful calls other than logins.
     pub(crate) allowed: u64,
-    /// Other calls that were refused for who asked: no right, no identity, a dead token, an old auth revision.
+    /// Number of calls that were denied for an auth reason, not counting logins. The reasons are a missing permission,
+    /// an anonymous caller, an invalid token and a stale auth revision.
     pub(crate) denied: u64,
-    /// Other calls that were refused for what was asked, or because the cluster could not.
+    /// Number of calls that failed for a reason other than an auth denial, not counting logins.
     pub(crate) refused_otherwise: u64,
-    /// Calls of any kind whose answer was lost or says nothing.
+    /// Calls of any kind with an unknown outcome or no response.
     pub(crate) unknown: u64,
 }
 
-/// Counts the calls of a run.
-pub(crate) fn count(history: &History) -> Counts {
-    let mut counts = Counts::default();
+/// Counts the calls in `history` by outcome.
+pub(crate) fn count(history: &History) -> CallCounts {
+    let mut counts = CallCounts::default();
     let mut is_login = BTreeMap::new();
     for event in &history.events {
         match &event.what {
             What::Invoke { call, op, .. } => {
                 counts.calls += 1;
-                counts.unknown += 1; // Until it is answered.
+                counts.unknown += 1; // Until the call returns.
                 is_login.insert(*call, matches!(**op, Op::Login { .. }));
             }
             What::Return { call, outcome } => {
                 if let Some(is_login) = is_login.remove(call) {
-                    counts.end(is_login, outcome);
+                    counts.add_outcome(is_login, outcome);
                 }
             }
             _ => {}
@@ -45,8 +46,8 @@ pub(crate) fn count(history: &History) -> Counts {
     counts
 }
 
-impl Counts {
-    fn end(&mut self, is_login: bool, outcome: &Outcome) {
+impl CallCounts {
+    fn add_outcome(&mut self, is_login: bool, outcome: &Outcome) {
         let counter = match outcome {
             Outcome::Unknown { .. } => return,
             Outcome::Ok(_) if is_login => &mut self.logins_ok,

@@ -1,64 +1,80 @@
-//! The first line of a file.
+//! Parses and validates the header line of a history file.
 
-use super::defect::Defect;
+use super::line_error::HistoryFileLineError;
 use crate::record::{FORMAT, FORMAT_VERSION, Header, Retention};
 use serde::Deserialize;
 
-/// Most members that a history speaks of; far above any cluster.
+/// Maximum number of members in a history. It is far above the size of any real cluster.
 pub const MEMBERS_MAX: u64 = 1_000;
 
-/// Drift of a clock that stands still, millionths.
+/// Limit on the clock drift that a history's header may state, in parts per million. The drift must be strictly below
+/// this value, because a clock that ran slow by this much would stand still.
 const DRIFT_PPM_MAX: u64 = 1_000_000;
 
-/// What somebody who knows more than the format has against a header: the field, and why.
+/// A function with which the caller adds its own check of a history file's header. The function returns `None` to
+/// accept the header. To reject the header, it returns the name of the invalid field and the reason.
 pub type HeaderCheck<'o> = &'o dyn Fn(&Header) -> Option<(&'static str, String)>;
 
-/// Reads the line. `object` says what a caller who knows more has against a header: the field, and why.
+/// Parses the header line of a history file and validates it. After the built-in checks, it runs the caller's own check
+/// `check_header`.
 ///
 /// # Errors
-/// The first value that cannot be, with its place.
-pub(super) fn read(line: &str, object: HeaderCheck<'_>) -> Result<Header, Defect> {
-    /// What every version's header has; a newer one may have more.
+/// Returns an error with the position of the first invalid value.
+pub(super) fn read(
+    line: &str,
+    check_header: HeaderCheck<'_>,
+) -> Result<Header, HistoryFileLineError> {
+    /// The two header fields that exist in every version of the history file format. The reader parses these fields
+    /// first, because the header of a newer version may have fields that the reader does not know.
     #[derive(Deserialize)]
-    struct Introduction {
+    struct HeaderVersionFields {
         format: String,
         version: u64,
     }
     let is_header = |line: &serde_json::Value| line.get("format").is_some();
     if serde_json::from_str(line).is_ok_and(|line| !is_header(&line)) {
-        let what = "this is no header, so the file is none of Gatehouse's histories; those of other systems are read as EDN \
-                    or as Jepsen's log (docs/histories.md)";
-        return Err(Defect::at_start(what));
+        let what = "not a Gatehouse history: the header is missing; histories of other systems must be EDN or a Jepsen log \
+         (docs/histories.md)";
+        return Err(HistoryFileLineError::at_start(what));
     }
-    let Introduction { format, version } = serde_json::from_str(line)?;
+    let HeaderVersionFields { format, version } = serde_json::from_str(line)?;
     if format != FORMAT {
         let format = format.escape_default();
         let what = format!("the format is `{format}`, not `{FORMAT}`");
-        return Err(Defect::at_start(what));
+        return Err(HistoryFileLineError::at_start(what));
     }
     if version > u64::from(FORMAT_VERSION) {
-        return Err(Defect::TooNew { version });
+        return Err(HistoryFileLineError::TooNew { version });
     }
     if version == 0 {
-        return Err(Defect::at_start("version 0 has never existed"));
+        return Err(HistoryFileLineError::at_start(
+            "format version 0 is invalid",
+        ));
     }
     let header: Header = serde_json::from_str(line)?;
-    match wrong(&header).or_else(|| object(&header)) {
+    match find_invalid_field(&header).or_else(|| check_header(&header)) {
         None => Ok(header),
-        Some((field, what)) => Err(Defect::at_field(line, field, format!("{field}: {what}"))),
+        Some((field, what)) => Err(HistoryFileLineError::at_field(
+            line,
+            field,
+            format!("{field}: {what}"),
+        )),
     }
 }
 
-/// A field that no run can have, and why.
-fn wrong(header: &Header) -> Option<(&'static str, String)> {
-    // It is printed to terminals.
+/// Returns the name of the first header field that has an invalid value, and the reason why it is invalid.
+fn find_invalid_field(header: &Header) -> Option<(&'static str, String)> {
+    // The name is printed to terminals.
     if header.scenario.chars().any(char::is_control) {
-        let problem = "a control character stands in it".to_owned();
+        let problem = "must not contain control characters".to_owned();
         return Some(("scenario", problem));
     }
     let members = header.members;
     if !(1..=MEMBERS_MAX).contains(&members) {
-        return Some(("members", format!("1 to {MEMBERS_MAX}, not {members}")));
+        return Some((
+            "members",
+            format!("must be 1 to {MEMBERS_MAX}, not {members}"),
+        ));
     }
     let tokens = &header.tokens;
     for (field, value) in [
@@ -67,25 +83,26 @@ fn wrong(header: &Header) -> Option<(&'static str, String)> {
         ("total_max", tokens.total_max),
     ] {
         if value == 0 {
-            return Some((field, "1 at least, or nobody could log in".to_owned()));
+            return Some((field, "must be at least 1".to_owned()));
         }
     }
     if let Some(signed) = &header.signed {
         if signed.ttl_s == 0 {
-            return Some(("ttl_s", "1 at least, or no token would be good".to_owned()));
+            return Some(("ttl_s", "must be at least 1".to_owned()));
         }
-        let is_none = |member: &&u64| !(1..=members).contains(*member);
-        if let Some(member) = signed.verify_only.iter().find(is_none) {
-            let what = format!("member {member}: there are {members}, from 1");
+        let is_unknown = |member: &&u64| !(1..=members).contains(*member);
+        if let Some(member) = signed.verify_only.iter().find(is_unknown) {
+            let what =
+                format!("unknown member {member}: the header declares members 1 to {members}");
             return Some(("verify_only", what));
         }
     }
     if let Some(Retention::TimeMs(0) | Retention::Revisions(0)) = header.retention {
-        let what = "1 at least, or nothing could be read".to_owned();
+        let what = "must be at least 1".to_owned();
         return Some(("retention", what));
     }
     if tokens.drift_ppm >= DRIFT_PPM_MAX {
-        let what = format!("below {DRIFT_PPM_MAX}, not {}", tokens.drift_ppm);
+        let what = format!("must be below {DRIFT_PPM_MAX}, not {}", tokens.drift_ppm);
         return Some(("drift_ppm", what));
     }
     None

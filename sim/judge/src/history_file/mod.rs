@@ -1,10 +1,12 @@
-//! Histories as files: JSON lines, the header first, then one event a line, at last the number of events: so a file that
-//! was cut between two lines is not taken for a shorter history. A file is outside input, so every defect is
-//! an error that says where it is and what is wrong; nothing is repaired and nothing is skipped.
+//! Reads and writes history files.
+//!
+//! The format is JSON lines: a header, one line per event, and a trailer with the number of events. The trailer
+//! prevents a file that was truncated between two lines from passing as a shorter history. Files are untrusted input:
+//! every defect is an error with its position, and nothing is repaired or skipped.
 
-mod defect;
 mod header;
 mod line;
+mod line_error;
 
 #[cfg(test)]
 mod mutations;
@@ -20,93 +22,95 @@ pub use header::{HeaderCheck, MEMBERS_MAX};
 
 use crate::input_file;
 use crate::record::{FORMAT_VERSION, History};
-use crate::sequence::Sequence;
-use defect::Defect;
-use line::Line;
+use crate::validation::EventValidator;
+use line::EventLine;
+use line_error::HistoryFileLineError;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-/// Longest line in bytes: ten times the largest request that a server takes.
+/// Maximum length of a line, in bytes. It is ten times the largest request that a server accepts.
 pub const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// Most events in a file: some two million calls, and some two gigabytes of memory.
+/// Maximum number of events in a history file. This is enough for about two million calls. A history of that size takes
+/// about 2 GB of memory when it is loaded.
 pub const EVENTS_MAX: usize = 10_000_000;
 
-/// Why a history could not be read or written.
+/// Error from reading or writing a history file.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// The file system refused.
+    /// An I/O operation on the file failed.
     #[error("{}: {cause}", file.display())]
     Io {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
-        /// What it said.
+        /// The underlying I/O error.
         cause: io::Error,
     },
-    /// The file holds nothing.
+    /// The file is empty.
     #[error("{}:1:1: the file is empty; a history begins with a header line", file.display())]
     Empty {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
     },
-    /// The header says a version that this program does not know.
+    /// The file has a newer format version than this program supports.
     #[error(
-        "{}:1:1: the file has format version {version}, this program reads up to {FORMAT_VERSION}",
+        "{}:1:1: the file has format version {version}, but this program supports only versions up to {FORMAT_VERSION}",
         file.display()
     )]
     TooNew {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
-        /// The file's version.
+        /// Format version in the file's header.
         version: u64,
     },
-    /// The file is not a history.
+    /// The file is not a valid history.
     #[error("{}:{line}:{column}: {what}", file.display())]
     Malformed {
-        /// Which file.
+        /// Path of the file.
         file: PathBuf,
-        /// Line, from 1.
+        /// Line number, starting at 1.
         line: usize,
-        /// Byte in the line, from 1.
+        /// Byte position in the line, starting at 1.
         column: usize,
-        /// What is wrong.
+        /// Description of the defect.
         what: String,
     },
 }
 
-/// Reads a history.
+/// Reads a history from a file.
 ///
 /// # Errors
-/// [`HistoryError`], for the first defect in the file. Times that decrease and answers without a question are defects.
+/// Returns a [`HistoryError`] that describes the first problem in the file. For example, timestamps must not decrease,
+/// and every response must follow a request.
 pub fn load_history(path: impl AsRef<Path>) -> Result<History, HistoryError> {
     load_history_unless(path, &|_| None)
 }
 
-/// Reads a history, unless there is an objection to its header.
+/// Reads a history from a file, but fails if the caller's function `check_header` rejects the file's header.
 ///
 /// # Errors
-/// As [`load_history`]; an objection is one more defect, at its field.
+/// Returns the errors of [`load_history`]. If the header is rejected, the error points at the offending field.
 pub fn load_history_unless(
     path: impl AsRef<Path>,
-    object: HeaderCheck<'_>,
+    check_header: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
     let path = path.as_ref();
     let input = input_file::open(path).map_err(|cause| io_error(path, cause))?;
-    load_history_from(path, BufReader::new(input), object)
+    load_history_from(path, BufReader::new(input), check_header)
 }
 
-/// Reads a history that somebody has opened already. `file` is what errors call it.
+/// Reads a history from an open reader. `file` is the name used in error messages.
 ///
 /// # Errors
-/// As [`load_history_unless`].
+/// Returns the errors of [`load_history_unless`].
 pub fn load_history_from(
     file: &Path,
     input: impl BufRead,
-    object: HeaderCheck<'_>,
+    check_header: HeaderCheck<'_>,
 ) -> Result<History, HistoryError> {
-    let mut lines = Lines {
+    let mut lines = LineReader {
         file,
         input,
         number: 0,
@@ -116,34 +120,39 @@ pub fn load_history_from(
         let file = file.to_owned();
         return Err(HistoryError::Empty { file });
     };
-    // Some programs put a mark before the first letter.
+    // Some programs write a byte order mark.
     let first = first.strip_prefix('\u{feff}').unwrap_or(first);
-    let header = header::read(first, object).map_err(|defect| lines.error(defect))?;
-    let mut sequence = Sequence::new(&header);
+    let header = header::read(first, check_header).map_err(|defect| lines.error(defect))?;
+    let mut validator = EventValidator::new(&header);
     let mut events = Vec::new();
     loop {
         let Some(text) = lines.next_line()? else {
-            let what = "the last line is missing, which says how many events there are: the file was cut off";
-            return Err(lines.error(Defect::at_start(what)));
+            let what =
+                "the file is truncated: the last line, with the number of events, is missing";
+            return Err(lines.error(HistoryFileLineError::at_start(what)));
         };
-        let line: Line = match serde_json::from_str(text) {
+        let line: EventLine = match serde_json::from_str(text) {
             Ok(line) => line,
             Err(cause) => match serde_json::from_str(text) {
-                Ok(End { end }) => {
-                    lines.end(end, events.len())?;
+                Ok(HistoryTrailer { end }) => {
+                    lines.check_trailer(end, events.len())?;
                     break;
                 }
-                Err(_) => return Err(lines.error(Defect::from(cause))),
+                Err(_) => return Err(lines.error(HistoryFileLineError::from(cause))),
             },
         };
         if events.len() == EVENTS_MAX {
             let what = format!("more than {EVENTS_MAX} events");
-            return Err(lines.error(Defect::at_start(what)));
+            return Err(lines.error(HistoryFileLineError::at_start(what)));
         }
-        let event = line.into_event().map_err(Defect::at_start);
-        let event = event.and_then(|event| match sequence.follow(&event) {
+        let event = line.into_event().map_err(HistoryFileLineError::at_start);
+        let event = event.and_then(|event| match validator.validate(&event) {
             Ok(()) => Ok(event),
-            Err(defect) => Err(Defect::at_field(text, defect.field, defect.what)),
+            Err(defect) => Err(HistoryFileLineError::at_field(
+                text,
+                defect.field,
+                defect.what,
+            )),
         });
         match event {
             Ok(event) => events.push(event),
@@ -153,10 +162,10 @@ pub fn load_history_from(
     Ok(History { header, events })
 }
 
-/// Writes a history, in place of what the file held.
+/// Writes a history to a file, replacing the file's contents.
 ///
 /// # Errors
-/// [`HistoryError::Io`].
+/// Returns [`HistoryError::Io`] if the file cannot be written.
 pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), HistoryError> {
     let path = path.as_ref();
     let write = || -> io::Result<()> {
@@ -168,18 +177,18 @@ pub fn save_history(path: impl AsRef<Path>, history: &History) -> Result<(), His
             output.write_all(b"\n")?;
         }
         let end = history.events.len();
-        serde_json::to_writer(&mut output, &End { end })?;
+        serde_json::to_writer(&mut output, &HistoryTrailer { end })?;
         output.write_all(b"\n")?;
         output.flush()
     };
     write().map_err(|cause| io_error(path, cause))
 }
 
-/// The last line.
+/// Last line of a history file.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct End {
-    /// How many events stand before it.
+struct HistoryTrailer {
+    /// Number of events in the file.
     end: usize,
 }
 
@@ -188,20 +197,21 @@ pub(crate) fn io_error(path: &Path, cause: io::Error) -> HistoryError {
     HistoryError::Io { file, cause }
 }
 
-/// The lines of a file, each of which must be whole.
-struct Lines<'a, R> {
+/// Reads a history file line by line. It returns an error for a line that is incomplete, that is, not terminated by a
+/// newline.
+struct LineReader<'a, R> {
     file: &'a Path,
     input: R,
     number: usize,
-    /// The last one, whose memory the next one takes over.
+    /// Buffer that holds the current line. The same buffer is reused for every line.
     line: Vec<u8>,
 }
 
-impl<R: BufRead> Lines<'_, R> {
+impl<R: BufRead> LineReader<'_, R> {
     fn next_line(&mut self) -> Result<Option<&str>, HistoryError> {
         self.line.clear();
-        let most = u64::try_from(LINE_BYTES_MAX).unwrap_or(u64::MAX);
-        let mut limited = self.input.by_ref().take(most);
+        let limit = u64::try_from(LINE_BYTES_MAX).unwrap_or(u64::MAX);
+        let mut limited = self.input.by_ref().take(limit);
         limited
             .read_until(b'\n', &mut self.line)
             .map_err(|cause| io_error(self.file, cause))?;
@@ -209,59 +219,64 @@ impl<R: BufRead> Lines<'_, R> {
             return Ok(None);
         }
         self.number += 1;
-        whole(&self.line)
+        decode_line(&self.line)
             .map(Some)
             .map_err(|defect| error(self.file, self.number, defect))
     }
 
-    /// Checks the last line: it says `said` events, there were `seen`, and nothing may follow.
-    fn end(&mut self, said: usize, seen: usize) -> Result<(), HistoryError> {
-        if said != seen {
-            let what = format!("the file says that it has {said} events, but it has {seen}");
-            return Err(self.error(Defect::at_start(what)));
+    /// Checks the trailer, which is the last line of a history file. The number of events that the trailer states
+    /// (`declared`) must equal the number of events that were read (`actual`). No line may follow the trailer.
+    fn check_trailer(&mut self, declared: usize, actual: usize) -> Result<(), HistoryError> {
+        if declared != actual {
+            let what =
+                format!("the last line declares {declared} events, but the file has {actual}");
+            return Err(self.error(HistoryFileLineError::at_start(what)));
         }
         match self.next_line()? {
             None => Ok(()),
-            Some(_) => Err(self.error(Defect::at_start("a line after the last one"))),
+            Some(_) => Err(self.error(HistoryFileLineError::at_start(
+                "unexpected line after the end of the history",
+            ))),
         }
     }
 
-    fn error(&self, defect: Defect) -> HistoryError {
+    fn error(&self, defect: HistoryFileLineError) -> HistoryError {
         error(self.file, self.number, defect)
     }
 }
 
-/// The text of a line that ends.
-fn whole(bytes: &[u8]) -> Result<&str, Defect> {
-    let ends = bytes.last() == Some(&b'\n');
-    if bytes.len() == LINE_BYTES_MAX && !ends {
+/// Decodes one line of a history file as UTF-8, and returns the line without its newline. Returns an error if the line
+/// is empty, too long, not valid UTF-8 or not terminated by a newline.
+fn decode_line(bytes: &[u8]) -> Result<&str, HistoryFileLineError> {
+    let has_newline = bytes.last() == Some(&b'\n');
+    if bytes.len() == LINE_BYTES_MAX && !has_newline {
         let what = format!("the line is longer than {LINE_BYTES_MAX} bytes");
-        return Err(Defect::at_start(what));
+        return Err(HistoryFileLineError::at_start(what));
     }
-    let cut = || Defect::Here {
+    let truncated = || HistoryFileLineError::AtColumn {
         column: bytes.len() + 1,
-        what: "the file ends within this line: it was cut off".to_owned(),
+        what: "the file is truncated in the middle of this line".to_owned(),
     };
     let line = std::str::from_utf8(bytes).map_err(|cause| match cause.error_len() {
-        // The beginning of a character.
-        None => cut(),
-        Some(_) => Defect::Here {
+        // The input ends inside a multi-byte character.
+        None => truncated(),
+        Some(_) => HistoryFileLineError::AtColumn {
             column: cause.valid_up_to() + 1,
             what: "not text: the bytes are not UTF-8".to_owned(),
         },
     })?;
     match line.strip_suffix('\n') {
-        Some("") => Err(Defect::at_start("the line is empty")),
+        Some("") => Err(HistoryFileLineError::at_start("the line is empty")),
         Some(line) => Ok(line),
-        None => Err(cut()),
+        None => Err(truncated()),
     }
 }
 
-fn error(file: &Path, line: usize, defect: Defect) -> HistoryError {
+fn error(file: &Path, line: usize, defect: HistoryFileLineError) -> HistoryError {
     let file = file.to_owned();
     match defect {
-        Defect::TooNew { version } => HistoryError::TooNew { file, version },
-        Defect::Here { column, what } => HistoryError::Malformed {
+        HistoryFileLineError::TooNew { version } => HistoryError::TooNew { file, version },
+        HistoryFileLineError::AtColumn { column, what } => HistoryError::Malformed {
             file,
             line,
             column,

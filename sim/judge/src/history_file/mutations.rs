@@ -1,11 +1,13 @@
-//! A recorded history, damaged in every way that a file gets damaged: cut, swapped, doubled, with lost lines and flipped
-//! bits. Whatever was done to its order is an error with its place, and nothing makes the reader or the judge panic.
+//! Tests that corrupt a recorded history file: they truncate it, swap, duplicate or drop lines, and flip bits. A
+//! corruption that changes the order of events must give an error with a position. No corruption may make the reader or
+//! the checker panic.
 
 use super::*;
 use crate::judgement::verdict_of;
 use crate::verdict::VerdictKind;
 
-/// The history of a short run of one member, set up with auth, as the simulator wrote it: one client logs in, puts and gets.
+/// Returns the bytes of a short history file that the simulator recorded. The cluster in this history has one member,
+/// and auth is enabled. One client logs in, puts a key and gets a key.
 fn recorded() -> Vec<u8> {
     let bytes = include_bytes!("testdata/short.jsonl").to_vec();
     let history = load_history_from(Path::new("h"), bytes.as_slice(), &|_| None).unwrap();
@@ -13,16 +15,16 @@ fn recorded() -> Vec<u8> {
     bytes
 }
 
-/// Reads the file; an error must name its line and column.
-fn reads(bytes: &[u8]) -> Option<History> {
+/// Loads a history from `bytes`. If loading fails, asserts that the error has a line and a column, and returns `None`.
+fn try_load(bytes: &[u8]) -> Option<History> {
     match load_history_from(Path::new("h"), bytes, &|_| None) {
         Ok(history) => Some(history),
         Err(error) => {
             let text = error.to_string();
             let mut parts = text.splitn(4, ':');
             assert_eq!(parts.next(), Some("h"), "{text}");
-            for place in parts.by_ref().take(2) {
-                assert!(place.parse::<usize>().unwrap() > 0, "{text}");
+            for position in parts.by_ref().take(2) {
+                assert!(position.parse::<usize>().unwrap() > 0, "{text}");
             }
             assert!(parts.next().unwrap().len() > 10, "{text}");
             None
@@ -34,81 +36,85 @@ fn lines(bytes: &[u8]) -> Vec<&[u8]> {
     bytes.split_inclusive(|byte| *byte == b'\n').collect()
 }
 
-/// The time that a line says.
+/// Returns the `at_us` field of a line, if it has one.
 fn time(line: &[u8]) -> Option<u64> {
     let value: serde_json::Value = serde_json::from_slice(line).unwrap();
     value.get("at_us").and_then(serde_json::Value::as_u64)
 }
 
 #[test]
-fn a_file_that_was_cut_anywhere_is_refused() {
-    let whole = recorded();
-    for length in 0..whole.len() {
+fn file_truncated_at_any_byte_is_rejected() {
+    let file = recorded();
+    for length in 0..file.len() {
         assert!(
-            reads(&whole[..length]).is_none(),
+            try_load(&file[..length]).is_none(),
             "cut after {length} bytes"
         );
     }
 }
 
 #[test]
-fn a_file_with_swapped_lines_is_refused_where_their_times_differ() {
-    let whole = recorded();
-    let right = lines(&whole);
-    let mut refused = 0;
-    for one in 0..right.len() {
-        for other in one + 1..right.len() {
-            let mut swapped = right.clone();
+fn file_is_rejected_if_two_lines_with_different_timestamps_are_swapped() {
+    let file = recorded();
+    let original = lines(&file);
+    let mut rejected = 0;
+    for one in 0..original.len() {
+        for other in one + 1..original.len() {
+            let mut swapped = original.clone();
             swapped.swap(one, other);
-            let read = reads(&swapped.concat());
-            // Events of one moment may stand in any order that makes sense.
-            let may_be_right = time(right[one]).is_some() && time(right[one]) == time(right[other]);
-            assert!(read.is_none() || may_be_right, "lines {one} and {other}");
+            let read = try_load(&swapped.concat());
+            // Events with the same timestamp may appear in any consistent order.
+            let may_be_valid =
+                time(original[one]).is_some() && time(original[one]) == time(original[other]);
+            assert!(read.is_none() || may_be_valid, "lines {one} and {other}");
             if let Some(history) = &read {
-                // What is left to the judge is whether the cluster did right.
+                // A history that the reader accepts must also be well-formed for the checker.
                 assert!(
-                    crate::judgement::is_sound(history),
+                    crate::judgement::is_well_formed(history),
                     "lines {one} and {other}"
                 );
             }
-            refused += u64::from(read.is_none());
+            rejected += u64::from(read.is_none());
         }
     }
-    assert!(refused > 100, "{refused}");
+    assert!(rejected > 100, "{rejected}");
 }
 
 #[test]
-fn a_file_with_a_line_too_many_or_too_few_is_refused() {
-    let whole = recorded();
-    let right = lines(&whole);
-    for at in 0..right.len() {
-        let mut doubled = right.clone();
-        doubled.insert(at, right[at]);
-        assert!(reads(&doubled.concat()).is_none(), "line {at} twice");
-        let mut lost = right.clone();
+fn duplicated_or_missing_line_is_rejected() {
+    let file = recorded();
+    let original = lines(&file);
+    for at in 0..original.len() {
+        let mut doubled = original.clone();
+        doubled.insert(at, original[at]);
+        assert!(try_load(&doubled.concat()).is_none(), "line {at} twice");
+        let mut lost = original.clone();
         lost.remove(at);
-        assert!(reads(&lost.concat()).is_none(), "without line {at}");
+        assert!(try_load(&lost.concat()).is_none(), "without line {at}");
     }
 }
 
 #[test]
-fn flipped_bits_and_foreign_bytes_never_lead_to_a_panic() {
-    let whole = recorded();
-    let mut refused = 0;
-    for at in 0..whole.len() {
+fn corrupted_bytes_never_cause_a_panic() {
+    let file = recorded();
+    let mut rejected = 0;
+    for at in 0..file.len() {
         let bit = 1 << (at % 7);
-        for byte in [whole[at] ^ bit, 0, 0xff] {
-            let mut damaged = whole.clone();
+        for byte in [file[at] ^ bit, 0, 0xff] {
+            let mut damaged = file.clone();
             damaged[at] = byte;
-            match reads(&damaged) {
-                None => refused += 1,
+            match try_load(&damaged) {
+                None => rejected += 1,
                 Some(history) => {
-                    assert!(byte != 0 && byte != 0xff, "byte {at} is not text");
-                    assert!(crate::judgement::is_sound(&history), "byte {at}");
+                    assert!(
+                        byte != 0 && byte != 0xff,
+                        "a file with a non-text byte at offset {at} was accepted"
+                    );
+                    assert!(crate::judgement::is_well_formed(&history), "byte {at}");
                     let _any = verdict_of(&history);
                 }
             }
         }
     }
-    assert!(refused > 2 * whole.len(), "{refused}");
+    assert!(rejected > 2 * file.len(), "{rejected}");
 }

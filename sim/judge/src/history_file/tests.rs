@@ -1,6 +1,6 @@
-//! Tests of the reader: right files come back as they were, and each defect is named with its place.
+//! Tests of the history reader: valid files round-trip, and each defect is reported with its position.
 
-use super::defect::column_of;
+use super::line_error::column_of;
 use super::*;
 use crate::record::{
     Applied, Event, FORMAT_VERSION, Header, Installed, MessageEnd, Messages, Op, Outcome,
@@ -14,25 +14,28 @@ const INVOKE: &str =
 const RETURN: &str =
     r#"{"at_us":9,"event":"return","call":1,"outcome":{"outcome":"ok","revision":1}}"#;
 
-const NO_HEADER: &str = ":1:1: this is no header, so the file is none of Gatehouse's histories; those of other systems are \
-                         read as EDN or as Jepsen's log (docs/histories.md)";
+const NO_HEADER: &str = ":1:1: not a Gatehouse history: the header is missing; histories of other systems must be EDN or a Jepsen log \
+ (docs/histories.md)";
 
-/// Reads `bytes` as a file and gives the error's text after the file's name.
+/// Writes `bytes` to a file and loads it as a history, which must fail. Returns the error message without the file
+/// name.
 fn error(bytes: &[u8]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
     std::fs::write(&path, bytes).unwrap();
     let text = load_history(&path).unwrap_err().to_string();
     let name = path.display().to_string();
-    text.strip_prefix(&name).expect("names the file").to_owned()
+    text.strip_prefix(&name)
+        .expect("the error starts with the file name")
+        .to_owned()
 }
 
-fn check(lines: &[&str], expected: &str) {
+fn assert_error(lines: &[&str], expected: &str) {
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     assert_eq!(error(text.as_bytes()), expected);
 }
 
-fn of_clients() -> Vec<What> {
+fn client_events() -> Vec<What> {
     let put = Op::Put {
         key: "a\n\"\0é".into(),
         value: "v".into(),
@@ -90,7 +93,7 @@ fn of_clients() -> Vec<What> {
     ]
 }
 
-fn of_members() -> Vec<What> {
+fn member_events() -> Vec<What> {
     let login = Applied {
         member: 1,
         index: 3,
@@ -163,7 +166,7 @@ fn of_members() -> Vec<What> {
     ]
 }
 
-fn of_snapshots() -> Vec<What> {
+fn snapshot_events() -> Vec<What> {
     vec![
         What::Truncated {
             member: 2,
@@ -191,7 +194,7 @@ fn of_snapshots() -> Vec<What> {
     ]
 }
 
-fn of_messages() -> Vec<What> {
+fn message_events() -> Vec<What> {
     let messages = Messages {
         from: 1,
         to: 3,
@@ -214,7 +217,7 @@ fn of_messages() -> Vec<What> {
 }
 
 #[test]
-fn what_was_written_is_read_again() {
+fn saved_history_loads_unchanged() {
     let header = Header {
         format: FORMAT.into(),
         version: FORMAT_VERSION,
@@ -230,9 +233,15 @@ fn what_was_written_is_read_again() {
         }),
         retention: Some(Retention::TimeMs(u64::MAX)),
     };
-    let whats = [of_clients(), of_members(), of_snapshots(), of_messages()].concat();
+    let kinds = [
+        client_events(),
+        member_events(),
+        snapshot_events(),
+        message_events(),
+    ]
+    .concat();
     let event = |what| Event { at_us: 17, what };
-    let events = whats.into_iter().map(event).collect();
+    let events = kinds.into_iter().map(event).collect();
     let history = History { header, events };
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("h.jsonl");
@@ -241,23 +250,23 @@ fn what_was_written_is_read_again() {
 }
 
 #[test]
-fn messages_that_cannot_be_are_refused() {
+fn history_file_with_malformed_raft_messages_is_rejected() {
     let rows = [
         (
             r#"[[1,4,"app",1,1,1,1,[]]]"#,
-            "a message of member 4: the header says that there are 3, from 1",
+            "a message names unknown member 4: the header declares members 1 to 3",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,[5]]]"#,
-            "each message has two figures",
+            "each raft message needs two values",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,["x",5]]]"#,
-            "each message has two figures",
+            "each raft message needs two values",
         ),
         (
             r#"[[1,2,"app",1,1,1,1,[5,18446744073709551615]]]"#,
-            "at a time that no run reaches",
+            "a raft message's send or arrival time is out of range",
         ),
         (r#"[[1,2,"app"]]"#, "invalid length 3"),
     ];
@@ -269,28 +278,28 @@ fn messages_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn a_mark_before_the_first_letter_is_no_part_of_it() {
+fn byte_order_mark_is_ignored() {
     let bytes = [b"\xef\xbb\xbf", &include_bytes!("testdata/short.jsonl")[..]].concat();
     let read = load_history_from(Path::new("marked"), bytes.as_slice(), &|_| None);
     assert!(!read.unwrap().events.is_empty());
 }
 
 #[test]
-fn a_file_that_is_no_history_is_refused() {
+fn file_that_is_not_a_history_is_rejected() {
     assert_eq!(
         error(b""),
         ":1:1: the file is empty; a history begins with a header line"
     );
-    check(&["hello"], ":1:1: expected value");
-    check(&["{}"], NO_HEADER);
-    check(
+    assert_error(&["hello"], ":1:1: expected value");
+    assert_error(&["{}"], NO_HEADER);
+    assert_error(
         &[r#"{"format":"x","version":1}"#],
         ":1:1: the format is `x`, not `gatehouse-history`",
     );
-    check(&[INVOKE], NO_HEADER);
-    check(
+    assert_error(&[INVOKE], NO_HEADER);
+    assert_error(
         &[&HEADER.replace(r#""members":3"#, r#""members":0"#)],
-        ":1:88: members: 1 to 1000, not 0",
+        ":1:88: members: must be 1 to 1000, not 0",
     );
     assert_eq!(
         error(b"\x7fELF\x02\xff\x00\n"),
@@ -299,112 +308,115 @@ fn a_file_that_is_no_history_is_refused() {
 }
 
 #[test]
-fn header_values_that_cannot_be_are_refused() {
+fn invalid_header_values_are_rejected() {
     let rows = [
         (
             r#""bug":null,"tokens":{"ttl_ms":0}"#,
-            "ttl_ms: 1 at least, or nobody could log in",
+            "ttl_ms: must be at least 1",
         ),
         (
             r#""bug":null,"tokens":{"per_user_max":0}"#,
-            "per_user_max: 1 at least, or nobody could log in",
+            "per_user_max: must be at least 1",
         ),
         (
             r#""bug":null,"tokens":{"total_max":0}"#,
-            "total_max: 1 at least, or nobody could log in",
+            "total_max: must be at least 1",
         ),
         (
             r#""bug":null,"tokens":{"drift_ppm":1000000}"#,
-            "drift_ppm: below 1000000, not 1000000",
+            "drift_ppm: must be below 1000000, not 1000000",
         ),
     ];
     for (fields, expected) in rows {
         let header = HEADER.replace(r#""bug":null"#, fields);
         let text = error(format!("{header}\n").as_bytes());
-        // The column is that of the value.
+        // The error points at the field's value.
         let field = expected.split(':').next().unwrap();
         let name = format!("\"{field}\":");
         let value = header.find(&name).unwrap() + name.len();
         let blanks = header[value..].len() - header[value..].trim_start().len();
-        let place = format!(":1:{}: ", value + blanks + 1);
-        assert!(text.starts_with(&format!("{place}{expected}")), "{text}");
+        let position = format!(":1:{}: ", value + blanks + 1);
+        assert!(text.starts_with(&format!("{position}{expected}")), "{text}");
     }
 }
 
 #[test]
-fn an_objection_to_the_header_is_a_defect_at_its_field() {
-    let object = |header: &Header| header.bug.as_ref().map(|bug| ("bug", format!("no {bug}")));
+fn error_from_a_custom_header_check_points_at_the_invalid_field() {
+    let check_header =
+        |header: &Header| header.bug.as_ref().map(|bug| ("bug", format!("no {bug}")));
     for (value, name) in [("\"x\"", "x"), (" \"y/a\"", "y/a")] {
         let header = HEADER.replace("null", value);
         let text = format!("{header}\n{{\"end\":0}}\n");
-        let found = load_history_from(Path::new("h"), text.as_bytes(), &object).unwrap_err();
+        let failure =
+            load_history_from(Path::new("h"), text.as_bytes(), &check_header).unwrap_err();
         let column = header.find(value.trim_start()).unwrap() + 1;
-        assert_eq!(found.to_string(), format!("h:1:{column}: bug: no {name}"));
+        assert_eq!(failure.to_string(), format!("h:1:{column}: bug: no {name}"));
         assert!(load_history_from(Path::new("h"), text.as_bytes(), &|_| None).is_ok());
     }
 }
 
 #[test]
-fn the_column_is_that_of_the_field_and_not_of_a_like_text() {
+fn column_of_finds_the_field_name_and_not_an_equal_string_value() {
     let line = r#"{"client":"member","what":"\"member\":1","member" : 7}"#;
     assert_eq!(column_of(line, "member"), line.find('7').map(|at| at + 1));
     assert_eq!(column_of(line, "call"), None);
 }
 
 #[test]
-fn a_newer_version_is_refused_by_its_number() {
+fn unsupported_format_version_is_rejected() {
     let newer = HEADER.replace(r#""version":1"#, r#""version":2,"more":true"#);
-    check(
+    assert_error(
         &[&newer],
-        ":1:1: the file has format version 2, this program reads up to 1",
+        ":1:1: the file has format version 2, but this program supports only versions up to 1",
     );
     let zero = HEADER.replace(r#""version":1"#, r#""version":0"#);
-    check(&[&zero], ":1:1: version 0 has never existed");
+    assert_error(&[&zero], ":1:1: format version 0 is invalid");
 }
 
 #[test]
-fn a_file_that_was_cut_off_is_refused() {
-    check(
+fn truncated_file_or_wrong_event_count_is_rejected() {
+    assert_error(
         &[HEADER, INVOKE, RETURN],
-        ":3:1: the last line is missing, which says how many events there are: the file was cut off",
+        ":3:1: the file is truncated: the last line, with the number of events, is missing",
     );
-    check(
+    assert_error(
         &[HEADER, INVOKE, r#"{"end":2}"#],
-        ":3:1: the file says that it has 2 events, but it has 1",
+        ":3:1: the last line declares 2 events, but the file has 1",
     );
-    check(
+    assert_error(
         &[HEADER, INVOKE, r#"{"end":1}"#, RETURN],
-        ":4:1: a line after the last one",
+        ":4:1: unexpected line after the end of the history",
     );
     let whole = format!("{HEADER}\n{INVOKE}\n{RETURN}\n");
     let cut = &whole.as_bytes()[..whole.len() - 5];
     assert_eq!(
         error(cut),
-        ":3:74: the file ends within this line: it was cut off"
+        ":3:74: the file is truncated in the middle of this line"
     );
     assert_eq!(
         error(&HEADER.as_bytes()[..20]),
-        ":1:21: the file ends within this line: it was cut off"
+        ":1:21: the file is truncated in the middle of this line"
     );
 }
 
 #[test]
-fn a_bad_line_is_named() {
-    check(&[HEADER, ""], ":2:1: the line is empty");
-    check(&[HEADER, INVOKE, "{"], ":3:1: EOF while parsing an object");
+fn malformed_line_is_reported_with_its_line_number() {
+    assert_error(&[HEADER, ""], ":2:1: the line is empty");
+    assert_error(&[HEADER, INVOKE, "{"], ":3:1: EOF while parsing an object");
     let unknown = INVOKE.replace("auth-enable", "auth-explode");
     let text = error(format!("{HEADER}\n{unknown}\n").as_bytes());
     assert!(text.starts_with(":2:"), "{text}");
     assert!(text.contains("unknown variant `auth-explode`"), "{text}");
 }
 
-/// An event at 7 µs, in the file's words.
+/// Returns a history file line for an event at the time 7 µs. `text` is inserted after `"event":` in the JSON object.
+/// It therefore holds the kind of the event, followed by any further fields.
 fn event(text: &str) -> String {
     format!(r#"{{"at_us":7,"event":{text}}}"#)
 }
 
 #[test]
-fn fields_that_an_event_does_not_have_are_refused() {
+fn events_with_missing_unknown_or_invalid_fields_are_rejected() {
     let rows = [
         (
             r#""healed","member":1"#,
@@ -413,11 +425,11 @@ fn fields_that_an_event_does_not_have_are_refused() {
         (r#""started","member":1"#, ":3:1: missing field `index`"),
         (
             r#""started","member":4,"index":0"#,
-            ":3:39: member 4: the header says that there are 3, from 1",
+            ":3:39: unknown member 4: the header declares members 1 to 3",
         ),
         (
             r#""started","member":0,"index":0"#,
-            ":3:39: member 0: the header says that there are 3, from 1",
+            ":3:39: unknown member 0: the header declares members 1 to 3",
         ),
         (
             r#""started","member":1,"index":18446744073709551616"#,
@@ -433,18 +445,19 @@ fn fields_that_an_event_does_not_have_are_refused() {
         ),
     ];
     for (text, expected) in rows {
-        check(&[HEADER, INVOKE, &event(text)], expected);
+        assert_error(&[HEADER, INVOKE, &event(text)], expected);
     }
 }
 
-/// Claims that the last line is refused, where its field's value begins.
+/// Loads a history file that consists of a header followed by `lines`, and asserts that loading fails. The error
+/// message must be `expected`. The error must point at the value of the JSON field `field` in the last line.
 #[track_caller]
-fn refused(lines: &[&str], field: &str, expected: &str) {
+fn assert_rejected_at(lines: &[&str], field: &str, expected: &str) {
     let last = lines.last().unwrap();
     let name = format!("\"{field}\":");
     let column = last.find(&name).unwrap() + name.len() + 1;
     let expected = format!(":{}:{column}: {expected}", lines.len() + 1);
-    check(&[&[HEADER], lines].concat(), &expected);
+    assert_error(&[&[HEADER], lines].concat(), &expected);
 }
 
 fn invoke(call: u64, client: &str, more: &str) -> String {
@@ -460,7 +473,7 @@ fn login() -> String {
 }
 
 #[test]
-fn calls_out_of_order_are_refused() {
+fn call_events_in_an_impossible_order_are_rejected() {
     let early = r#"{"at_us":4,"event":"healed"}"#;
     let odd = INVOKE.replace(
         r#"{"do":"auth-enable"}"#,
@@ -469,7 +482,7 @@ fn calls_out_of_order_are_refused() {
     let next = invoke(2, "a", "");
     let with_token_1 = invoke(2, "b", r#","token":1"#);
     let with_token_2 = invoke(3, "c", r#","token":2"#);
-    let too_soon = "call 3 carries the token of call 2 before that has ended";
+    let too_soon = "call 3 carries the token of call 2 before that call has ended";
     let rows: [(&[&str], &str, &str); 9] = [
         (&[RETURN], "call", "call 1 ends before it was sent"),
         (&[INVOKE, INVOKE], "call", "call 1 is sent a second time"),
@@ -486,28 +499,28 @@ fn calls_out_of_order_are_refused() {
         (
             &[INVOKE, &next],
             "client",
-            "a sends call 2 while it waits for call 1",
+            "client a sends call 2 while its call 1 is still pending",
         ),
         (
             &[INVOKE, &with_token_1],
             "token",
-            "call 2 carries the token of call 1, which is no login",
+            "call 2 carries the token of call 1, which is not a login",
         ),
         (&[&with_token_2], "token", too_soon),
         (&[&login(), &with_token_2], "token", too_soon),
         (
             &[&odd],
             "op",
-            "the transaction of call 1 holds more than data calls",
+            "the transaction of call 1 contains an operation other than put, get, delete or txn",
         ),
     ];
     for (lines, field, expected) in rows {
-        refused(lines, field, expected);
+        assert_rejected_at(lines, field, expected);
     }
 }
 
 #[test]
-fn records_that_fit_to_no_call_are_refused() {
+fn history_file_is_rejected_if_a_member_event_matches_no_call() {
     let proposed = event(r#""proposed","member":2,"call":1,"request_id":9"#);
     let served = event(r#""served","member":2,"call":1,"index":9"#);
     let applied = event(
@@ -532,31 +545,31 @@ fn records_that_fit_to_no_call_are_refused() {
         (
             &[INVOKE, &login(), &proposed, &other],
             "request_id",
-            "request id 9 stands for call 1 and for call 2",
+            "request id 9 is used by both call 1 and call 2",
         ),
         (
             &[INVOKE, &elsewhere],
             "member",
-            "n3 says that it took call 1, which was sent to n2",
+            "n3 reports handling call 1, which was sent to n2",
         ),
         (
             &[INVOKE, &not_there],
             "member",
-            "n1 says that it took call 1, which was sent to n2",
+            "n1 reports handling call 1, which was sent to n2",
         ),
         (
             &[INVOKE, &note],
             "tokens",
-            "index 2 speaks of the token of index 1, where no login was applied",
+            "log entry 2 refers to a token issued at log index 1, but no login was applied at that index",
         ),
     ];
     for (lines, field, expected) in rows {
-        refused(lines, field, expected);
+        assert_rejected_at(lines, field, expected);
     }
 }
 
 #[test]
-fn a_missing_file_is_named() {
+fn error_for_missing_file_includes_its_path() {
     let text = load_history("/nonexistent/h.jsonl")
         .unwrap_err()
         .to_string();
@@ -564,7 +577,7 @@ fn a_missing_file_is_named() {
 }
 
 #[test]
-fn a_line_without_an_end_is_refused_before_it_fills_the_memory() {
+fn line_over_the_length_limit_is_rejected() {
     let long = "é".repeat(LINE_BYTES_MAX);
     let text = error(format!("{HEADER}\n{long}\n").as_bytes());
     assert_eq!(

@@ -1,98 +1,107 @@
-//! Which event ends which call: a process waits for the end of one before it begins another.
+//! Pairs each Jepsen `:invoke` event with the event that completes it. A Jepsen process (client) has at most one call
+//! in progress.
 
-use super::event::{Event, Stage};
-use super::flaw::Flaw;
+use super::event::{JepsenEvent, JepsenEventType};
+use super::parse_error::JepsenParseError;
 use crate::linearizability::{History, Model, Pending};
 use std::collections::BTreeMap;
 
-/// What a call's last event says of it.
-pub(super) enum End<A> {
-    /// The client was told this.
+/// Result of a call, according to the Jepsen `:ok` or `:fail` event that completed it.
+pub(super) enum JepsenCallResult<A> {
+    /// The call returned this response.
     Answer(A),
-    /// It was not done.
+    /// The call definitely had no effect.
     Withdrawn,
 }
 
-/// How events become the calls and answers of a model.
-pub(super) trait Language<M: Model> {
-    /// What is asked for by an event that begins a call.
-    fn call(&self, event: &Event<'_>) -> Result<M::Call, Flaw>;
+/// Converts the events of a Jepsen history to the call and response types of the linearizability model `M`.
+pub(super) trait JepsenEventDecoder<M: Model> {
+    /// Converts an `:invoke` event to a call.
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<M::Call, JepsenParseError>;
 
-    /// What is told by an event that ends it, and is not `:info`.
-    fn end(&self, begun: &Event<'_>, ended: &Event<'_>) -> Result<End<M::Answer>, Flaw>;
+    /// Decodes the result of a call. `begun` is the call's `:invoke` event, and `ended` is the `:ok` or `:fail` event
+    /// that completed the call.
+    fn decode_completion(
+        &self,
+        begun: &JepsenEvent<'_>,
+        ended: &JepsenEvent<'_>,
+    ) -> Result<JepsenCallResult<M::Answer>, JepsenParseError>;
 }
 
-/// Puts the events together. `text` is what they were read from.
-pub(super) fn history<M: Model>(
+/// Builds a history from the events, which were parsed from `text`.
+pub(super) fn build_history<M: Model>(
     text: &str,
-    events: &[Event<'_>],
-    language: &impl Language<M>,
-) -> Result<History<M>, Flaw> {
-    let mut lines = Lines::of(text, events);
+    events: &[JepsenEvent<'_>],
+    decoder: &impl JepsenEventDecoder<M>,
+) -> Result<History<M>, JepsenParseError> {
+    let mut lines = LineCounter::of(text, events);
     let mut history = History::counted_in(if lines.is_some() { "line" } else { "event" });
-    let mut begun: BTreeMap<&str, (&Event<'_>, Pending)> = BTreeMap::new();
+    let mut in_progress: BTreeMap<&str, (&JepsenEvent<'_>, Pending)> = BTreeMap::new();
     let mut last_index = None;
     for event in events {
         if let Some(lines) = &mut lines {
             history.at(lines.line_of(event.at));
         }
         if event.index.is_some() && event.index <= last_index {
-            let what =
-                "its `:index` is not above the last one's, so the events are not in their order";
-            return Err(Flaw::new(event.at, what));
+            let what = "`:index` does not increase: the events are out of order";
+            return Err(JepsenParseError::new(event.at, what));
         }
         last_index = event.index.or(last_index);
         let process = event.process.as_ref();
-        let of_process = process.escape_debug();
-        if event.stage == Stage::Invoke {
-            let call = history.invoke(format!("process {process}"), language.call(event)?);
-            if begun.insert(process, (event, call)).is_some() {
-                let what =
-                    format!("process {of_process} begins a call before its last one has ended");
-                return Err(Flaw::new(event.at, what));
+        let process_name = process.escape_debug();
+        if event.stage == JepsenEventType::Invoke {
+            let call = history.invoke(format!("process {process}"), decoder.decode_call(event)?);
+            if in_progress.insert(process, (event, call)).is_some() {
+                let what = format!(
+                    "process {process_name} invokes a call while its previous call is still in progress"
+                );
+                return Err(JepsenParseError::new(event.at, what));
             }
             continue;
         }
-        let Some((call, pending)) = begun.remove(process) else {
-            let what = format!("process {of_process} ends a call that it has not begun");
-            return Err(Flaw::new(event.at, what));
+        let Some((call, pending)) = in_progress.remove(process) else {
+            let what = format!("process {process_name} completes a call that it never invoked");
+            return Err(JepsenParseError::new(event.at, what));
         };
         if call.f != event.f {
             let what = format!(
-                "process {of_process} ends `:{}`, but it has begun `:{}`",
+                "process {process_name} completes `:{}`, but it invoked `:{}`",
                 event.f.escape_debug(),
                 call.f.escape_debug()
             );
-            return Err(Flaw::new(event.f_at, what));
+            return Err(JepsenParseError::new(event.f_at, what));
         }
-        if event.stage != Stage::Info {
-            match language.end(call, event)? {
-                End::Answer(answer) => history.answer(pending, answer),
-                End::Withdrawn => history.withdraw(pending),
+        if event.stage != JepsenEventType::Info {
+            match decoder.decode_completion(call, event)? {
+                JepsenCallResult::Answer(answer) => history.answer(pending, answer),
+                JepsenCallResult::Withdrawn => history.withdraw(pending),
             }
         }
     }
     Ok(history)
 }
 
-/// Numbers of lines, which are better known to readers than numbers of events.
-struct Lines<'t> {
+/// Converts byte offsets in a file to line numbers. Verdicts show line numbers, because they are easier to look up than
+/// event numbers.
+struct LineCounter<'t> {
     text: &'t str,
-    /// A byte, and the line in which it stands.
+    /// Byte offset that was most recently converted to a line number. The field `line` holds that line number.
     at: usize,
     line: u64,
 }
 
-impl<'t> Lines<'t> {
-    /// Nothing if two events begin in one line.
-    fn of(text: &'t str, events: &[Event<'_>]) -> Option<Lines<'t>> {
-        let share = |pair: &[Event<'_>]| !text[pair[0].at..pair[1].at].contains('\n');
+impl<'t> LineCounter<'t> {
+    /// Creates a line counter for `text`. Returns `None` if two events start on the same line, because line numbers
+    /// would then not identify events.
+    fn of(text: &'t str, events: &[JepsenEvent<'_>]) -> Option<LineCounter<'t>> {
+        let share_a_line = |pair: &[JepsenEvent<'_>]| !text[pair[0].at..pair[1].at].contains('\n');
         let (at, line) = (0, 1);
-        let lines = Lines { text, at, line };
-        (!events.windows(2).any(share)).then_some(lines)
+        let lines = LineCounter { text, at, line };
+        (!events.windows(2).any(share_a_line)).then_some(lines)
     }
 
-    /// The line of a byte, which is not before the last one that was asked for.
+    /// Returns the number of the line that contains the byte offset `at`. The offset must not be lower than the one
+    /// passed to the previous call of this method.
     fn line_of(&mut self, at: usize) -> u64 {
         let passed = self.text[self.at..at].bytes();
         let ends = passed.filter(|byte| *byte == b'\n').count();

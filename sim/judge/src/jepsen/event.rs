@@ -1,105 +1,126 @@
-//! An event as both formats have it: which process begins or ends which call.
+//! A Jepsen event, in the form common to EDN and log input.
 
-use super::edn::{Form, Kind};
-use super::flaw::Flaw;
+use super::edn::{EdnValue, EdnValueWithOffset};
+use super::parse_error::JepsenParseError;
 use std::borrow::Cow;
 
-/// Which process begins or ends which call.
+/// One event of a Jepsen history. It records that a Jepsen process (a client) invoked a call, or that the call
+/// completed.
 #[derive(Debug)]
-pub(super) struct Event<'t> {
-    /// Where it begins.
+pub(super) struct JepsenEvent<'t> {
+    /// Byte offset at which the event starts.
     pub(super) at: usize,
     pub(super) process: Cow<'t, str>,
-    pub(super) stage: Stage,
-    /// What the process asks for, without the colon: `read`.
+    pub(super) stage: JepsenEventType,
+    /// Name of the operation (Jepsen's `:f` field) without its colon, such as `read`.
     pub(super) f: Cow<'t, str>,
     pub(super) f_at: usize,
-    pub(super) key: Option<Form<'t>>,
-    pub(super) value: Option<Form<'t>>,
-    /// How often the register had been changed, if the value said so.
+    pub(super) key: Option<EdnValueWithOffset<'t>>,
+    pub(super) value: Option<EdnValueWithOffset<'t>>,
+    /// Version of the register in this event, that is, the number of times that the register had been changed. It is
+    /// `None` if the event's `:value` contained no version.
     pub(super) version: Option<u64>,
-    /// The event's number in the history that it was taken from.
+    /// The event's `:index` field, which is the event's position in the history that Jepsen recorded.
     pub(super) index: Option<u64>,
 }
 
-/// What the event says of the call.
+/// The `:type` of a Jepsen event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
-    /// It begins.
+pub(super) enum JepsenEventType {
+    /// The call was invoked.
     Invoke,
-    /// It was done.
+    /// The call succeeded.
     Ok,
-    /// It was certainly not done.
+    /// The call definitely had no effect.
     Fail,
-    /// Nobody knows whether it was, or ever will be, done.
+    /// Jepsen's `:info` type, which means that the call's outcome is unknown. The call may have taken effect already,
+    /// may take effect later, or may never take effect.
     Info,
 }
 
-/// A keyword, a symbol, a number or a text, without the keyword's colon.
-pub(super) fn name<'t>(form: Form<'t>, of: &str) -> Result<Cow<'t, str>, Flaw> {
+/// Returns the text of an EDN keyword, symbol, number or string. A keyword is returned without its leading colon.
+///
+/// Returns an error for any other kind of value. The parameter `of` names the field that is being parsed, and appears
+/// in the error message.
+pub(super) fn name<'t>(
+    form: EdnValueWithOffset<'t>,
+    of: &str,
+) -> Result<Cow<'t, str>, JepsenParseError> {
     match form.kind {
-        Kind::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
-        Kind::Text(text) => Ok(text),
-        _ => Err(Flaw::new(form.at, format!("`{of}` is no name"))),
+        EdnValue::Word(word) => Ok(Cow::Borrowed(word.strip_prefix(':').unwrap_or(word))),
+        EdnValue::Text(text) => Ok(text),
+        _ => Err(JepsenParseError::new(
+            form.at,
+            format!("`{of}` must be a keyword, symbol, number or string"),
+        )),
     }
 }
 
-impl Stage {
-    /// The stage that `:type` names.
-    pub(super) fn of(form: Form<'_>) -> Result<Stage, Flaw> {
+impl JepsenEventType {
+    /// Parses the value of `:type`.
+    pub(super) fn of(form: EdnValueWithOffset<'_>) -> Result<JepsenEventType, JepsenParseError> {
         let at = form.at;
         let name = name(form, ":type")?;
         match name.as_ref() {
-            "invoke" => Ok(Stage::Invoke),
-            "ok" => Ok(Stage::Ok),
-            "fail" => Ok(Stage::Fail),
-            "info" => Ok(Stage::Info),
+            "invoke" => Ok(JepsenEventType::Invoke),
+            "ok" => Ok(JepsenEventType::Ok),
+            "fail" => Ok(JepsenEventType::Fail),
+            "info" => Ok(JepsenEventType::Info),
             other => {
                 let other = other.escape_debug();
-                let what = format!("`:{other}` is none of :invoke, :ok, :fail and :info");
-                Err(Flaw::new(at, what))
+                let what =
+                    format!("unknown type `:{other}`; expected :invoke, :ok, :fail or :info");
+                Err(JepsenParseError::new(at, what))
             }
         }
     }
 }
 
-impl<'t> Event<'t> {
-    /// What was written, or read.
+impl<'t> JepsenEvent<'t> {
+    /// Returns the event's `:value` field, which holds the value that the call wrote or read.
     ///
     /// # Errors
-    /// That it does not say so.
-    pub(super) fn told(&self) -> Result<&Form<'t>, Flaw> {
-        let missing = || Flaw::new(self.at, "the event has no `:value`");
+    /// Returns an error if the event has no `:value`.
+    pub(super) fn required_value(&self) -> Result<&EdnValueWithOffset<'t>, JepsenParseError> {
+        let missing = || JepsenParseError::new(self.at, "the event has no `:value`");
         self.value.as_ref().ok_or_else(missing)
     }
 
-    /// The event that a map describes; nothing for what Jepsen itself does to the system.
-    pub(super) fn of(form: Form<'t>) -> Result<Option<Event<'t>>, Flaw> {
+    /// Parses an event from an EDN map. Returns `None` for an event of Jepsen's nemesis (fault injector).
+    pub(super) fn of(
+        form: EdnValueWithOffset<'t>,
+    ) -> Result<Option<JepsenEvent<'t>>, JepsenParseError> {
         let at = form.at;
-        let Kind::Map(pairs) = form.kind else {
-            let what = format!("an event is a map, not `{}`", short(&form.canonical()));
-            return Err(Flaw::new(at, what));
+        let EdnValue::Map(pairs) = form.kind else {
+            let what = format!(
+                "an event must be a map, not `{}`",
+                abbreviate(&form.canonical())
+            );
+            return Err(JepsenParseError::new(at, what));
         };
         const NAMES: [&str; 6] = ["process", "type", "f", "key", "value", "index"];
         let mut fields = [const { None }; NAMES.len()];
         for (key, value) in pairs {
             let key_at = key.at;
-            let key = name(key, "this key of an event")?;
+            let key = name(key, "event key")?;
             let field = NAMES.iter().position(|name| *name == key);
             if field.is_some_and(|field| fields[field].replace(value).is_some()) {
-                return Err(Flaw::new(key_at, format!("`:{key}` stands there twice")));
+                return Err(JepsenParseError::new(
+                    key_at,
+                    format!("duplicate key `:{key}`"),
+                ));
             }
         }
         let [process, stage, f, key, value, index] = fields;
-        let missing = |name: &str| Flaw::new(at, format!("the event has no `:{name}`"));
+        let missing = |name: &str| JepsenParseError::new(at, format!("the event has no `:{name}`"));
         let process = name(process.ok_or_else(|| missing("process"))?, ":process")?;
         if process == "nemesis" {
             return Ok(None);
         }
-        let stage = Stage::of(stage.ok_or_else(|| missing("type"))?)?;
+        let stage = JepsenEventType::of(stage.ok_or_else(|| missing("type"))?)?;
         let f = f.ok_or_else(|| missing("f"))?;
         let index = index.and_then(|index| index.canonical().parse().ok());
-        Ok(Some(Event {
+        Ok(Some(JepsenEvent {
             at,
             process,
             stage,
@@ -113,11 +134,11 @@ impl<'t> Event<'t> {
     }
 }
 
-/// A text that is short enough for an error.
-pub(super) fn short(text: &str) -> String {
-    const LETTERS_MAX: usize = 40;
-    let mut letters = text.chars();
-    let few: String = letters.by_ref().take(LETTERS_MAX).collect();
-    let dots = if letters.next().is_some() { "…" } else { "" };
-    format!("{}{dots}", few.escape_debug())
+/// Escapes a text and truncates it for use in an error message.
+pub(super) fn abbreviate(text: &str) -> String {
+    const CHARS_MAX: usize = 40;
+    let mut chars = text.chars();
+    let prefix: String = chars.by_ref().take(CHARS_MAX).collect();
+    let dots = if chars.next().is_some() { "…" } else { "" };
+    format!("{}{dots}", prefix.escape_debug())
 }

@@ -1,49 +1,56 @@
-//! Which register or key an event is about. It says so itself in `:key`, or, where Jepsen has tried many objects at once
-//! (`jepsen.independent`), by a value that is a pair: the key, and what the value would be otherwise.
+//! Finds the register or key to which an event refers.
+//!
+//! The key is either in `:key` or, for tests of many objects at once (`jepsen.independent`), the first element of a
+//! `[key value]` pair in `:value`.
 
-use super::edn::{Form, Kind};
-use super::event::{Event, Stage};
+use super::edn::{EdnValue, EdnValueWithOffset};
+use super::event::{JepsenEvent, JepsenEventType};
 use crate::text::Text;
 
-/// Takes every value apart into key and value, if all of them are pairs.
-pub(super) fn take_apart(events: &mut [Event<'_>]) {
+/// If every event's `:value` is a `[key value]` pair, splits each pair into the event's key and value. Otherwise
+/// changes nothing.
+pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
     if events.is_empty() || !events.iter().all(is_keyed) {
         return;
     }
     for event in events {
         let value = event.value.take().map(|form| form.kind);
-        if let Some(Kind::List(mut pair)) = value {
+        if let Some(EdnValue::List(mut pair)) = value {
             event.value = pair.pop();
             event.key = pair.pop();
         }
     }
 }
 
-/// Whether the event's value can be a key and a value. A compare and set has a pair anyway, so with a key it has a pair in
-/// a pair. How a call ended that was not done is often all that is said of it.
-fn is_keyed(event: &Event<'_>) -> bool {
-    let says_little = matches!(event.stage, Stage::Fail | Stage::Info);
+/// Returns whether the event's `:value` can be read as a `[key value]` pair.
+///
+/// A compare-and-set already has a pair as its value, so with a key the value must look like `[key [old new]]`. A
+/// `:fail` or `:info` event often has no usable value, so the function also returns `true` if such an event has no
+/// pair.
+fn is_keyed(event: &JepsenEvent<'_>) -> bool {
+    let may_lack_value = matches!(event.stage, JepsenEventType::Fail | JepsenEventType::Info);
     match event.value.as_ref().and_then(pair) {
         Some([_, value]) => {
-            let is_cas = event.f == "cas" && event.stage == Stage::Invoke;
+            let is_cas = event.f == "cas" && event.stage == JepsenEventType::Invoke;
             event.key.is_none() && (!is_cas || pair(value).is_some())
         }
-        None => says_little,
+        None => may_lack_value,
     }
 }
 
-fn pair<'f, 't>(form: &'f Form<'t>) -> Option<&'f [Form<'t>; 2]> {
+fn pair<'f, 't>(form: &'f EdnValueWithOffset<'t>) -> Option<&'f [EdnValueWithOffset<'t>; 2]> {
     match &form.kind {
-        Kind::List(forms) => forms.as_slice().try_into().ok(),
+        EdnValue::List(forms) => forms.as_slice().try_into().ok(),
         _ => None,
     }
 }
 
-/// The event's key as the models have it; the empty text for the one object that there is.
-pub(super) fn key(event: &Event<'_>) -> Text {
+/// Returns the key that the event accesses, as a string. A history that tests only a single object has no keys, and the
+/// result is then the empty string.
+pub(super) fn key(event: &JepsenEvent<'_>) -> Text {
     match &event.key {
-        Some(Form {
-            kind: Kind::Text(text),
+        Some(EdnValueWithOffset {
+            kind: EdnValue::Text(text),
             ..
         }) => Text::from(text.as_ref()),
         Some(key) => Text::from(key.canonical().as_ref()),

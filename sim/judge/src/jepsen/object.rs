@@ -1,24 +1,24 @@
-//! What the clients of a history called, as it is told by what they asked for.
+//! The types of object that a Jepsen history can describe, and their detection from the calls.
 
-use super::event::{Event, Stage};
-use super::flaw::Flaw;
+use super::event::{JepsenEvent, JepsenEventType};
+use super::parse_error::JepsenParseError;
 
-/// What the clients called.
+/// The kind of data object that a Jepsen history tests: a register or a key-value store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
     /// A register with `:read` and `:write`.
     Register,
-    /// One that has `:cas` as well.
+    /// A register that supports the operations `:read`, `:write` and `:cas` (compare-and-set).
     CasRegister,
-    /// A store with `:get`, `:put` and `:append`.
+    /// A key-value store that supports the operations `:get`, `:put` and `:append`.
     KeyValue,
 }
 
 impl Object {
-    /// All of them.
+    /// All kinds of data object that a Jepsen history can test.
     pub const ALL: [Object; 3] = [Object::Register, Object::CasRegister, Object::KeyValue];
 
-    /// Its name on a command line.
+    /// Returns the name by which the command line selects this object type, such as `cas-register`.
     pub fn name(self) -> &'static str {
         match self {
             Object::Register => "register",
@@ -27,7 +27,7 @@ impl Object {
         }
     }
 
-    /// What can be asked of it.
+    /// Returns the names of the operations (values of Jepsen's `:f`) that this object type supports.
     fn functions(self) -> &'static [&'static str] {
         match self {
             Object::Register => &["read", "write"],
@@ -36,27 +36,28 @@ impl Object {
         }
     }
 
-    /// The first that has all that is asked for, or that has most of it.
-    pub(super) fn guess(events: &[Event<'_>]) -> Object {
+    /// Guesses which kind of data object the events test. Returns the kind that supports the largest number of the
+    /// events' operations. If several kinds tie, the one that comes first in `ALL` is returned.
+    pub(super) fn guess(events: &[JepsenEvent<'_>]) -> Object {
         let unknown = |object: &Object| {
             let functions = object.functions();
-            let known = |event: &&Event<'_>| functions.contains(&event.f.as_ref());
+            let known = |event: &&JepsenEvent<'_>| functions.contains(&event.f.as_ref());
             events.len() - events.iter().filter(known).count()
         };
         let best = Object::ALL.into_iter().min_by_key(unknown);
         best.unwrap_or(Object::Register)
     }
 
-    /// Whether all that is asked for can be asked of it.
+    /// Checks that this object type supports every operation that the events invoke.
     ///
     /// # Errors
-    /// The first call that cannot.
-    pub(super) fn takes(self, events: &[Event<'_>]) -> Result<(), Flaw> {
+    /// Returns an error for the first unsupported call.
+    pub(super) fn check_supports(self, events: &[JepsenEvent<'_>]) -> Result<(), JepsenParseError> {
         let functions = self.functions();
-        let is_foreign = |event: &&Event<'_>| {
-            event.stage == Stage::Invoke && !functions.contains(&event.f.as_ref())
+        let is_unsupported = |event: &&JepsenEvent<'_>| {
+            event.stage == JepsenEventType::Invoke && !functions.contains(&event.f.as_ref())
         };
-        let Some(event) = events.iter().find(is_foreign) else {
+        let Some(event) = events.iter().find(is_unsupported) else {
             return Ok(());
         };
         let f = event.f.escape_debug();
@@ -67,10 +68,10 @@ impl Object {
             None => String::new(),
         };
         let what = format!(
-            "the model {} does not know `:{f}`, only :{}{hint}",
+            "the model {} does not support `:{f}`, only :{}{hint}",
             self.name(),
             functions.join(", :")
         );
-        Err(Flaw::new(event.f_at, what))
+        Err(JepsenParseError::new(event.f_at, what))
     }
 }

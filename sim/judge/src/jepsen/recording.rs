@@ -1,13 +1,13 @@
-//! A history of another system, read and ready to be judged.
+//! Loads and checks a history recorded by another system.
 
-use super::calls::history;
-use super::flaw::Flaw;
+use super::calls::build_history;
 use super::format::Format;
-use super::key_value::KeyValues;
-use super::keys::take_apart;
+use super::key_value::KeyValueEventDecoder;
+use super::keys::split_keys;
 use super::object::Object;
-use super::register::Registers;
-use super::versions::{self, VersionedRegisters};
+use super::parse_error::JepsenParseError;
+use super::register::RegisterEventDecoder;
+use super::versions::{self, VersionedRegisterEventDecoder};
 use crate::history_file::HistoryError;
 use crate::linearizability::{BUDGET, History, check, check_briefly};
 use crate::objects::{KeyValue, Register, VersionedRegister};
@@ -15,29 +15,31 @@ use crate::verdict::{Verdict, VerdictKind};
 use std::io::Read;
 use std::path::Path;
 
-/// Largest file, in bytes: some five million calls.
+/// Maximum size of a Jepsen history file, in bytes. This is enough for about five million calls.
 const BYTES_MAX: u64 = 1 << 30;
 
-/// A history of another system.
+/// A parsed Jepsen history that is ready to be checked.
 pub struct Recording {
-    /// The form that it has.
+    /// Format of the file.
     pub format: Format,
-    /// What it is judged as.
+    /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub object: Object,
-    calls: Calls,
+    calls: DecodedJepsenHistory,
 }
 
-enum Calls {
+enum DecodedJepsenHistory {
     Register(History<Register>),
     Versioned(History<VersionedRegister>),
     KeyValue(History<KeyValue>),
 }
 
 impl Recording {
-    /// Reads the history that `input` holds. Without an `object`, the calls tell what it is.
+    /// Reads a Jepsen history from `input`. `object` is the kind of data object that the history tests; if it is
+    /// `None`, the kind is inferred from the calls. `file` is the name used in error messages.
     ///
     /// # Errors
-    /// The first defect, with its place in `file`, which is what errors call the input.
+    /// Returns an error if `input` cannot be read or if the history is malformed. For a malformed history, the error
+    /// gives the position of the first problem.
     pub fn read(
         file: &Path,
         input: impl Read,
@@ -51,50 +53,54 @@ impl Recording {
         })?;
         if bytes.len() as u64 > BYTES_MAX {
             let what = format!("the file has more than {BYTES_MAX} bytes");
-            return Err(Flaw::new(0, what).of_file(file, ""));
+            return Err(JepsenParseError::new(0, what).in_file(file, ""));
         }
-        let text = text(file, bytes)?;
-        // Some programs put a mark before the first letter.
+        let text = decode_utf8(file, bytes)?;
+        // Some programs write a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-        parse(text, object).map_err(|flaw| flaw.of_file(file, text))
+        parse(text, object).map_err(|error| error.in_file(file, text))
     }
 
-    /// Judges it.
+    /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
         match &self.calls {
-            Calls::Register(history) => check(&Register::default(), history),
-            Calls::Versioned(history) => check(&VersionedRegister::default(), history),
-            Calls::KeyValue(history) => check(&KeyValue, history),
+            DecodedJepsenHistory::Register(history) => check(&Register::default(), history),
+            DecodedJepsenHistory::Versioned(history) => {
+                check(&VersionedRegister::default(), history)
+            }
+            DecodedJepsenHistory::KeyValue(history) => check(&KeyValue, history),
         }
     }
 
-    /// Judges it in one word, without an explanation.
+    /// Checks the history for linearizability, and returns only the kind of the verdict, without an explanation.
     pub fn judge_briefly(&self) -> VerdictKind {
         match &self.calls {
-            Calls::Register(history) => check_briefly(&Register::default(), history, BUDGET),
-            Calls::Versioned(history) => {
+            DecodedJepsenHistory::Register(history) => {
+                check_briefly(&Register::default(), history, BUDGET)
+            }
+            DecodedJepsenHistory::Versioned(history) => {
                 check_briefly(&VersionedRegister::default(), history, BUDGET)
             }
-            Calls::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
+            DecodedJepsenHistory::KeyValue(history) => check_briefly(&KeyValue, history, BUDGET),
         }
     }
 
-    /// How many calls it has.
+    /// Returns the number of calls.
     pub fn len(&self) -> usize {
         match &self.calls {
-            Calls::Register(history) => history.len(),
-            Calls::Versioned(history) => history.len(),
-            Calls::KeyValue(history) => history.len(),
+            DecodedJepsenHistory::Register(history) => history.len(),
+            DecodedJepsenHistory::Versioned(history) => history.len(),
+            DecodedJepsenHistory::KeyValue(history) => history.len(),
         }
     }
 
-    /// Whether it has none.
+    /// Returns whether the history has no calls.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 }
 
-fn text(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
+fn decode_utf8(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
     String::from_utf8(bytes).map_err(|error| {
         let (at, bytes) = (error.utf8_error().valid_up_to(), error.as_bytes());
         let what = match bytes {
@@ -102,37 +108,40 @@ fn text(file: &Path, bytes: Vec<u8>) -> Result<String, HistoryError> {
             _ => "not text: the bytes are not UTF-8",
         };
         let before = String::from_utf8_lossy(&bytes[..at]);
-        Flaw::new(at, what).of_file(file, &before)
+        JepsenParseError::new(at, what).in_file(file, &before)
     })
 }
 
-fn parse(text: &str, object: Option<Object>) -> Result<Recording, Flaw> {
+fn parse(text: &str, object: Option<Object>) -> Result<Recording, JepsenParseError> {
     if text.trim().is_empty() {
-        return Err(Flaw::new(0, "the file is empty"));
+        return Err(JepsenParseError::new(0, "the file is empty"));
     }
     let format = Format::of(text).ok_or_else(|| {
-        let what = "this is no history: neither Gatehouse's own, nor EDN, nor a log of Jepsen's";
-        Flaw::new(0, what)
+        let what = "unrecognised format: expected a Gatehouse history, EDN or a Jepsen log";
+        JepsenParseError::new(0, what)
     })?;
     let mut events = format.events(text)?;
-    // With keys as well, the version stands behind the key.
-    let mut has_versions = versions::take_off(&mut events);
+    // If values have both a key and a version, the key comes first.
+    let mut has_versions = versions::split_versions(&mut events);
     if !has_versions {
-        take_apart(&mut events);
-        has_versions = versions::take_off(&mut events);
+        split_keys(&mut events);
+        has_versions = versions::split_versions(&mut events);
     }
     let object = object.unwrap_or_else(|| Object::guess(&events));
-    object.takes(&events)?;
-    let calls = match object {
-        Object::Register | Object::CasRegister if has_versions => {
-            let language = VersionedRegisters(Registers(format));
-            Calls::Versioned(history(text, &events, &language)?)
-        }
-        Object::Register | Object::CasRegister => {
-            Calls::Register(history(text, &events, &Registers(format))?)
-        }
-        Object::KeyValue => Calls::KeyValue(history(text, &events, &KeyValues)?),
-    };
+    object.check_supports(&events)?;
+    let calls =
+        match object {
+            Object::Register | Object::CasRegister if has_versions => {
+                let decoder = VersionedRegisterEventDecoder(RegisterEventDecoder(format));
+                DecodedJepsenHistory::Versioned(build_history(text, &events, &decoder)?)
+            }
+            Object::Register | Object::CasRegister => DecodedJepsenHistory::Register(
+                build_history(text, &events, &RegisterEventDecoder(format))?,
+            ),
+            Object::KeyValue => {
+                DecodedJepsenHistory::KeyValue(build_history(text, &events, &KeyValueEventDecoder)?)
+            }
+        };
     Ok(Recording {
         format,
         object,

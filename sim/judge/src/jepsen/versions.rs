@@ -1,20 +1,22 @@
-//! Values that begin with a version, as Jepsen's own test of etcd writes them: `[nil 3]` is asked for, and `[7 3]` is the answer.
+//! Decodes register values that are `[version value]` pairs, as in Jepsen's etcd test. For example, a request has `[nil
+//! 3]` and its response has `[7 3]`.
 
-use super::calls::{End, Language};
-use super::edn::Kind;
-use super::event::{Event, Stage};
-use super::flaw::Flaw;
-use super::register::Registers;
+use super::calls::{JepsenCallResult, JepsenEventDecoder};
+use super::edn::EdnValue;
+use super::event::{JepsenEvent, JepsenEventType};
+use super::parse_error::JepsenParseError;
+use super::register::RegisterEventDecoder;
 use crate::objects::{Register, RegisterCall, VersionedAnswer, VersionedRegister};
 
-/// Takes the versions off all values, if all of them have one. Says whether they had.
-pub(super) fn take_off(events: &mut [Event<'_>]) -> bool {
-    if events.is_empty() || !events.iter().all(may_have_one) {
+/// If every event's value is a `[version value]` pair, splits each pair into the event's version and value. Returns
+/// whether the values were split.
+pub(super) fn split_versions(events: &mut [JepsenEvent<'_>]) -> bool {
+    if events.is_empty() || !events.iter().all(may_have_version) {
         return false;
     }
     for event in events {
         let value = event.value.take().map(|form| form.kind);
-        if let Some(Kind::List(mut pair)) = value {
+        if let Some(EdnValue::List(mut pair)) = value {
             event.value = pair.pop();
             event.version = pair.pop().and_then(|form| form.canonical().parse().ok());
         }
@@ -22,36 +24,47 @@ pub(super) fn take_off(events: &mut [Event<'_>]) -> bool {
     true
 }
 
-/// Whoever asks does not know the version. How a call ended that was not done is often all that is said of it.
-fn may_have_one(event: &Event<'_>) -> bool {
+/// Returns whether the event's `:value` can be read as a `[version value]` pair.
+///
+/// In an `:invoke` event, the version must be `nil`. A `:fail` or `:info` event often has no usable value, so the
+/// function always returns `true` for such an event.
+fn may_have_version(event: &JepsenEvent<'_>) -> bool {
     let pair = event.value.as_ref().and_then(|value| match &value.kind {
-        Kind::List(forms) => <&[_; 2]>::try_from(forms.as_slice()).ok(),
+        EdnValue::List(forms) => <&[_; 2]>::try_from(forms.as_slice()).ok(),
         _ => None,
     });
     match (event.stage, pair) {
-        (Stage::Invoke, Some([version, _])) => version.is_nil(),
-        (Stage::Invoke, None) => false,
-        (Stage::Ok, Some([version, _])) => {
+        (JepsenEventType::Invoke, Some([version, _])) => version.is_nil(),
+        (JepsenEventType::Invoke, None) => false,
+        (JepsenEventType::Ok, Some([version, _])) => {
             version.is_nil() || version.canonical().parse::<u64>().is_ok()
         }
-        (Stage::Ok, None) => false,
-        (Stage::Fail | Stage::Info, _) => true,
+        (JepsenEventType::Ok, None) => false,
+        (JepsenEventType::Fail | JepsenEventType::Info, _) => true,
     }
 }
 
-/// What a history with versions says of registers.
-pub(super) struct VersionedRegisters(pub(super) Registers);
+/// Decodes the Jepsen events of a register whose values are `[version value]` pairs.
+pub(super) struct VersionedRegisterEventDecoder(pub(super) RegisterEventDecoder);
 
-impl Language<VersionedRegister> for VersionedRegisters {
-    fn call(&self, event: &Event<'_>) -> Result<RegisterCall, Flaw> {
-        Language::<Register>::call(&self.0, event)
+impl JepsenEventDecoder<VersionedRegister> for VersionedRegisterEventDecoder {
+    fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, JepsenParseError> {
+        JepsenEventDecoder::<Register>::decode_call(&self.0, event)
     }
 
-    fn end(&self, begun: &Event<'_>, ended: &Event<'_>) -> Result<End<VersionedAnswer>, Flaw> {
+    fn decode_completion(
+        &self,
+        begun: &JepsenEvent<'_>,
+        ended: &JepsenEvent<'_>,
+    ) -> Result<JepsenCallResult<VersionedAnswer>, JepsenParseError> {
         let version = ended.version;
-        Ok(match Language::<Register>::end(&self.0, begun, ended)? {
-            End::Answer(told) => End::Answer(VersionedAnswer { told, version }),
-            End::Withdrawn => End::Withdrawn,
-        })
+        Ok(
+            match JepsenEventDecoder::<Register>::decode_completion(&self.0, begun, ended)? {
+                JepsenCallResult::Answer(told) => {
+                    JepsenCallResult::Answer(VersionedAnswer { told, version })
+                }
+                JepsenCallResult::Withdrawn => JepsenCallResult::Withdrawn,
+            },
+        )
     }
 }

@@ -1,10 +1,11 @@
-//! How long is searched for an order.
+//! Resource limits of the search for a linearization.
 
-/// How much a search may do before it gives up. Counted, never timed, so that the same history gets the same answer.
+/// Limits after which the search for a linearization gives up. They count work instead of time, so that the same
+/// history always gets the same result.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// Most calls tried in a place.
+    /// Maximum number of search steps. A step is one attempt to append a call to the linearization.
     pub steps: u64,
-    /// Most states remembered.
+    /// Maximum number of visited states that the search may keep in memory.
     pub states: usize,
 }

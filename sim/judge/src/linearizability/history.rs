@@ -1,43 +1,51 @@
-//! What clients saw of an object: who asked what, and what came back, in the order in which it happened.
+//! The history of an object: the clients' calls and their responses, in real-time order.
 
 use super::model::Model;
 use crate::text::Text;
 
-/// Calls with their answers. The order in which [`invoke`](History::invoke) and [`answer`](History::answer) are called is the
-/// order in which things happened, and the only clock there is.
+/// A history of calls and their responses. The history has no timestamps. Instead, the order in which the program calls
+/// [`invoke`](History::invoke) and [`answer`](History::answer) defines the real-time order of the events.
 pub struct History<M: Model> {
-    pub(super) calls: Vec<Recorded<M>>,
-    /// What the places of events are counted in: events, or the lines of a file.
+    pub(super) calls: Vec<RecordedCall<M>>,
+    /// Word that messages use for the position of an event, such as `event` or `line`.
     pub(super) unit: &'static str,
-    /// Events so far.
+    /// Number of events recorded so far.
     events: usize,
-    /// The place of the next event.
-    place: u64,
+    /// Position that a verdict will show for the next event that is recorded, for example the event's line number in a
+    /// file.
+    position: u64,
 }
 
-/// A call that waits for its answer. One that is never given counts as lost: the call may have taken effect at any time
-/// after it was sent, or never.
+/// Handle of a call that has been sent and has no response yet. If the handle is never used to record a result, the
+/// call's outcome is unknown. The call may then have taken effect at any time after it was sent, or not at all.
 #[derive(Debug)]
-#[must_use = "a call without an answer counts as one whose outcome nobody knows"]
+#[must_use = "a call without a recorded response has an unknown outcome"]
 pub struct Pending(usize);
 
-/// A call as it stands in a history.
-pub(super) struct Recorded<M: Model> {
+/// A call and its outcome, as stored in a history.
+pub(super) struct RecordedCall<M: Model> {
     pub(super) client: Text,
     pub(super) call: M::Call,
-    /// Number of the event, counted from 0, and its place in words.
+    /// Index of the call's invocation among the history's events, counted from 0. This index is internal. Verdicts show
+    /// the field `sent_position` instead.
     pub(super) sent: usize,
-    pub(super) sent_place: u64,
-    pub(super) end: End<M::Answer>,
+    pub(super) sent_position: u64,
+    pub(super) end: CallOutcome<M::Answer>,
 }
 
-/// How a call ended.
-pub(super) enum End<A> {
-    /// Nobody knows.
+/// Outcome of a recorded call.
+pub(super) enum CallOutcome<A> {
+    /// The call has no response, so it may or may not have taken effect.
     Unknown,
-    /// With an answer, by an event of this number, which stands at this place.
-    Answered { answer: A, event: usize, place: u64 },
-    /// Without any effect, and without a word on the state.
+    /// The call returned the response `answer`. `event` is the index of the response among the history's events.
+    /// `position` is the number that verdicts show for the response, such as its line number.
+    Answered {
+        answer: A,
+        event: usize,
+        position: u64,
+    },
+    /// The call definitely had no effect, for example because the server was unreachable. It therefore gives no
+    /// information about the object's state.
     Withdrawn,
 }
 
@@ -48,76 +56,79 @@ impl<M: Model> Default for History<M> {
 }
 
 impl<M: Model> History<M> {
-    /// A history in which nothing has happened. Verdicts name its calls by the numbers of their first events, from 1.
+    /// Creates an empty history. Its events are numbered from 1, and a verdict refers to a call by the number of the
+    /// call's invocation event.
     pub fn new() -> Self {
         History::counted_in("event")
     }
 
-    /// The same for events that have places of their own, such as `line`; [`at`](History::at) says which.
+    /// Creates an empty history, and sets the word that verdicts use for the position of an event. For example, if
+    /// `unit` is `line`, a verdict says "lines 3 to 6". Use [`at`](History::at) to set the position of each event.
     pub fn counted_in(unit: &'static str) -> Self {
         History {
             calls: Vec::new(),
             unit,
             events: 0,
-            place: 1,
+            position: 1,
         }
     }
 
-    /// Says at which place the next event stands; the one after it stands at the next.
+    /// Sets the position that verdicts show for the next event, for example the event's line number in a file. Each
+    /// later event gets the next higher number, until this method is called again.
     pub fn at(&mut self, place: u64) {
-        self.place = place;
+        self.position = place;
     }
 
-    /// A client sends a call.
+    /// Records that a client has sent a call.
     pub fn invoke(&mut self, client: impl Into<Text>, call: M::Call) -> Pending {
         let (sent, sent_place) = self.next_event();
-        self.calls.push(Recorded {
+        self.calls.push(RecordedCall {
             client: client.into(),
             call,
             sent,
-            sent_place,
-            end: End::Unknown,
+            sent_position: sent_place,
+            end: CallOutcome::Unknown,
         });
         Pending(self.calls.len() - 1)
     }
 
-    /// The call's answer arrives.
+    /// Records the response to a call.
     ///
     /// # Panics
-    /// If the call was sent in a longer history than this one.
+    /// Panics if `call` comes from another history and is out of range for this one.
     pub fn answer(&mut self, call: Pending, answer: M::Answer) {
         let (event, place) = self.next_event();
-        self.calls[call.0].end = End::Answered {
+        self.calls[call.0].end = CallOutcome::Answered {
             answer,
             event,
-            place,
+            position: place,
         };
     }
 
-    /// It turns out that the call has certainly had no effect, for a reason that says nothing of the object: nobody was
-    /// there to take it.
+    /// Records that a call definitely had no effect, for a reason unrelated to the object's state, such as an
+    /// unreachable server.
     ///
     /// # Panics
-    /// As [`answer`](History::answer).
+    /// Panics if `call` comes from another history and is out of range for this one.
     pub fn withdraw(&mut self, call: Pending) {
         self.next_event();
-        self.calls[call.0].end = End::Withdrawn;
+        self.calls[call.0].end = CallOutcome::Withdrawn;
     }
 
-    /// How many calls there are.
+    /// Returns the number of calls.
     pub fn len(&self) -> usize {
         self.calls.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether the history has no calls.
     pub fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }
 
     fn next_event(&mut self) -> (usize, u64) {
-        let event = (self.events, self.place);
+        let event = (self.events, self.position);
         self.events += 1;
-        self.place = self.place.saturating_add(1);
+        self.position = self.position.saturating_add(1);
         event
     }
 }

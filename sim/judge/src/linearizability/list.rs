@@ -1,22 +1,25 @@
-//! The calls that still wait for a place, as a linked list in arrays: taking one out and putting it back, in the opposite
-//! order, costs nothing worth counting (Knuth's dancing links; so do Lowe's linearizability testers).
+//! An array-backed doubly linked list, used for the calls that are not yet in the linearization. Removing elements, and
+//! restoring them in reverse order, takes constant time per element (Knuth's dancing links, as in Lowe's
+//! linearizability testers).
 
-/// Stands before the first call and after the last.
+/// Link value which means that there is no neighbour. It is stored as the predecessor of the first element and as the
+/// successor of the last element.
 const NONE: usize = usize::MAX;
 
-/// A list of some of the numbers below a bound.
+/// A doubly linked list of distinct `usize` indices. All indices are below a bound that is fixed when the list is
+/// created. Removing an element takes constant time, and so does undoing the removal.
 #[derive(Debug)]
-pub(crate) struct List {
+pub(crate) struct IndexLinkedList {
     after: Vec<usize>,
     before: Vec<usize>,
     member: Vec<bool>,
     first: usize,
 }
 
-impl List {
-    /// The list of `ids`, each below `bound` and there once.
-    pub(crate) fn of(ids: &[usize], bound: usize) -> List {
-        let mut list = List {
+impl IndexLinkedList {
+    /// Creates a list of `ids`, which must be distinct and below `bound`.
+    pub(crate) fn of(ids: &[usize], bound: usize) -> IndexLinkedList {
+        let mut list = IndexLinkedList {
             after: vec![NONE; bound],
             before: vec![NONE; bound],
             member: vec![false; bound],
@@ -32,62 +35,64 @@ impl List {
         list
     }
 
-    /// Whether it was made with this number, in the list now or not.
-    pub(crate) fn holds(&self, id: usize) -> bool {
+    /// Returns whether `id` was one of the list's initial elements. The result stays `true` after `id` has been
+    /// removed.
+    pub(crate) fn was_created_with(&self, id: usize) -> bool {
         self.member[id]
     }
 
-    /// The first.
+    /// Returns the first element.
     pub(crate) fn first(&self) -> Option<usize> {
-        some(self.first)
+        to_option(self.first)
     }
 
-    /// The one after `id`.
+    /// Returns the element after `id`.
     pub(crate) fn after(&self, id: usize) -> Option<usize> {
-        some(self.after[id])
+        to_option(self.after[id])
     }
 
-    /// Takes `id` out; it keeps knowing its neighbours.
+    /// Removes `id` from the list. The removed element still remembers its neighbours, so that it can be restored
+    /// later.
     pub(crate) fn remove(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, after);
     }
 
-    /// Puts back the one that was taken out last.
+    /// Puts `id` back into the list at its old position. `id` must be the most recently removed element.
     pub(crate) fn restore(&mut self, id: usize) {
         let (before, after) = (self.before[id], self.after[id]);
         self.join(before, id);
-        if let Some(after) = some(after) {
+        if let Some(after) = to_option(after) {
             self.before[after] = id;
         }
     }
 
     fn join(&mut self, before: usize, after: usize) {
-        match some(before) {
+        match to_option(before) {
             Some(before) => self.after[before] = after,
             None => self.first = after,
         }
-        if let Some(after) = some(after) {
+        if let Some(after) = to_option(after) {
             self.before[after] = before;
         }
     }
 }
 
-fn some(id: usize) -> Option<usize> {
+fn to_option(id: usize) -> Option<usize> {
     (id != NONE).then_some(id)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::List;
+    use super::IndexLinkedList;
 
-    fn numbers(list: &List) -> Vec<usize> {
+    fn numbers(list: &IndexLinkedList) -> Vec<usize> {
         std::iter::successors(list.first(), |id| list.after(*id)).collect()
     }
 
     #[test]
-    fn what_is_taken_out_can_be_put_back() {
-        let mut list = List::of(&[4, 2, 7, 0], 9);
+    fn removed_elements_can_be_restored_in_reverse_order() {
+        let mut list = IndexLinkedList::of(&[4, 2, 7, 0], 9);
         for (taken, left) in [(4, [2, 7, 0].as_slice()), (7, &[2, 0]), (0, &[2]), (2, &[])] {
             list.remove(taken);
             assert_eq!(numbers(&list), left);
@@ -101,7 +106,7 @@ mod tests {
             list.restore(put);
             assert_eq!(numbers(&list), then);
         }
-        assert!(list.holds(7));
-        assert!(!list.holds(1));
+        assert!(list.was_created_with(7));
+        assert!(!list.was_created_with(1));
     }
 }

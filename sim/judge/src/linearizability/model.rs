@@ -1,26 +1,29 @@
-//! What an author says of an object: how it begins, and which calls may stand in which state.
+//! The sequential specification against which histories are checked.
 
 use std::hash::Hash;
 
-/// An object that clients call, as its documentation would have it: one call after the other, each done at once.
+/// Sequential specification of an object. It describes how the object behaves when calls run one at a time, each
+/// atomically.
 ///
-/// A model is written for one part of the system at a time. Calls to other keys, locks or accounts are told apart by
-/// [`part`](Model::part), which costs a line and makes the check many times faster.
+/// A system may consist of many independent objects, such as keys, locks or accounts. The model then describes only one
+/// of them. Implement [`part`](Model::part) to tell the checker which object each call accesses. This makes the check
+/// many times faster.
 pub trait Model {
-    /// What a client asks for.
+    /// A client's request.
     type Call: PartialEq;
-    /// What it is told.
+    /// The response to a call.
     type Answer;
-    /// What the object is between two calls. States that are equal must behave alike.
+    /// State of the object between two calls. Equal states must behave identically.
     type State: Clone + PartialEq + Hash;
 
-    /// The state before the first call.
+    /// Returns the initial state.
     fn begin(&self) -> Self::State;
 
-    /// The state after the call, if it can stand in this state with this answer; `None` if it cannot.
+    /// Executes `call` in `state` and returns the resulting state. Returns `None` if `answer` is not a possible
+    /// response to the call in `state`.
     ///
-    /// Without an answer nobody knows how the call ended, and what is asked for is the state in which it leaves the object
-    /// if it takes effect here.
+    /// If `answer` is `None`, the call's outcome is unknown. The method must then assume that the call takes effect,
+    /// and return the resulting state.
     fn step(
         &self,
         state: &Self::State,
@@ -28,33 +31,46 @@ pub trait Model {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Whether the call, with this answer or whatever its answer was, leaves every state as it is, like a read. The search is
-    /// faster for knowing it; to say so of a call that changes some state makes its verdicts wrong.
+    /// Returns whether the call is read-only, which means that it never changes the state.
+    ///
+    /// If `answer` is given, the call only has to be read-only when it returns this response. For example, a
+    /// compare-and-set that failed is read-only. If `answer` is `None`, the call must be read-only for every possible
+    /// response.
+    ///
+    /// The search uses this method only to run faster. If the method returns `true` for a call that can change the
+    /// state, verdicts can be wrong.
     fn is_read(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> bool {
         false
     }
 
-    /// Whether the call can stand in every state and leads from each to the same one, like a write. This as well only makes the
-    /// search faster, and wrong where it is not true.
+    /// Returns whether the call is a blind write. A blind write is valid in every state, and its resulting state does
+    /// not depend on the previous state.
+    ///
+    /// The search uses this method only to run faster. If the method returns `true` for a call that is not a blind
+    /// write, verdicts can be wrong.
     fn is_write(&self, _call: &Self::Call) -> bool {
         false
     }
 
-    /// Whether calls that are no writes can still lead from this state to one in which the read can stand with its answer. Where
-    /// they cannot, as a text that only grows never loses its beginning, the search turns back at once.
+    /// Returns whether a read can still get the given response, starting from the given state. The response may be
+    /// possible in this state or in a later one. Assume that no blind write happens in between (see `is_write`).
+    ///
+    /// If the method returns `false`, the search backtracks immediately. For example, an append never changes the start
+    /// of a string. If the state is `ab`, no sequence of appends lets a read return `xy`.
     fn can_reach(&self, _state: &Self::State, _read: &Self::Call, _answer: &Self::Answer) -> bool {
         true
     }
 
-    /// The part of the system that the call is about, such as a key. Calls to different parts must not concern each other
-    /// in any way. Without this, there is one part.
+    /// Returns the name of the independent object that the call accesses, for example its key. The checker treats the
+    /// calls to each object separately, so calls to different objects must not affect each other. By default, all calls
+    /// access the same object.
     fn part<'c>(&self, _call: &'c Self::Call) -> &'c str {
         ""
     }
 
-    /// The call and its answer in a few words, such as `read 3`.
+    /// Describes a call and its response briefly, such as `read 3`.
     fn tell(&self, call: &Self::Call, answer: Option<&Self::Answer>) -> String;
 
-    /// The state in a few words, such as `3`.
+    /// Describes a state briefly, such as `3`.
     fn tell_state(&self, state: &Self::State) -> String;
 }

@@ -1,58 +1,66 @@
-//! The names of the moments.
+//! The coverage points and their names.
 
-/// One kind of rare moment.
+/// A coverage point, which is a rare situation that tests should exercise. The simulator counts how often each of these
+/// situations occurs in a run. Test plans and reports call coverage points "marks", hence the name of this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// A login had to start over, because its user changed while the password was compared.
+    /// A login was retried because its user was modified while the password was being verified.
     LoginRepeated,
-    /// A call for keys was carried out although auth had changed since its token was looked up.
+    /// A key-value call took effect although the auth revision changed while the call was in flight. The change
+    /// happened after the member had looked up the call's token, and before the call's log entry was applied.
     AuthChangedInFlight,
-    /// A call succeeded with a token on another member than the one that gave it.
+    /// A call succeeded on one member with a token that another member had issued.
     TokenUsedOnOtherMember,
-    /// A call succeeded with a token although, when it was sent, its member had not yet applied the login.
+    /// A call presented a token that its member did not know yet, and still succeeded. When the call was sent, the
+    /// member had not yet applied the login that issued the token.
     TokenWaited,
-    /// Such a call was given up by a member that had not applied the login until then.
+    /// A member gave up waiting for a new token to replicate, and returned `Unavailable` for the call. The member had
+    /// still not applied the login that issued the call's token.
     TokenWaitTimedOut,
-    /// A right was taken from a user of whom eight calls or more were under way that needed it to change something.
+    /// A user lost a permission while at least eight of the user's writes were in flight. Each of these writes needed
+    /// the lost permission.
     RevokeWithEightWritesInFlight,
-    /// Auth was switched off while tokens lived.
+    /// Auth was disabled while valid tokens existed.
     AuthOffWithLiveTokens,
-    /// Auth was switched on while somebody read.
+    /// Auth was enabled while a read was in flight.
     EnableDuringRead,
-    /// A login succeeded although a leader was elected since it had been sent.
+    /// A login succeeded although raft elected a leader while the login was in flight.
     LoginOverLeaderChange,
-    /// A member applied two auth changes, neighbours in the log, at one moment.
+    /// A member applied two auth changes with no time between them. The changes have consecutive log indices, and the
+    /// member applied both at the same virtual time.
     TwoAuthChangesAtOnce,
-    /// A user was deleted and created again between a change of auth that it asked for and the answer.
+    /// A user was deleted and recreated while an auth change sent by that user was in flight.
     AdminRecreatedInFlight,
-    /// A login succeeded while less than half of the members were without power, all the time.
+    /// A login succeeded while at least one member, but less than half of the cluster, was powered off. Those members
+    /// were off both when the login was sent and when it returned.
     MinorityDownWithLogins,
-    /// A member removed log entries that were left over behind those of a later leader.
+    /// A member truncated log entries that conflicted with those of a later leader.
     ConflictingTailRemoved,
-    /// A member's power failed inside a commit.
+    /// A member lost power in the middle of committing a write to its disk.
     PowerCutInCommit,
     /// A member stopped because its disk failed.
     StoppedForDisk,
     /// A member installed a snapshot.
     SnapshotInstalled,
-    /// A lease ended because nobody renewed it, and took keys with it.
+    /// A lease expired, and the expiry deleted attached keys.
     LeaseExpired,
-    /// A lease was renewed while its expiry was on its way, and lived on.
+    /// A renewal saved a lease that was about to expire. The expiry had already been proposed to raft, but the renewal
+    /// was applied first.
     LeaseExpiryOutrun,
-    /// A member ended a watch.
+    /// A member cancelled a watch.
     WatchEnded,
-    /// A call for keys was refused because its signed token claimed an old auth revision.
+    /// A key-value call was rejected because its JWT claimed a stale auth revision.
     ClaimTooOld,
-    /// A call was refused because the time of its signed token was over on its member's clock.
+    /// A call was rejected because its JWT had expired according to the clock of the member that handled it.
     ClaimExpired,
-    /// A member that cannot sign tokens became leader.
+    /// A member that can only verify JWTs, and cannot sign them, became the raft leader.
     VerifierLeads,
-    /// The cluster compacted by itself.
+    /// The cluster performed an automatic compaction.
     AutoCompacted,
 }
 
 impl Mark {
-    /// Every mark, in the order of the coverage table.
+    /// All coverage points, in the order in which coverage reports list them.
     pub const ALL: [Mark; 23] = [
         Mark::LoginRepeated,
         Mark::AuthChangedInFlight,
@@ -79,7 +87,7 @@ impl Mark {
         Mark::AutoCompacted,
     ];
 
-    /// The name in plans and reports.
+    /// Returns the coverage point's name, as used in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
             Mark::LoginRepeated => "login-repeated",

@@ -1,11 +1,14 @@
-//! Coverage marks that a finished history holds: rare moments which a run must have had before its "ok" says anything about
-//! them. They stand next to the passages of windows, which only the running server can count.
+//! Counts how often a finished history reached each coverage point.
 //!
-//! A mark says that something happened, never whether it was right: that is the judge's business. So nothing here fails,
-//! whatever a history holds. What comes after the healing does not count.
+//! A coverage point is a rare situation that tests should exercise. An `ok` verdict says something about that situation
+//! only if the run reached it. The counts of delay windows (points in the server's code where the simulator can add a
+//! delay) are collected separately, because only the running server can count them.
+//!
+//! A coverage point records only that something happened. The checker decides whether it was correct, so this module
+//! never fails on any history. Events after the faults are healed are not counted.
 
+mod counter;
 mod mark;
-mod watch;
 
 #[cfg(test)]
 mod tests;
@@ -15,22 +18,28 @@ pub use crate::deprecated::of_history;
 pub use mark::Mark;
 
 use crate::record::{History, What};
+use counter::CoverageCounter;
 use std::collections::BTreeMap;
-use watch::Watch;
 
-/// How often each mark was hit, or each window was passed; all of them stand in it, so that a report shows those that were
-/// not.
-pub type Marks = BTreeMap<String, u64>;
+pub use crate::deprecated::marks_aliases::*;
 
-/// How often `history` holds each mark; every mark stands in the answer.
-pub fn count(history: &History) -> Marks {
-    let mut watch = Watch::new(&history.header);
+/// Counts that show which rare situations a simulation run reached, and how often.
+///
+/// Each key is the name of a coverage point or of a delay window. A coverage point is a rare situation that tests
+/// should exercise. A delay window is a place in the server's code where the simulator can add a delay. Names with a
+/// count of zero are included, so that a report can show them.
+pub type CoverageCounts = BTreeMap<String, u64>;
+
+/// Counts how often `history` reaches each coverage point, that is, each rare situation that tests should exercise. The
+/// result has an entry for every coverage point, even if its count is zero.
+pub fn count(history: &History) -> CoverageCounts {
+    let mut counter = CoverageCounter::new(&history.header);
     let unhealed = history.events.iter();
     for event in unhealed.take_while(|event| event.what != What::Healed) {
-        watch.see(event);
+        counter.observe(event);
     }
     Mark::ALL
         .into_iter()
-        .map(|mark| (mark.name().to_owned(), watch.count(mark)))
+        .map(|mark| (mark.name().to_owned(), counter.count(mark)))
         .collect()
 }

@@ -1,25 +1,29 @@
-//! Each mark from the smallest history that holds it, and from one that only looks like it: long because there are many marks.
+//! Tests each coverage point with a minimal history that hits it and a similar one that does not.
+//!
+//! The file is long because there are many coverage points.
 
-use super::{Mark, Marks, count};
+use super::{CoverageCounts, Mark, count};
 use crate::model::Refusal;
 use crate::record::{
     Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
     Outcome, Reply, Signed, SignedRules, TokenNote, Watched, What,
 };
 
-/// A history in the making: a millisecond between two events, if nobody holds the clock.
+/// Builds a history for the tests of coverage counting. Each event is one millisecond after the previous event. While
+/// the field `frozen` is true, time does not advance.
 #[derive(Default)]
-struct Script {
+struct CoverageHistoryBuilder {
     events: Vec<Event>,
     now_us: u64,
     calls: u64,
     index: u64,
     frozen: bool,
-    /// From here on, entries are alice's, and auth has changed since her token was looked up.
-    is_overtaken: bool,
+    /// Whether the builder gives new log entries the user alice and an outdated auth revision. This imitates an auth
+    /// change that happens after a member has looked up alice's token and before her entry is applied.
+    has_stale_auth_revision: bool,
 }
 
-impl Script {
+impl CoverageHistoryBuilder {
     fn push(&mut self, what: What) {
         if !self.frozen {
             self.now_us += 1000;
@@ -41,8 +45,8 @@ impl Script {
         call
     }
 
-    /// The call becomes the next entry, which members 1 and 2 apply.
-    fn enter(&mut self, call: u64, decision: &str) {
+    /// Commits `call` as the next log entry with the result `decision`, and applies it on members 1 and 2.
+    fn commit(&mut self, call: u64, decision: &str) {
         self.index += 1;
         let (member, request_id) = (1, 100 + self.index);
         self.push(What::Proposed {
@@ -56,7 +60,7 @@ impl Script {
     }
 
     fn apply(&mut self, member: u64, index: u64, request_id: u64, decision: &str) {
-        let (user, auth_revision) = if self.is_overtaken {
+        let (user, auth_revision) = if self.has_stale_auth_revision {
             ("alice", 1)
         } else {
             ("", 0)
@@ -80,31 +84,31 @@ impl Script {
         })));
     }
 
-    /// The member gets the newest entry after all.
+    /// Records that the lagging member `member` applies the latest log entry.
     fn catch_up(&mut self, member: u64) {
         self.apply(member, self.index, 100 + self.index, "ok");
     }
 
-    fn end(&mut self, call: u64, outcome: Outcome) {
+    fn respond(&mut self, call: u64, outcome: Outcome) {
         self.push(What::Return { call, outcome });
     }
 
-    fn done(&mut self, member: u64, token: Option<u64>, op: Op) -> u64 {
+    fn execute(&mut self, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.send(member, token, op);
-        self.enter(call, "ok");
-        self.end(call, ok());
+        self.commit(call, "ok");
+        self.respond(call, ok());
         call
     }
 
     fn log_in(&mut self, member: u64, user: &str) -> u64 {
-        self.done(member, None, login(user))
+        self.execute(member, None, login(user))
     }
 
     fn fault(&mut self, what: &str) {
         self.push(What::Fault { what: what.into() });
     }
 
-    fn lead(&mut self, member: u64) {
+    fn elect(&mut self, member: u64) {
         let (term, leader) = (2, true);
         self.push(What::Role {
             member,
@@ -113,9 +117,10 @@ impl Script {
         });
     }
 
-    /// A cluster with auth on, and `alice`, who may write everything by the role `writer`.
-    fn with_auth() -> Script {
-        let mut script = Script::default();
+    /// Returns a history builder for a cluster that has auth enabled. The user `alice` has the role `writer`, which may
+    /// read and write the key range `[a, b)`.
+    fn with_auth() -> CoverageHistoryBuilder {
+        let mut script = CoverageHistoryBuilder::default();
         for op in [
             user_add("root"),
             grant("root", "root"),
@@ -134,12 +139,12 @@ impl Script {
             grant("alice", "writer"),
             Op::AuthEnable {},
         ] {
-            script.done(1, None, op);
+            script.execute(1, None, op);
         }
         script
     }
 
-    fn marks(self) -> Marks {
+    fn marks(self) -> CoverageCounts {
         count(&History {
             header: Header {
                 version: FORMAT_VERSION,
@@ -226,9 +231,10 @@ fn unavailable(message: &str) -> Outcome {
     }
 }
 
-/// The script holds these marks, so often, and no other.
+/// Asserts which coverage points the history in `script` reaches. Each coverage point in `expected` must be reached the
+/// given number of times. No other coverage point may be reached.
 #[track_caller]
-fn check(script: Script, expected: &[(Mark, u64)]) {
+fn check(script: CoverageHistoryBuilder, expected: &[(Mark, u64)]) {
     let marks = script.marks();
     assert_eq!(marks.len(), Mark::ALL.len());
     for mark in Mark::ALL {
@@ -242,8 +248,8 @@ fn check(script: Script, expected: &[(Mark, u64)]) {
 }
 
 #[test]
-fn a_snapshot_that_was_installed_and_none_that_was_only_sent() {
-    let mut script = Script::default();
+fn coverage_counts_installed_snapshots_but_not_sent_ones() {
+    let mut script = CoverageHistoryBuilder::default();
     script.push(What::SnapshotSent {
         member: 1,
         to: 3,
@@ -262,111 +268,116 @@ fn a_snapshot_that_was_installed_and_none_that_was_only_sent() {
 }
 
 #[test]
-fn a_login_that_starts_over() {
-    let mut script = Script::with_auth();
+fn coverage_counts_each_login_retry() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let call = script.send(1, None, login("alice"));
-    script.enter(call, "again");
-    script.enter(call, "again");
-    script.enter(call, "ok");
-    script.end(call, ok());
+    script.commit(call, "again");
+    script.commit(call, "again");
+    script.commit(call, "ok");
+    script.respond(call, ok());
     check(script, &[(Mark::LoginRepeated, 2)]);
 }
 
 #[test]
-fn auth_that_changes_while_a_call_is_under_way() {
-    let mut script = Script::with_auth();
+fn coverage_counts_a_concurrent_auth_change_only_for_accepted_kv_calls() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
-    script.done(1, Some(alice), put());
-    script.is_overtaken = true;
-    // An admin call is not about keys, and a refused one was not carried out.
-    script.done(1, Some(alice), user_add("bob"));
+    script.execute(1, Some(alice), put());
+    script.has_stale_auth_revision = true;
+    // Neither an admin call nor a rejected put counts.
+    script.execute(1, Some(alice), user_add("bob"));
     let call = script.send(1, Some(alice), put());
-    script.enter(call, "permission denied");
-    script.end(call, denied());
-    script.done(1, Some(alice), put());
+    script.commit(call, "permission denied");
+    script.respond(call, denied());
+    script.execute(1, Some(alice), put());
     check(script, &[(Mark::AuthChangedInFlight, 1)]);
 }
 
 #[test]
-fn a_token_at_another_member() {
-    let mut script = Script::with_auth();
+fn coverage_counts_a_token_used_on_a_member_that_did_not_issue_it() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
-    script.done(1, Some(alice), put());
-    script.done(2, Some(alice), put());
-    // It would have been answered without the token as well.
-    script.done(2, Some(alice), Op::AuthStatus {});
+    script.execute(1, Some(alice), put());
+    script.execute(2, Some(alice), put());
+    // AuthStatus does not count, because it needs no token.
+    script.execute(2, Some(alice), Op::AuthStatus {});
     check(script, &[(Mark::TokenUsedOnOtherMember, 1)]);
 }
 
 #[test]
-fn a_token_that_a_member_waits_for() {
-    let mut script = Script::with_auth();
+fn coverage_counts_a_call_that_waits_for_its_token_to_replicate() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(3, "alice");
     let call = script.send(3, Some(alice), get());
     script.catch_up(3);
-    script.end(call, ok());
+    script.respond(call, ok());
     let call = script.send(3, Some(alice), get());
-    script.end(call, ok());
+    script.respond(call, ok());
     check(script, &[(Mark::TokenWaited, 1)]);
 }
 
 #[test]
-fn a_token_that_a_member_waits_for_in_vain() {
-    let mut script = Script::with_auth();
+fn coverage_counts_a_token_timeout_only_if_the_member_still_lags() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(3, "alice");
     let calls: Vec<u64> = (0..3).map(|_| script.send(3, Some(alice), get())).collect();
-    script.end(calls[0], unavailable("etcdserver: no leader"));
-    script.end(calls[1], unavailable("connection reset"));
+    script.respond(calls[0], unavailable("etcdserver: no leader"));
+    script.respond(calls[1], unavailable("connection reset"));
     script.catch_up(3);
-    script.end(calls[2], unavailable("etcdserver: request timed out"));
+    script.respond(calls[2], unavailable("etcdserver: request timed out"));
     check(script, &[(Mark::TokenWaitTimedOut, 1)]);
 }
 
 #[test]
-fn a_revoke_among_writes() {
+fn coverage_counts_revocations_with_at_least_eight_writes_in_flight() {
     for (writes, count) in [(7, 0), (8, 1)] {
-        let mut script = Script::with_auth();
+        let mut script = CoverageHistoryBuilder::with_auth();
         let alice = script.log_in(1, "alice");
         for _ in 0..writes {
             script.send(1, Some(alice), put());
         }
-        // Reads do not count, nor does a change that takes nothing from alice.
+        // Reads do not count, nor does an auth change that leaves alice's permissions intact.
         script.send(1, Some(alice), get());
-        script.done(1, None, user_add("bob"));
-        script.done(1, None, revoke());
+        script.execute(1, None, user_add("bob"));
+        script.execute(1, None, revoke());
         check(script, &[(Mark::RevokeWithEightWritesInFlight, count)]);
     }
 }
 
 #[test]
-fn a_revoke_after_writes() {
-    let mut script = Script::with_auth();
+fn coverage_does_not_count_a_revocation_with_no_writes_in_flight() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     for _ in 0..8 {
-        script.done(1, Some(alice), put());
+        script.execute(1, Some(alice), put());
     }
-    script.done(1, None, revoke());
+    script.execute(1, None, revoke());
     check(script, &[]);
 }
 
 #[test]
-fn auth_is_switched_off_while_tokens_live() {
-    let mut script = Script::with_auth();
+fn coverage_counts_disabling_auth_only_if_valid_tokens_exist() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.log_in(1, "alice");
-    script.done(1, None, Op::AuthDisable {});
-    script.done(1, None, Op::AuthEnable {});
-    // The first one ended alice's token, and deleting her ends the next one.
-    script.done(1, None, Op::AuthDisable {});
-    script.done(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthEnable {});
+    // The first AuthDisable invalidated alice's token, and deleting her invalidates the next token.
+    script.execute(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthEnable {});
     script.log_in(1, "alice");
-    script.done(1, None, user_delete("alice"));
-    script.done(1, None, Op::AuthDisable {});
+    script.execute(1, None, user_delete("alice"));
+    script.execute(1, None, Op::AuthDisable {});
     check(script, &[(Mark::AuthOffWithLiveTokens, 1)]);
 }
 
-/// An entry that no call asks for, with what makes it one.
-fn enter_own(script: &mut Script, decision: &str, make: impl Fn(&mut Applied)) {
-    script.enter(0, decision);
+/// Commits a log entry that no client proposed, such as a token expiry. The entry gets the result `decision`. The
+/// callback `make` is called once for each member's record of the entry, and fills in the remaining fields.
+fn commit_internal(
+    script: &mut CoverageHistoryBuilder,
+    decision: &str,
+    make: impl Fn(&mut Applied),
+) {
+    script.commit(0, decision);
     for event in script.events.iter_mut().rev().take(2) {
         if let What::Applied(applied) = &mut event.what {
             make(applied);
@@ -375,11 +386,11 @@ fn enter_own(script: &mut Script, decision: &str, make: impl Fn(&mut Applied)) {
 }
 
 #[test]
-fn a_token_that_has_expired_does_not_live() {
-    let mut script = Script::with_auth();
+fn coverage_does_not_count_disabling_auth_when_all_tokens_have_expired() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.log_in(1, "alice");
     let login_index = script.index;
-    enter_own(&mut script, "ok", |applied| {
+    commit_internal(&mut script, "ok", |applied| {
         applied.kind = "token-expire".into();
         applied.tokens = vec![TokenNote {
             login_index,
@@ -387,25 +398,26 @@ fn a_token_that_has_expired_does_not_live() {
         }]
         .into();
     });
-    script.done(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthDisable {});
     check(script, &[]);
 }
 
 #[test]
-fn a_compaction_that_nobody_asked_for_is_counted_unless_it_was_refused() {
-    let mut script = Script::default();
-    script.done(1, None, Op::Compact { revision: 1 });
+fn coverage_counts_only_accepted_automatic_compactions() {
+    let mut script = CoverageHistoryBuilder::default();
+    script.execute(1, None, Op::Compact { revision: 1 });
     for decision in ["ok", "mvcc: required revision has been compacted"] {
-        enter_own(&mut script, decision, |applied| {
+        commit_internal(&mut script, decision, |applied| {
             applied.kind = "auto-compact".into()
         });
     }
     check(script, &[(Mark::AutoCompacted, 1)]);
 }
 
-/// The cluster ends lease 7, as it was renewed at that index; the key-value revision is then this.
-fn expire_lease(script: &mut Script, renewed_index: u64, revision: i64) {
-    enter_own(script, "ok", |applied| {
+/// Commits a log entry that expires lease 7, provided that the lease was last renewed at log index `renewed_index`.
+/// `revision` is the key-value revision after the entry.
+fn expire_lease(script: &mut CoverageHistoryBuilder, renewed_index: u64, revision: i64) {
+    commit_internal(script, "ok", |applied| {
         applied.kind = "lease-expire".into();
         applied.kv_revision = revision;
         let lease = 7;
@@ -417,10 +429,10 @@ fn expire_lease(script: &mut Script, renewed_index: u64, revision: i64) {
 }
 
 #[test]
-fn a_lease_ends_with_its_keys_or_is_renewed_before() {
+fn coverage_counts_lease_expiries_that_delete_keys_or_lose_to_a_renewal() {
     let granted = || {
-        let mut script = Script::default();
-        script.done(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
+        let mut script = CoverageHistoryBuilder::default();
+        script.execute(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
         let index = script.index;
         (script, index)
     };
@@ -431,14 +443,14 @@ fn a_lease_ends_with_its_keys_or_is_renewed_before() {
     expire_lease(&mut without_keys, index, 0);
     check(without_keys, &[]);
     let (mut renewed, index) = granted();
-    renewed.done(1, None, Op::LeaseKeepAlive { lease: 7 });
+    renewed.execute(1, None, Op::LeaseKeepAlive { lease: 7 });
     expire_lease(&mut renewed, index, 0);
     check(renewed, &[(Mark::LeaseExpiryOutrun, 1)]);
 }
 
 #[test]
-fn a_watch_is_ended_by_its_member_or_left_by_its_client() {
-    let mut script = Script::with_auth();
+fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     for ended in [Some("etcdserver: permission denied".into()), None] {
         let watch = Op::Watch {
             key: "a".into(),
@@ -455,40 +467,40 @@ fn a_watch_is_ended_by_its_member_or_left_by_its_client() {
             watched: Some(Box::new(watched)),
             ..Reply::default()
         };
-        script.end(call, Outcome::Ok(Box::new(reply)));
+        script.respond(call, Outcome::Ok(Box::new(reply)));
     }
     check(script, &[(Mark::WatchEnded, 1)]);
 }
 
 #[test]
-fn auth_is_switched_on_while_somebody_reads() {
-    let mut script = Script::with_auth();
-    script.done(1, None, Op::AuthDisable {});
-    // A login reads nothing, and switching on what is on does nothing.
+fn coverage_counts_enabling_auth_only_if_a_read_is_in_flight() {
+    let mut script = CoverageHistoryBuilder::with_auth();
+    script.execute(1, None, Op::AuthDisable {});
+    // A login is not a read, and AuthEnable has no effect while auth is already enabled.
     script.send(2, None, login("alice"));
-    script.done(1, None, Op::AuthEnable {});
-    script.done(1, None, Op::AuthDisable {});
+    script.execute(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthDisable {});
     script.send(2, None, get());
-    script.done(1, None, Op::AuthEnable {});
-    script.done(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthEnable {});
+    script.execute(1, None, Op::AuthEnable {});
     check(script, &[(Mark::EnableDuringRead, 1)]);
 }
 
 #[test]
-fn a_login_over_a_leader_change() {
-    let mut script = Script::with_auth();
-    script.lead(1);
+fn coverage_counts_logins_in_flight_during_a_leader_change() {
+    let mut script = CoverageHistoryBuilder::with_auth();
+    script.elect(1);
     script.log_in(1, "alice");
     let call = script.send(1, None, login("alice"));
-    script.lead(2);
-    script.enter(call, "ok");
-    script.end(call, ok());
+    script.elect(2);
+    script.commit(call, "ok");
+    script.respond(call, ok());
     check(script, &[(Mark::LoginOverLeaderChange, 1)]);
 }
 
 #[test]
-fn two_auth_changes_at_one_moment() {
-    let mut script = Script::with_auth();
+fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let calls = [
         script.send(1, None, user_add("bob")),
         script.send(1, None, user_add("carol")),
@@ -503,7 +515,7 @@ fn two_auth_changes_at_one_moment() {
     }
     let next = script.index + 1;
     for member in [1, 2] {
-        // On member 2 time passes between the two.
+        // On member 2, time passes between the two entries.
         script.frozen = member == 1;
         script.apply(member, next, 900, "ok");
         script.apply(member, next + 1, 901, "ok");
@@ -512,33 +524,34 @@ fn two_auth_changes_at_one_moment() {
 }
 
 #[test]
-fn an_admin_is_created_again_while_its_call_is_under_way() {
-    let mut script = Script::with_auth();
+fn coverage_counts_an_admin_recreated_while_its_call_is_in_flight() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     let before = script.send(1, Some(alice), user_add("x"));
-    script.end(before, unavailable("lost"));
+    script.respond(before, unavailable("lost"));
     script.send(1, Some(alice), user_add("bob"));
-    // A write of data is no admin call.
+    // A key-value write is not an admin call.
     script.send(1, Some(alice), put());
-    script.done(1, None, user_delete("alice"));
+    script.execute(1, None, user_delete("alice"));
     script.send(1, Some(alice), user_add("carol"));
-    script.done(1, None, user_add("alice"));
+    script.execute(1, None, user_add("alice"));
     check(script, &[(Mark::AdminRecreatedInFlight, 1)]);
 }
 
 #[test]
-fn a_login_while_a_member_is_down() {
-    let mut script = Script::with_auth();
+fn coverage_counts_logins_while_a_minority_of_members_is_down() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.fault("kill n3");
     script.log_in(1, "alice");
-    // Down for a part of the time only; and two of three are no minority.
+    // A member that is down for only part of the login does not count. Neither do two of three members, which are a
+    // majority.
     let call = script.send(1, None, login("alice"));
     script.push(What::Started {
         member: 3,
         index: 0,
     });
-    script.enter(call, "ok");
-    script.end(call, ok());
+    script.commit(call, "ok");
+    script.respond(call, ok());
     script.fault("kill n3");
     script.fault("kill n2");
     script.log_in(1, "alice");
@@ -546,8 +559,8 @@ fn a_login_while_a_member_is_down() {
 }
 
 #[test]
-fn disks_and_log_tails() {
-    let mut script = Script::with_auth();
+fn coverage_counts_disk_faults_and_log_truncations() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.fault("power of n1 failed between two commits");
     script.fault("power of n1 failed inside a commit");
     script.fault("n2 removed the log's entries 7 to 9");
@@ -565,17 +578,17 @@ fn disks_and_log_tails() {
 }
 
 #[test]
-fn what_comes_after_the_healing_does_not_count() {
-    let mut script = Script::with_auth();
+fn coverage_ignores_events_after_the_faults_are_healed() {
+    let mut script = CoverageHistoryBuilder::with_auth();
     script.push(What::Healed);
     let call = script.send(1, None, login("alice"));
-    script.enter(call, "again");
+    script.commit(call, "again");
     check(script, &[]);
 }
 
 #[test]
-fn refusals_for_what_a_signed_token_says() {
-    let signed = |script: &mut Script, expires_us| {
+fn coverage_counts_jwts_rejected_for_expiry_or_an_old_auth_revision() {
+    let signed = |script: &mut CoverageHistoryBuilder, expires_us| {
         let call = script.log_in(1, "alice");
         script.push(What::Signed(Box::new(Signed {
             call,
@@ -586,22 +599,22 @@ fn refusals_for_what_a_signed_token_says() {
         })));
         call
     };
-    let mut script = Script::with_auth();
-    let over = signed(&mut script, 0);
-    let good = signed(&mut script, 1_000_000);
+    let mut script = CoverageHistoryBuilder::with_auth();
+    let expired = signed(&mut script, 0);
+    let valid = signed(&mut script, 1_000_000);
     let (invalid, old) = (Refusal::InvalidToken, Refusal::OldRevision);
-    for (token, refusal) in [(over, invalid), (good, invalid), (good, old)] {
+    for (token, refusal) in [(expired, invalid), (valid, invalid), (valid, old)] {
         let call = script.send(2, Some(token), put());
-        script.end(call, refused_with(refusal));
+        script.respond(call, refused_with(refusal));
     }
     let marks = script.marks();
     assert_eq!((marks["claim-expired"], marks["claim-too-old"]), (1, 1));
 }
 
 #[test]
-fn a_leader_that_cannot_sign() {
-    let mut script = Script::default();
-    (1..3).for_each(|member| script.lead(member));
+fn coverage_counts_electing_a_leader_that_cannot_sign_jwts() {
+    let mut script = CoverageHistoryBuilder::default();
+    (1..3).for_each(|member| script.elect(member));
     let header = Header {
         members: 3,
         signed: Some(SignedRules {

@@ -1,104 +1,117 @@
-//! Users, roles, the flag and the auth revision, with the conditions and effects of each auth change.
+//! Model of users, roles, the auth revision and whether auth is enabled, with the preconditions and effects of each
+//! auth change.
 
-use super::fingerprint::Blend;
+use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
-use super::span::{Span, is_covered, may_be_granted};
+use super::span::{KeyRange, is_covered, may_be_granted};
 use crate::record::{Grant, GrantKind, Op};
 use crate::text::Text;
 use imbl::OrdMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The role that may do everything, and the user that must hold it while auth is on.
+/// The name `root`. It is the name of the role that has all permissions. It is also the name of the user that must have
+/// this role while auth is enabled.
 const ROOT: &str = "root";
 
-/// A user.
+/// A user in the reference model. It stores the user's password, the user's roles, and the auth revision at which the
+/// password was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct User {
-    /// Id of its password.
+pub(crate) struct UserAccount {
+    /// The user's password as the history records it. The model only compares it for equality.
     pub password: Text,
     roles: BTreeSet<Text>,
-    /// Auth revision after creation or after the last password change, whichever came later.
-    pub renewed: u64,
+    /// Auth revision just after the user's current password was set. The password was set either when the user was
+    /// created or by the last password change.
+    pub password_revision: u64,
 }
 
-/// Everything about auth except tokens. A clone shares what it holds.
+/// The part of the reference model that holds the users, the roles, the auth revision and whether auth is enabled.
+/// Tokens are stored elsewhere. Clones share their data, so cloning is cheap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Accounts {
+pub(crate) struct AuthAccounts {
     enabled: bool,
     revision: u64,
     generation: u64,
     epoch_floor: u64,
-    users: OrdMap<Text, Arc<User>>,
+    users: OrdMap<Text, Arc<UserAccount>>,
     roles: OrdMap<Text, Arc<Vec<Grant>>>,
-    /// The fingerprints of all users and roles, blended.
-    blend: u128,
+    /// XOR of the hashes of all users and roles.
+    entries_hash: u128,
 }
 
-impl Default for Accounts {
+impl Default for AuthAccounts {
     fn default() -> Self {
-        Accounts {
+        AuthAccounts {
             enabled: false,
             revision: 1,
             generation: 0,
             epoch_floor: 0,
             users: OrdMap::new(),
             roles: OrdMap::new(),
-            blend: 0,
+            entries_hash: 0,
         }
     }
 }
 
-impl Accounts {
-    /// Whether auth is on.
+impl AuthAccounts {
+    /// Whether auth is enabled.
     pub(crate) fn is_enabled(&self) -> bool {
         self.enabled
     }
 
-    /// Etcd's auth revision: from 1, one more with each change except AuthEnable.
+    /// Returns etcd's auth revision. It starts at 1 and increases with each auth change except AuthEnable.
     pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Counts every change, AuthEnable included.
+    /// Returns a counter that increases with every auth change. Unlike the auth revision, it also increases on
+    /// AuthEnable.
     pub(crate) fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// Auth revision after the last AuthDisable; no epoch lies below it.
+    /// Returns the lowest auth revision at which a token that is still valid can have been issued. This is the auth
+    /// revision just after the last AuthDisable, because AuthDisable invalidates the tokens of all users.
     pub(crate) fn epoch_floor(&self) -> u64 {
         self.epoch_floor
     }
 
-    /// A number that two states share if they differ at most in which changes made their epochs, and practically never
-    /// otherwise: for whoever knows which tokens are alive, those are equal.
+    /// Returns a hash of the auth state. Collisions are negligible.
+    ///
+    /// The hash leaves out one detail: the auth revision at which each user's tokens were last invalidated. Two states
+    /// that differ only in this detail get the same hash. Code that compares hashes must therefore track the validity
+    /// of tokens separately.
     pub(crate) fn fingerprint(&self) -> u128 {
-        let mut blend = Blend::of("accounts");
-        blend.number(u64::from(self.enabled));
-        blend.number(self.revision);
-        blend.number(self.generation);
-        self.blend ^ blend.finish()
+        let mut hasher = FingerprintHasher::of("accounts");
+        hasher.number(u64::from(self.enabled));
+        hasher.number(self.revision);
+        hasher.number(self.generation);
+        self.entries_hash ^ hasher.finish()
     }
 
-    /// The user of this name.
-    pub(crate) fn user(&self, name: &str) -> Option<&User> {
+    /// Returns the user called `name`, if it exists.
+    pub(crate) fn user(&self, name: &str) -> Option<&UserAccount> {
         self.users.get(name).map(Arc::as_ref)
     }
 
-    /// Whether `password` is the user's. Nothing is the password of a user that there is not.
+    /// Whether user `name` exists and has the password `password`.
     pub(crate) fn is_password(&self, name: &str, password: &str) -> bool {
         self.user(name)
             .is_some_and(|user| user.password == password)
     }
 
-    /// The user's epoch: moved by its creation, its password changes and AuthDisable. `None` if there is no such user.
+    /// Returns the user's current credential epoch, or `None` if the user does not exist.
+    ///
+    /// A new epoch begins when the user is created, when the user's password changes, and when auth is disabled. The
+    /// epoch is identified by the auth revision just after that change. Tokens from an earlier epoch are invalid.
     pub(crate) fn epoch(&self, name: &str) -> Option<u64> {
         self.user(name)
-            .map(|user| user.renewed.max(self.epoch_floor))
+            .map(|user| user.password_revision.max(self.epoch_floor))
     }
 
-    /// Whether there is a role of this name.
-    pub(crate) fn knows_role(&self, name: &str) -> bool {
+    /// Whether the role `name` exists.
+    pub(crate) fn role_exists(&self, name: &str) -> bool {
         self.roles.contains_key(name)
     }
 
@@ -113,8 +126,9 @@ impl Accounts {
             .is_some_and(|user| user.roles.contains(role))
     }
 
-    /// Whether the user may read (or write) every key in the span.
-    pub(crate) fn allows(&self, name: &str, to_write: bool, span: &Span) -> bool {
+    /// Whether the user `name` has permission for every key in the key range `span`. The method checks write permission
+    /// if `to_write` is true, and read permission otherwise.
+    pub(crate) fn allows(&self, name: &str, to_write: bool, span: &KeyRange) -> bool {
         let Some(user) = self.user(name) else {
             return false;
         };
@@ -125,7 +139,7 @@ impl Accounts {
         self.is_admin(name) || is_covered(grants.flat_map(|held| held.iter()), to_write, span)
     }
 
-    /// Every permission that the user holds through a role.
+    /// Returns every permission that the user holds through a role.
     pub(crate) fn grants_of(&self, name: &str) -> Vec<&Grant> {
         let roles = self.user(name).into_iter().flat_map(|user| &user.roles);
         roles
@@ -134,35 +148,35 @@ impl Accounts {
             .collect()
     }
 
-    /// Names of those who hold the role.
+    /// Returns the names of the users that hold `role`.
     pub(crate) fn holders_of(&self, role: &str) -> Vec<Text> {
         let holds = |user: &&Text| self.holds(user, role);
         self.users.keys().filter(holds).cloned().collect()
     }
 
-    /// Whether somebody can still administer: while auth is on, the user `root` must exist and hold the role `root`.
+    /// Whether the cluster can be administered: auth is disabled, or user `root` exists and holds the role `root`.
     pub(crate) fn is_administrable(&self) -> bool {
         !self.enabled || self.is_admin(ROOT)
     }
 
-    /// The user's roles in order.
+    /// Returns the user's roles, sorted by name.
     pub(crate) fn roles_of(&self, name: &str) -> Vec<Text> {
         self.user(name)
             .map(|user| user.roles.iter().cloned().collect())
             .unwrap_or_default()
     }
 
-    /// Every user's name in order.
+    /// Returns all user names, sorted.
     pub(crate) fn user_names(&self) -> Vec<Text> {
         self.users.keys().cloned().collect()
     }
 
-    /// Every role's name in order.
+    /// Returns all role names, sorted.
     pub(crate) fn role_names(&self) -> Vec<Text> {
         self.roles.keys().cloned().collect()
     }
 
-    /// The role's permissions. `root` always shows the right to everything (etcd 3.6).
+    /// Returns the role's permissions. The role `root` always reports access to all keys, as in etcd 3.6.
     pub(crate) fn permissions_of(&self, role: &str) -> Vec<Grant> {
         if role == ROOT {
             let range_end = Text::from("\0");
@@ -176,10 +190,11 @@ impl Accounts {
         self.grants(role)
     }
 
-    /// Whether the change (or listing) can be done, once the caller is known to be allowed to ask.
+    /// Checks the preconditions of a call to etcd's Auth API, for example that the named user exists. The caller's
+    /// permission must already have been checked.
     ///
     /// # Errors
-    /// The first condition that does not hold.
+    /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let protected = |name: &str| self.enabled && name == ROOT;
         match op {
@@ -196,7 +211,7 @@ impl Accounts {
             Op::GrantRole { user, role } => {
                 self.check_user(user)?;
                 if role == ROOT {
-                    return Ok(()); // It may be granted without existing.
+                    return Ok(()); // The root role can be granted even if it does not exist.
                 }
                 self.check_role(role)
             }
@@ -235,7 +250,7 @@ impl Accounts {
     }
 
     fn check_enable(&self) -> Result<(), Refusal> {
-        // Switching on what is on does nothing, so it needs nothing.
+        // AuthEnable has no effect while auth is enabled, so it has no preconditions then.
         if self.enabled {
             return Ok(());
         }
@@ -251,13 +266,13 @@ impl Accounts {
         refuse_if(!self.roles.contains_key(name), Refusal::RoleNotFound)
     }
 
-    /// Makes a change that [`Accounts::check`] has let pass.
+    /// Applies an auth change that [`AuthAccounts::check`] has accepted.
     pub(crate) fn perform(&mut self, op: &Op) {
         match op {
             Op::AuthEnable {} if self.enabled => {}
             Op::AuthEnable {} => {
                 self.enabled = true;
-                self.generation += 1; // But not the revision.
+                self.generation += 1; // AuthEnable does not change the auth revision.
             }
             Op::AuthDisable {} if !self.enabled => {}
             Op::AuthDisable {} => {
@@ -267,10 +282,10 @@ impl Accounts {
             // Granting a held role is accepted and changes nothing.
             Op::GrantRole { user, role } if self.holds(user, role) => {}
             Op::UserAdd { user, password } => {
-                let added = User {
+                let added = UserAccount {
                     password: password.clone(),
                     roles: BTreeSet::new(),
-                    renewed: self.advance(),
+                    password_revision: self.advance(),
                 };
                 self.set_user(user, Some(added));
             }
@@ -279,10 +294,10 @@ impl Accounts {
                 self.set_user(user, None);
             }
             Op::ChangePassword { user, password } => {
-                let renewed = self.advance();
+                let password_revision = self.advance();
                 self.change_user(user, |user| {
                     user.password.clone_from(password);
-                    user.renewed = renewed;
+                    user.password_revision = password_revision;
                 });
             }
             Op::GrantRole { user, role } => {
@@ -346,21 +361,21 @@ impl Accounts {
             .unwrap_or_default()
     }
 
-    fn change_user(&mut self, name: &str, change: impl FnOnce(&mut User)) {
+    fn change_user(&mut self, name: &str, change: impl FnOnce(&mut UserAccount)) {
         if let Some(mut user) = self.user(name).cloned() {
             change(&mut user);
             self.set_user(name, Some(user));
         }
     }
 
-    /// Puts a user in place of the one of that name, or removes it.
-    fn set_user(&mut self, name: &str, user: Option<User>) {
+    /// Inserts or replaces the user `name`, or removes it if `user` is `None`.
+    fn set_user(&mut self, name: &str, user: Option<UserAccount>) {
         if let Some(old) = self.users.get(name) {
-            self.blend ^= user_fingerprint(name, old);
+            self.entries_hash ^= user_fingerprint(name, old);
         }
         match user {
             Some(user) => {
-                self.blend ^= user_fingerprint(name, &user);
+                self.entries_hash ^= user_fingerprint(name, &user);
                 self.users.insert(name.into(), Arc::new(user));
             }
             None => {
@@ -369,14 +384,14 @@ impl Accounts {
         }
     }
 
-    /// Puts a role in place of the one of that name, or removes it.
+    /// Inserts or replaces the role `name`, or removes it if `grants` is `None`.
     fn set_role(&mut self, name: &str, grants: Option<Vec<Grant>>) {
         if let Some(old) = self.roles.get(name) {
-            self.blend ^= role_fingerprint(name, old);
+            self.entries_hash ^= role_fingerprint(name, old);
         }
         match grants {
             Some(grants) => {
-                self.blend ^= role_fingerprint(name, &grants);
+                self.entries_hash ^= role_fingerprint(name, &grants);
                 self.roles.insert(name.into(), Arc::new(grants));
             }
             None => {
@@ -385,7 +400,8 @@ impl Accounts {
         }
     }
 
-    /// Counts one change and gives the auth revision after it.
+    /// Records one auth change. It increments both the auth revision and the separate counter of auth changes. Returns
+    /// the new auth revision.
     fn advance(&mut self) -> u64 {
         self.generation += 1;
         self.revision += 1;
@@ -397,26 +413,26 @@ fn refuse_if(condition: bool, refusal: Refusal) -> Result<(), Refusal> {
     if condition { Err(refusal) } else { Ok(()) }
 }
 
-fn user_fingerprint(name: &str, user: &User) -> u128 {
-    let mut blend = Blend::of("user");
-    blend.text(name);
-    blend.text(&user.password);
+fn user_fingerprint(name: &str, user: &UserAccount) -> u128 {
+    let mut hasher = FingerprintHasher::of("user");
+    hasher.text(name);
+    hasher.text(&user.password);
     for role in &user.roles {
-        blend.text(role);
+        hasher.text(role);
     }
-    blend.finish()
+    hasher.finish()
 }
 
 fn role_fingerprint(name: &str, grants: &[Grant]) -> u128 {
-    let mut blend = Blend::of("role");
-    blend.text(name);
-    // Their order tells nothing: the rules do not fix it.
+    let mut hasher = FingerprintHasher::of("role");
+    hasher.text(name);
+    // Sort the grants, because etcd's rules do not define their order.
     let mut sorted: Vec<&Grant> = grants.iter().collect();
     sorted.sort();
     for grant in sorted {
-        blend.number(grant.kind as u64);
-        blend.text(&grant.key);
-        blend.text(&grant.range_end);
+        hasher.number(grant.kind as u64);
+        hasher.text(&grant.key);
+        hasher.text(&grant.range_end);
     }
-    blend.finish()
+    hasher.finish()
 }

@@ -1,31 +1,34 @@
-//! Fingerprints of parts of the state. The whole's is the exclusive or of its parts', so a change costs no more than the
-//! part that it touches (Zobrist hashing).
+//! Fingerprints (128-bit hashes) of the model's state. The fingerprint of a state is the XOR of the fingerprints of its
+//! parts, so a change rehashes only the part that it touches (Zobrist hashing).
 
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The fingerprint of one part in the making: a kind, then fields in a fixed order.
-pub(crate) struct Blend(Vec<u8>);
+/// Computes the 128-bit hash of one item of the model's state, such as a user or a key. The input is a name for the
+/// kind of item, followed by the item's fields in a fixed order.
+pub(crate) struct FingerprintHasher(Vec<u8>);
 
-impl Blend {
-    /// A part of this kind.
-    pub(crate) fn of(kind: &str) -> Blend {
-        let mut blend = Blend(Vec::with_capacity(64));
-        blend.text(kind);
-        blend
+impl FingerprintHasher {
+    /// Creates a hasher for one item of the state. `kind` names the type of the item, so that items of different types
+    /// get different hashes.
+    pub(crate) fn of(kind: &str) -> FingerprintHasher {
+        let mut hasher = FingerprintHasher(Vec::with_capacity(64));
+        hasher.text(kind);
+        hasher
     }
 
-    /// Adds a text, with its length, so that no two lists of fields look alike.
+    /// Adds a string to the input of the hash. The string's length is added first, so that `"ab", "c"` and `"a", "bc"`
+    /// give different inputs.
     pub(crate) fn text(&mut self, text: &str) {
         self.number(text.len() as u64);
         self.0.extend_from_slice(text.as_bytes());
     }
 
-    /// Adds a number.
+    /// Adds a number to the input of the hash.
     pub(crate) fn number(&mut self, number: u64) {
         self.0.extend_from_slice(&number.to_le_bytes());
     }
 
-    /// The fingerprint.
+    /// Returns the 128-bit hash of the fields added so far.
     pub(crate) fn finish(&self) -> u128 {
         xxh3_128(&self.0)
     }
@@ -33,19 +36,19 @@ impl Blend {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::Model;
+    use crate::model::ReferenceModel;
     use crate::record::{Grant, GrantKind, Op};
     use crate::text::Text;
 
-    fn after(ops: &[Op]) -> Model {
-        let mut model = Model::new();
+    fn after(ops: &[Op]) -> ReferenceModel {
+        let mut model = ReferenceModel::new();
         for (index, op) in (1..).zip(ops) {
             model.perform(index, op);
         }
         model
     }
 
-    fn fingerprint(model: &Model) -> u128 {
+    fn fingerprint(model: &ReferenceModel) -> u128 {
         model.accounts().fingerprint() ^ model.keys().fingerprint()
     }
 
@@ -70,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_states_have_equal_fingerprints_and_others_have_not() {
+    fn state_hashes_are_equal_only_if_the_states_are_equivalent() {
         let role = || Op::RoleAdd { role: "r".into() };
         let user = |password: &str| Op::UserAdd {
             user: "u".into(),
@@ -111,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_to_a_clone_leaves_the_original_alone() {
+    fn changing_a_cloned_model_does_not_affect_the_original() {
         let original = after(&[put("a", "1")]);
         let before = fingerprint(&original);
         let mut clone = original.clone();

@@ -1,29 +1,34 @@
-//! What leases do to keys, and which keys a call touches because of them.
+//! Models how leases affect their attached keys, and determines which keys a call affects through a lease.
 
 use super::keyspace::Keyspace;
-use super::leases::Lease;
+use super::leases::ModelLease;
 use crate::record::{LeaseNote, Op, Reply};
 use crate::text::Text;
 use std::borrow::Cow;
 
 impl Keyspace {
-    /// The call with every key that it touches: also those that hang on its leases, each as a put or a get of its own.
-    /// Whoever attaches a key, renews or revokes decides when the others go, and must be able to write them all.
-    pub(crate) fn in_full<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
+    /// Returns a version of `op` for permission checks, which also names the keys that `op` affects through a lease.
+    /// For each such key, it contains an explicit put or get.
+    ///
+    /// Three operations need write permission on all keys of a lease: attaching a key to the lease, renewing the lease,
+    /// and revoking it. The reason is that each of them affects when keys of the lease are deleted.
+    pub(crate) fn with_leased_keys<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
         if !op.is_about_leases() {
             return Cow::Borrowed(op);
         }
         let leases = &self.leases;
         let touched = match op {
-            Op::LeaseRevoke { lease } | Op::LeaseKeepAlive { lease } => self.written_with(*lease),
+            Op::LeaseRevoke { lease } | Op::LeaseKeepAlive { lease } => {
+                self.puts_of_attached_keys(*lease)
+            }
             Op::LeaseTimeToLive { lease, keys: true } => {
                 leases.keys(*lease).into_iter().map(get).collect()
             }
             Op::Leases {} => {
-                let attached = leases.of_keys.keys().cloned();
+                let attached = leases.by_key.keys().cloned();
                 attached.map(get).collect()
             }
-            Op::Put { .. } | Op::PutWith { .. } => self.put_in_full(op),
+            Op::Put { .. } | Op::PutWith { .. } => self.expand_put(op),
             Op::Leader { name } | Op::Observe { name, .. } => vec![get_range(
                 format!("{name}/").into(),
                 format!("{name}0").into(),
@@ -34,14 +39,14 @@ impl Keyspace {
                 failure,
             } => {
                 let each =
-                    |branch: &[Op]| branch.iter().flat_map(|op| self.put_in_full(op)).collect();
+                    |branch: &[Op]| branch.iter().flat_map(|op| self.expand_put(op)).collect();
                 return Cow::Owned(Op::Txn {
                     compare: compare.clone(),
                     success: each(success),
                     failure: each(failure),
                 });
             }
-            // To have a lease, and to ask for its time, any identity will do.
+            // Granting a lease and reading its TTL need an authenticated caller, but no permission.
             _ => Vec::new(),
         };
         Cow::Owned(Op::Txn {
@@ -51,42 +56,44 @@ impl Keyspace {
         })
     }
 
-    fn put_in_full(&self, op: &Op) -> Vec<Op> {
+    fn expand_put(&self, op: &Op) -> Vec<Op> {
         match op {
             Op::Put { lease, .. } | Op::PutWith { lease, .. } if *lease != 0 => {
-                let attached = self.written_with(*lease);
+                let attached = self.puts_of_attached_keys(*lease);
                 std::iter::once(op.clone()).chain(attached).collect()
             }
-            op => vec![self.in_full(op).into_owned()],
+            op => vec![self.with_leased_keys(op).into_owned()],
         }
     }
 
-    /// A put of every key that hangs on the lease.
-    fn written_with(&self, lease: i64) -> Vec<Op> {
+    /// Returns one Put operation for each key that is attached to `lease`. The operations are used only to check write
+    /// permission on these keys.
+    fn puts_of_attached_keys(&self, lease: i64) -> Vec<Op> {
         self.leases.keys(lease).into_iter().map(put).collect()
     }
 
-    /// Carries out a grant, a revocation or a renewal, as the entry at `index`.
+    /// Executes a LeaseGrant, LeaseRevoke or LeaseKeepAlive call, and returns its response. `index` is the index of the
+    /// call's log entry.
     pub(super) fn perform_on_lease(&mut self, index: u64, op: &Op) -> Reply {
         let ttl = match op {
             Op::LeaseGrant { lease, ttl } => {
                 let ttl = (*ttl).max(1);
-                let granted = Lease {
+                let granted = ModelLease {
                     ttl,
                     renewed_index: index,
                 };
-                self.leases.held.insert(*lease, granted);
+                self.leases.live.insert(*lease, granted);
                 Some(ttl)
             }
             Op::LeaseKeepAlive { lease } => {
-                let renewed = self.leases.held.get_mut(lease).map(|lease| {
+                let renewed = self.leases.live.get_mut(lease).map(|lease| {
                     lease.renewed_index = index;
                     lease.ttl
                 });
                 Some(renewed.unwrap_or(0))
             }
             Op::LeaseRevoke { lease } => {
-                self.end(*lease);
+                self.remove_lease(*lease);
                 None
             }
             _ => None,
@@ -98,26 +105,26 @@ impl Keyspace {
         }
     }
 
-    /// Ends a lease that was not renewed in time, unless it has been renewed since that was found.
+    /// Applies a `lease-expire` log entry. It has no effect if the lease was renewed after the entry was proposed.
     pub(super) fn expire_lease(&mut self, note: &LeaseNote) {
-        let held = self.leases.held.get(&note.lease);
+        let held = self.leases.live.get(&note.lease);
         if held.is_some_and(|lease| lease.renewed_index == note.renewed_index) {
-            self.end(note.lease);
+            self.remove_lease(note.lease);
         }
     }
 
-    /// Ends a lease and deletes its keys, all at one revision.
-    fn end(&mut self, lease: i64) {
+    /// Removes a lease and deletes its keys, all in one revision.
+    fn remove_lease(&mut self, lease: i64) {
         let success = self.leases.keys(lease).into_iter().map(delete).collect();
         self.perform(&Op::Txn {
             compare: Vec::new(),
             success,
             failure: Vec::new(),
         });
-        self.leases.held.remove(&lease);
+        self.leases.live.remove(&lease);
     }
 
-    /// Answers a question about leases.
+    /// Returns the response to a LeaseTimeToLive or Leases call.
     pub(super) fn look_up_lease(&self, op: &Op) -> Reply {
         let mut reply = Reply {
             revision: self.revision(),
@@ -125,13 +132,13 @@ impl Keyspace {
         };
         match op {
             Op::LeaseTimeToLive { lease, keys } => {
-                reply.ttl = Some(self.leases.held.get(lease).map_or(-1, |lease| lease.ttl));
+                reply.ttl = Some(self.leases.live.get(lease).map_or(-1, |lease| lease.ttl));
                 if *keys {
                     reply.names = self.leases.keys(*lease);
                 }
             }
             Op::Leases {} => {
-                let ids = self.leases.held.keys();
+                let ids = self.leases.live.keys();
                 reply.names = ids.map(|id| id.to_string().into()).collect();
             }
             _ => {}
@@ -177,18 +184,19 @@ fn delete(key: Text) -> Op {
 mod tests {
     use super::*;
     use crate::model::leases::TTL_MAX;
-    use crate::model::{Caller, Model, Refusal};
+    use crate::model::{Caller, ReferenceModel, Refusal};
     use crate::record::{Grant, GrantKind};
 
     const ALICE: Caller = Caller::Bearer { login: 100 };
     const BOB: Caller = Caller::Bearer { login: 101 };
     const ROOT: Caller = Caller::Bearer { login: 102 };
 
-    /// Auth is on; alice writes [a, c) and reads a, bob writes [b, d).
-    fn model() -> Model {
-        let mut model = Model::new();
+    /// Returns a reference model that has auth enabled. Alice may write the key range `[a, c)` and read the key `a`.
+    /// Bob may write the key range `[b, d)`.
+    fn model() -> ReferenceModel {
+        let mut model = ReferenceModel::new();
         let mut index = 0;
-        let mut perform = |model: &mut Model, op: &Op| {
+        let mut perform = |model: &mut ReferenceModel, op: &Op| {
             index += 1;
             model.perform(index, op);
         };
@@ -262,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_touches_a_lease_touches_its_keys() {
+    fn lease_calls_need_permission_on_the_attached_keys() {
         let mut model = model();
         let denied = Err(Refusal::PermissionDenied);
         assert_eq!(
@@ -296,13 +304,13 @@ mod tests {
         assert_eq!(
             model.decide(ALICE, &keys_of(1)),
             denied,
-            "she cannot read b"
+            "alice cannot read b"
         );
         assert_eq!(model.decide(ALICE, &Op::Leases {}), denied);
         assert_eq!(model.decide(ALICE, &revoke), Ok(()));
-        let told = model.read(ROOT, &keys_of(1)).unwrap();
+        let reply = model.read(ROOT, &keys_of(1)).unwrap();
         assert_eq!(
-            (told.ttl, told.names),
+            (reply.ttl, reply.names),
             (Some(60), vec!["a".into(), "b".into()])
         );
         let without = Op::LeaseTimeToLive {
@@ -313,7 +321,7 @@ mod tests {
         assert_eq!(
             model.decide(BOB, &put_with("a", 9)),
             denied,
-            "before anything else"
+            "the permission is checked before the lease"
         );
         assert_eq!(
             model.decide(ALICE, &put_with("a", 9)),
@@ -322,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_goes_with_the_lease_of_its_last_put() {
+    fn key_is_attached_to_the_lease_of_its_last_put() {
         let mut keys = Keyspace::default();
         keys.perform_on_lease(1, &grant(7));
         keys.perform_on_lease(2, &grant(8));
@@ -364,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_outruns_the_expiry_that_did_not_see_it() {
+    fn lease_expiry_proposed_before_a_renewal_has_no_effect() {
         let mut keys = Keyspace::default();
         keys.perform_on_lease(1, &grant(7));
         keys.perform(&put_with("a", 7));

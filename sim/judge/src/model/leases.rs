@@ -1,54 +1,56 @@
-//! Leases, and which keys hang on them. When a lease ends of itself the log says: this knows no clock.
+//! Model of leases and their attached keys. It has no clock: log entries determine when a lease expires.
 
-use super::fingerprint::Blend;
+use super::fingerprint::FingerprintHasher;
 use super::refusal::Refusal;
 use crate::record::Op;
 use crate::text::Text;
 use imbl::OrdMap;
 
-/// Longest time for which a lease is granted, seconds (etcd's `server/lease/lessor.go`).
+/// Maximum lease TTL, in seconds (etcd's `server/lease/lessor.go`).
 pub(super) const TTL_MAX: i64 = 9_000_000_000;
 
-/// A lease.
+/// A lease that currently exists in the reference model.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lease {
-    /// Seconds.
+pub(super) struct ModelLease {
+    /// Granted TTL, in seconds.
     pub(super) ttl: i64,
-    /// Index of the last renewal, or of the grant.
+    /// Log index of the lease's last renewal. If the lease was never renewed, this is the log index of its grant.
     pub(super) renewed_index: u64,
 }
 
-/// Every lease that has not ended, and the lease of each key that has one.
+/// The reference model's table of leases. It stores all live leases. It also stores which lease each key is attached
+/// to.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Leases {
-    pub(super) held: OrdMap<i64, Lease>,
-    pub(super) of_keys: OrdMap<Text, i64>,
+pub(super) struct LeaseTable {
+    pub(super) live: OrdMap<i64, ModelLease>,
+    pub(super) by_key: OrdMap<Text, i64>,
 }
 
-impl Leases {
-    /// Makes the key hang on this lease, 0 for none.
+impl LeaseTable {
+    /// Attaches `key` to `lease`, or detaches it if `lease` is 0.
     pub(super) fn attach(&mut self, key: &Text, lease: i64) {
         if lease != 0 {
-            self.of_keys.insert(key.clone(), lease);
-        } else if !self.of_keys.is_empty() {
-            self.of_keys.remove(key);
+            self.by_key.insert(key.clone(), lease);
+        } else if !self.by_key.is_empty() {
+            self.by_key.remove(key);
         }
     }
 
-    /// The lease of a key, 0 for none.
+    /// Returns the lease of `key`, or 0 if it has none.
     pub(super) fn of(&self, key: &str) -> i64 {
-        self.of_keys.get(key).copied().unwrap_or(0)
+        self.by_key.get(key).copied().unwrap_or(0)
     }
 
-    /// The keys that hang on a lease, in order.
+    /// Returns the keys attached to `lease`, sorted.
     pub(super) fn keys(&self, lease: i64) -> Vec<Text> {
-        let attached = self.of_keys.iter().filter(|(_, of_key)| **of_key == lease);
+        let attached = self.by_key.iter().filter(|(_, of_key)| **of_key == lease);
         attached.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Whether what the call says of a lease can be done.
+    /// Checks the preconditions of a call that concern leases. A new lease must not exceed the maximum TTL, and its id
+    /// must be unused. A lease that the call revokes or attaches a key to must exist.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
-        let is_known = |lease: &i64| self.held.contains_key(lease);
+        let is_known = |lease: &i64| self.live.contains_key(lease);
         match op {
             Op::LeaseGrant { ttl, .. } if *ttl > TTL_MAX => Err(Refusal::LeaseTooLong),
             Op::LeaseGrant { lease, .. } if is_known(lease) => Err(Refusal::LeaseExists),
@@ -62,20 +64,20 @@ impl Leases {
         }
     }
 
-    /// A number that two states share if they hold the same leases with the same keys; 0 without any.
+    /// Returns a hash of the leases and their attached keys, or 0 if there are none.
     pub(super) fn fingerprint(&self) -> u128 {
-        let held = self.held.iter().map(|(id, lease)| {
-            let mut blend = Blend::of("lease");
-            blend.number(id.cast_unsigned());
-            blend.number(lease.ttl.cast_unsigned());
-            blend.number(lease.renewed_index);
-            blend.finish()
+        let held = self.live.iter().map(|(id, lease)| {
+            let mut hasher = FingerprintHasher::of("lease");
+            hasher.number(id.cast_unsigned());
+            hasher.number(lease.ttl.cast_unsigned());
+            hasher.number(lease.renewed_index);
+            hasher.finish()
         });
-        let of_keys = self.of_keys.iter().map(|(key, lease)| {
-            let mut blend = Blend::of("key of a lease");
-            blend.text(key);
-            blend.number(lease.cast_unsigned());
-            blend.finish()
+        let of_keys = self.by_key.iter().map(|(key, lease)| {
+            let mut hasher = FingerprintHasher::of("key of a lease");
+            hasher.text(key);
+            hasher.number(lease.cast_unsigned());
+            hasher.finish()
         });
         held.chain(of_keys).fold(0, |all, one| all ^ one)
     }

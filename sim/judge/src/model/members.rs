@@ -1,4 +1,4 @@
-//! Who has come to the cluster since the beginning, and who has left it. Which members have started the judge does not know.
+//! Model of membership changes and NOSPACE alarms. It does not track which members have started.
 
 use super::refusal::Refusal;
 use crate::record::Op;
@@ -6,37 +6,42 @@ use crate::text::Text;
 use imbl::OrdSet;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Members {
-    /// The members that the cluster was created with; empty if they are unknown.
-    pub(super) founders: OrdSet<u64>,
+pub(super) struct Membership {
+    /// The cluster's initial members. Empty if they are unknown.
+    pub(super) initial: OrdSet<u64>,
     added: OrdSet<u64>,
-    /// Those that were added and have no vote yet.
+    /// Added members that have not been promoted to voters.
     learners: OrdSet<u64>,
     removed: OrdSet<u64>,
-    /// Those whose stores have no space left, members or not.
-    full: OrdSet<u64>,
-    /// Those of whom that was said before they came to the cluster. They have another id since, so nobody takes it back.
-    full_as_strangers: OrdSet<u64>,
+    /// Nodes that have an active NOSPACE alarm. A node in this set need not be a member of the cluster, because an
+    /// alarm can be raised for any node.
+    no_space: OrdSet<u64>,
+    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. Such an alarm stays active for ever.
+    /// It was raised under the node's old member id, and the node gets a new id when it joins, so no later call can
+    /// disarm the alarm.
+    no_space_before_join: OrdSet<u64>,
 }
 
-impl Members {
-    /// Names of the current members, in order; none if the founders are unknown.
+impl Membership {
+    /// Returns the names of the current members, sorted by member number. Returns an empty list if the cluster's
+    /// initial members are unknown.
     pub(super) fn names(&self) -> Vec<Text> {
-        if self.founders.is_empty() {
+        if self.initial.is_empty() {
             return Vec::new();
         }
-        let founders = self
-            .founders
+        let initial = self
+            .initial
             .clone()
             .relative_complement(self.removed.clone());
-        let members = founders.union(self.added.clone());
+        let members = initial.union(self.added.clone());
         members
             .iter()
             .map(|member| format!("n{member}").into())
             .collect()
     }
 
-    /// Whether a change can be made, if its caller may ask for it.
+    /// Checks the preconditions of a membership change, for example that the member to promote is a learner. The
+    /// caller's permission must already have been checked.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         match op {
             Op::MemberAdd { new, .. } if self.added.contains(new) => Err(Refusal::MemberKnown),
@@ -53,22 +58,22 @@ impl Members {
         }
     }
 
-    /// Whether there is space for what the call would write.
+    /// Returns an error if a NOSPACE alarm is active and the call may write new data.
     pub(super) fn check_space(&self, op: &Op) -> Result<(), Refusal> {
-        let has_space = self.full.is_empty() && self.full_as_strangers.is_empty();
+        let has_space = self.no_space.is_empty() && self.no_space_before_join.is_empty();
         if has_space || !writes(op) {
             return Ok(());
         }
         Err(Refusal::NoSpace)
     }
 
-    /// Makes a change that has been let pass.
+    /// Applies an accepted membership or alarm change.
     pub(super) fn perform(&mut self, op: &Op) {
         match op {
             Op::MemberAdd { new, learner } => {
                 self.added.insert(*new);
-                if self.full.remove(new).is_some() {
-                    self.full_as_strangers.insert(*new);
+                if self.no_space.remove(new).is_some() {
+                    self.no_space_before_join.insert(*new);
                 }
                 if *learner {
                     self.learners.insert(*new);
@@ -80,21 +85,22 @@ impl Members {
             Op::MemberRemove { old } => {
                 self.added.remove(old);
                 self.learners.remove(old);
-                self.full.remove(old);
+                self.no_space.remove(old);
                 self.removed.insert(*old);
             }
             Op::AlarmRaise { of } => {
-                self.full.insert(*of);
+                self.no_space.insert(*of);
             }
             Op::AlarmDisarm { of } => {
-                self.full.remove(of);
+                self.no_space.remove(of);
             }
             _ => {}
         }
     }
 }
 
-/// Whether the call may write something new; of a transaction both branches count.
+/// Whether the call may write new data. Such a call is rejected while a NOSPACE alarm is active. A transaction may
+/// write new data if either of its branches may.
 fn writes(op: &Op) -> bool {
     match op {
         Op::Put { .. } | Op::PutWith { .. } | Op::LeaseGrant { .. } => true,
@@ -109,9 +115,10 @@ fn writes(op: &Op) -> bool {
 mod tests {
     use super::*;
 
-    /// Asks for these one after the other, and makes those changes that can be made.
+    /// Runs the membership changes `ops` in order, starting from an empty `Membership`. A change is applied only if it
+    /// is accepted. Returns the result of each change.
     fn changes<const N: usize>(ops: [Op; N]) -> [Result<(), Refusal>; N] {
-        let mut members = Members::default();
+        let mut members = Membership::default();
         ops.map(|op| {
             let checked = members.check(&op);
             if checked.is_ok() {
@@ -126,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_come_cannot_come_again_and_who_has_left_cannot_leave() {
+    fn adding_or_removing_the_same_member_twice_is_rejected() {
         let remove = |old| Op::MemberRemove { old };
         let answers = changes([add(4, false), add(4, true), remove(2), remove(2), remove(3)]);
         assert_eq!(
@@ -142,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_written_while_a_member_has_no_space() {
+    fn writes_are_rejected_while_a_nospace_alarm_is_active() {
         let raise = |of| Op::AlarmRaise { of };
         let grant = Op::LeaseGrant { lease: 1, ttl: 1 };
         let txn = |op| Op::Txn {
@@ -150,7 +157,7 @@ mod tests {
             success: Vec::new(),
             failure: vec![op],
         };
-        let mut members = Members::default();
+        let mut members = Membership::default();
         for (change, is_full) in [
             (raise(1), true),
             (raise(2), true),
@@ -167,7 +174,7 @@ mod tests {
             assert_eq!(members.check_space(&txn(grant.clone())), refused);
             assert_eq!(members.check_space(&Op::LeaseRevoke { lease: 1 }), Ok(()));
         }
-        // It may be said of anybody.
+        // An alarm can be raised for any node, even a removed one.
         assert_eq!(members.check(&raise(2)), Ok(()));
         let add = add(4, true);
         for (change, refused) in [
@@ -183,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn one_learns_at_a_time_and_gets_one_vote() {
+    fn cluster_allows_one_learner_and_promotes_only_learners() {
         let promote = |new| Op::MemberPromote { new };
         let answers = changes([
             add(4, true),

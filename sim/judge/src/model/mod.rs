@@ -1,12 +1,12 @@
-//! What a correct cluster does with each log entry and each read: the judge's own statement of the rules.
+//! Reference model: the checker's own definition of how a correct cluster handles each log entry and each read.
 //!
-//! It is written from the rules' text alone, shares no code with the server, and is naive on purpose: where the server
-//! keeps caches and interval trees, this walks over lists. It knows nothing of members, times or clients; what they
-//! observed is compared with it in [`crate::checker`].
+//! The model is written from the documented rules alone and shares no code with the server. It is deliberately naive,
+//! and scans lists where the server uses caches and interval trees. It does not model individual members, time or
+//! clients. [`crate::checker`] compares their observations with it.
 
 mod accounts;
+mod authorisation;
 mod fingerprint;
-mod gate;
 mod keyspace;
 mod leased_keys;
 mod leases;
@@ -18,38 +18,41 @@ mod tokens;
 mod transaction;
 mod watcher;
 
-pub(crate) use accounts::Accounts;
-pub(crate) use fingerprint::Blend;
+pub(crate) use accounts::AuthAccounts;
+pub(crate) use fingerprint::FingerprintHasher;
 pub(crate) use keyspace::Keyspace;
-pub(crate) use passwords::Passwords;
+pub(crate) use passwords::PasswordHistory;
 pub use refusal::Refusal;
-pub use span::Span;
-pub(crate) use tokens::{Ending, Token};
-pub(crate) use watcher::Watcher;
+pub use span::KeyRange;
+pub(crate) use tokens::{IssuedToken, TokenInvalidationCause};
+pub(crate) use watcher::WatcherIdentity;
 
 use crate::record::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRules};
-use members::Members;
-use tokens::Tokens;
+use members::Membership;
+use tokens::TokenTable;
 
-/// Who asks, as the log entry says it.
+/// The identity of a call's sender, as recorded in the log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
-    /// Nobody in particular.
+    /// A caller without a credential.
     Anonymous,
-    /// The bearer of a login's token.
+    /// A caller that presents a token or a certificate.
     Bearer {
-        /// Call number of the login.
+        /// Id of the caller's credential. For a token, this is the call number of the login that issued the token. For
+        /// a client certificate, it is the number that the checker assigned to the certificate.
         login: u64,
     },
-    /// The bearer of a token who has been waiting for a lock or an election. The token's age does not matter any more.
+    /// A caller with a token whose call is already waiting to acquire a lock or to win an election of etcd's Election
+    /// service. The call stays authorised even if the token expires during the wait.
     Waiter {
-        /// Call number of the login.
+        /// Call number of the login that issued the token.
         login: u64,
     },
 }
 
 impl Caller {
-    /// The same caller after it has begun to wait for a lock or an election.
+    /// Returns this caller as a `Caller::Waiter`, that is, as a client that is already waiting for a lock or an
+    /// election. Such a client stays authorised after its token expires. An anonymous caller is returned unchanged.
     pub(crate) fn waiting(self) -> Caller {
         match self {
             Caller::Bearer { login } => Caller::Waiter { login },
@@ -58,100 +61,108 @@ impl Caller {
     }
 }
 
-/// Replicated state after one log index. It is persistent: a clone shares everything with its original and costs nothing
-/// worth counting, whatever it holds.
+/// The checker's reference model of the replicated state, as it is at one log index. The model uses persistent
+/// (structurally shared) collections, so cloning it is cheap at any size.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Model {
-    accounts: Accounts,
+pub(crate) struct ReferenceModel {
+    accounts: AuthAccounts,
     keys: Keyspace,
-    passwords: Passwords,
-    tokens: Tokens,
-    members: Members,
+    passwords: PasswordHistory,
+    tokens: TokenTable,
+    members: Membership,
 }
 
-impl Model {
-    /// The state of a new cluster.
+impl ReferenceModel {
+    /// Creates the state of a new cluster.
     pub(crate) fn new() -> Self {
-        Model::default()
+        ReferenceModel::default()
     }
 
-    /// The state of a new cluster with these limits on tokens.
+    /// Creates the reference model of a new cluster. `rules` sets the token TTL and the limits on the number of tokens.
     pub(crate) fn with_rules(rules: TokenRules) -> Self {
-        Model {
-            tokens: Tokens::new(rules),
-            ..Model::default()
+        ReferenceModel {
+            tokens: TokenTable::new(rules),
+            ..ReferenceModel::default()
         }
     }
 
-    /// Sets the members that the cluster was created with. Without them, the model lists no members.
-    pub(crate) fn set_founders(&mut self, founders: impl IntoIterator<Item = u64>) {
-        self.members.founders = founders.into_iter().collect();
+    /// Sets the cluster's initial members. Until they are set, the model lists no members.
+    pub(crate) fn set_initial_members(&mut self, initial: impl IntoIterator<Item = u64>) {
+        self.members.initial = initial.into_iter().collect();
     }
 
-    /// Users, roles and the flag.
-    pub(crate) fn accounts(&self) -> &Accounts {
+    /// Returns the auth state: the users, the roles and whether auth is enabled.
+    pub(crate) fn accounts(&self) -> &AuthAccounts {
         &self.accounts
     }
 
-    /// Keys and values.
+    /// Returns the key-value store.
     pub(crate) fn keys(&self) -> &Keyspace {
         &self.keys
     }
 
-    /// Newest key-value revision; 1 for an empty store.
+    /// Returns the current key-value revision, which is 1 for an empty store.
     pub(crate) fn kv_revision(&self) -> i64 {
         self.keys.revision()
     }
 
-    /// Every user's passwords and epochs so far.
-    pub(crate) fn passwords(&self) -> &Passwords {
+    /// Returns the record of which password each user had at each log index.
+    pub(crate) fn passwords(&self) -> &PasswordHistory {
         &self.passwords
     }
 
-    /// Decides a call and carries it out. Logins are not decided here: see [`Model::issue`].
+    /// Checks whether a call is allowed and valid and, if so, executes it as the log entry at `index`. Logins use
+    /// [`ReferenceModel::issue`] instead.
     ///
     /// # Errors
-    /// The refusal that the caller must see; nothing has changed then.
+    /// Returns the error that the caller must receive. The state is then unchanged.
     pub(crate) fn apply(&mut self, index: u64, caller: Caller, op: &Op) -> Result<Reply, Refusal> {
         self.decide(caller, op)?;
         Ok(self.perform(index, op))
     }
 
-    /// Decides a call without carrying it out: first whether the caller may, then whether it can be done.
+    /// Determines whether a call would be accepted, without executing it. Checks the caller's authorisation first, and
+    /// then the call's preconditions.
     ///
     /// # Errors
-    /// The refusal that the caller must see.
+    /// Returns the error that the caller must receive.
     pub(crate) fn decide(&self, caller: Caller, op: &Op) -> Result<(), Refusal> {
         if let Some(place) = op.place() {
             return self.decide(caller, &place);
         }
-        self.admit(caller, op)?;
+        self.authorise(caller, op)?;
         self.members.check_space(op)?;
         self.check(op)?;
         self.members.check(op)
     }
 
-    /// Whether a call can be done, once its caller is known to be allowed to ask. Who the members are is left out: without
-    /// their records, nobody knows.
+    /// Checks the preconditions of a call that concern keys, users and roles. The caller's permission must already have
+    /// been checked.
+    ///
+    /// Preconditions that concern the cluster's membership are not checked. The membership is unknown in a history that
+    /// contains only the clients' calls.
     ///
     /// # Errors
-    /// The first condition that does not hold.
+    /// Returns the error for the first precondition that fails.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         self.keys.check(op)?;
         self.accounts.check(op)
     }
 
-    /// Answers a call that changes nothing.
+    /// Authorises and validates a read-only call, and returns its response.
     ///
     /// # Errors
-    /// The refusal that the caller must see.
+    /// Returns the error that the caller must receive.
     pub(crate) fn read(&self, caller: Caller, op: &Op) -> Result<Reply, Refusal> {
         self.decide(caller, op)?;
         Ok(self.look_up(op))
     }
 
-    /// Issues the token of `login`, which presented `password` for `user`, at `index`. `since` is the first index whose
-    /// state the login may have been compared with. Gives whether the password was right at any index in between.
+    /// Issues a simple token for a login whose log entry is at `index`. `login` is the call number of the login, and
+    /// `user` and `password` are the credentials that it presented.
+    ///
+    /// Returns whether the password was correct at some log index from `since` to `index`. `since` is the lowest log
+    /// index at which the member may have verified the password.
     pub(crate) fn issue(
         &mut self,
         index: u64,
@@ -161,13 +172,16 @@ impl Model {
         since: u64,
     ) -> bool {
         let token = self.token_for(index, user, password, since);
-        let was_right = !token.epochs.is_empty();
+        let was_correct = !token.epochs.is_empty();
         self.tokens.issue(login, token);
-        was_right
+        was_correct
     }
 
-    /// The same for a signed token, which claims the auth revision at `index`.
-    pub(crate) fn sign(
+    /// Issues a JWT for a login whose log entry is at `index`. `login` is the call number of the login. The JWT claims
+    /// the current auth revision.
+    ///
+    /// Returns whether `password` was the password of `user` at some log index from `since` to `index`.
+    pub(crate) fn issue_jwt(
         &mut self,
         index: u64,
         login: u64,
@@ -176,16 +190,17 @@ impl Model {
         since: u64,
     ) -> bool {
         let token = self.token_for(index, user, password, since);
-        let was_right = !token.epochs.is_empty();
+        let was_correct = !token.epochs.is_empty();
         let claim = Some(token.auth_revision);
-        self.tokens.note(login, Token { claim, ..token });
-        was_right
+        self.tokens.register(login, IssuedToken { claim, ..token });
+        was_correct
     }
 
-    /// Takes note of a signed token of which nothing is known but what it says. A forged one is none.
-    pub(crate) fn know(&mut self, signed: &Signed) {
+    /// Registers a JWT with the reference model, so that the model accepts it on the basis of its claims alone. No
+    /// login is needed. If the JWT is forged, the method does nothing.
+    pub(crate) fn register_jwt(&mut self, signed: &Signed) {
         if !signed.forged {
-            let token = Token {
+            let token = IssuedToken {
                 user: signed.user.clone(),
                 index: 0,
                 auth_revision: signed.revision,
@@ -194,23 +209,24 @@ impl Model {
                 is_certificate: false,
                 refreshes: 0,
                 refreshed_at: 0,
-                end: None,
+                invalidation: None,
             };
-            self.tokens.note(signed.call, token);
+            self.tokens.register(signed.call, token);
         }
     }
 
-    /// Takes note of a certificate that names `user`, under a number that no call has.
-    pub(crate) fn certify(&mut self, number: u64, user: &str) {
-        let certificate = Token {
+    /// Registers a client certificate for `user`. `number` is the id of the certificate. It must differ from every call
+    /// number, because the model uses call numbers as the ids of tokens.
+    pub(crate) fn register_certificate(&mut self, number: u64, user: &str) {
+        let certificate = IssuedToken {
             is_certificate: true,
             ..self.token_for(0, user, "", 0)
         };
-        self.tokens.note(number, certificate);
+        self.tokens.register(number, certificate);
     }
 
-    fn token_for(&self, index: u64, user: &str, password: &str, since: u64) -> Token {
-        Token {
+    fn token_for(&self, index: u64, user: &str, password: &str, since: u64) -> IssuedToken {
+        IssuedToken {
             user: user.into(),
             index,
             auth_revision: self.accounts.revision(),
@@ -219,11 +235,12 @@ impl Model {
             is_certificate: false,
             refreshes: 0,
             refreshed_at: index,
-            end: None,
+            invalidation: None,
         }
     }
 
-    /// Carries out a call that [`Model::decide`] has let pass, as the entry at `index`.
+    /// Executes a call and returns its response. [`ReferenceModel::decide`] must already have accepted the call.
+    /// `index` is the index of the call's log entry.
     pub(crate) fn perform(&mut self, index: u64, op: &Op) -> Reply {
         match op {
             Op::Put { .. }
@@ -267,14 +284,16 @@ impl Model {
                 self.look_up(op)
             }
             _ => {
-                let was_on = self.accounts.is_enabled();
+                let was_enabled = self.accounts.is_enabled();
                 self.accounts.perform(op);
-                self.passwords.note(index, op, &self.accounts);
+                self.passwords.record(index, op, &self.accounts);
                 match op {
                     Op::UserDelete { user } | Op::ChangePassword { user, .. } => {
-                        self.tokens.end_epoch(Some(user), index);
+                        self.tokens.invalidate_user_tokens(Some(user), index);
                     }
-                    Op::AuthDisable {} if was_on => self.tokens.end_epoch(None, index),
+                    Op::AuthDisable {} if was_enabled => {
+                        self.tokens.invalidate_user_tokens(None, index)
+                    }
                     _ => {}
                 }
                 Reply {
@@ -285,23 +304,31 @@ impl Model {
         }
     }
 
-    /// Carries out the cluster's own expiry of a lease.
+    /// Applies a `lease-expire` log entry to the model.
     pub(crate) fn expire_lease(&mut self, note: &LeaseNote) {
         self.keys.expire_lease(note);
     }
 
-    /// The token of a login, if the log says that it was issued.
-    pub(crate) fn token(&self, login: u64) -> Option<&Token> {
+    /// Returns the token that a login issued, if it issued one. `login` is the call number of that login.
+    pub(crate) fn token(&self, login: u64) -> Option<&IssuedToken> {
         self.tokens.get(login)
     }
 
-    /// Whether the token of `login` is good now: it has not ended, and its user is in an epoch that it belongs to.
-    pub(crate) fn is_alive(&self, login: u64) -> bool {
-        self.token(login).is_some_and(|token| token.end.is_none())
+    /// Whether the token that the login call `login` issued is still valid.
+    ///
+    /// A token becomes invalid when it expires or is evicted. It also becomes invalid when its user is deleted, when
+    /// its user's password changes, and when auth is disabled.
+    pub(crate) fn is_token_valid(&self, login: u64) -> bool {
+        self.token(login)
+            .is_some_and(|token| token.invalidation.is_none())
             && self.is_of_current_epoch(login)
     }
 
-    /// Whether the user of the token of `login` is in an epoch that the token belongs to, even if the token has expired.
+    /// Whether a token has survived all auth changes since it was issued. `login` is the call number of the login that
+    /// issued the token.
+    ///
+    /// Three changes invalidate a token, and so end its "epoch": deleting its user, changing its user's password, and
+    /// disabling auth. The method does not check whether the token has expired.
     fn is_of_current_epoch(&self, login: u64) -> bool {
         let held = self.token(login);
         if held.is_some_and(|token| token.is_certificate) {
@@ -312,7 +339,7 @@ impl Model {
             let of_epoch = token.epochs.contains(&epoch);
             match token.claim {
                 None => of_epoch,
-                // A revision that has not come yet cannot have been told to whoever signed it.
+                // The signer cannot have known an auth revision that does not exist yet.
                 Some(claim) => {
                     let is_claimed = (epoch..=self.accounts.revision()).contains(&claim);
                     is_claimed && (of_epoch || token.epochs.is_empty())
@@ -321,30 +348,37 @@ impl Model {
         })
     }
 
-    /// Counts the tokens that have ended so far.
-    pub(crate) fn tokens_ended(&self) -> u64 {
-        self.tokens.ended
+    /// Returns the number of tokens that have been invalidated so far.
+    pub(crate) fn invalidated_tokens(&self) -> u64 {
+        self.tokens.invalidated
     }
 
-    /// Whether a login of `user` would be given a token, as far as the limits go.
-    pub(crate) fn has_room(&self, user: &str) -> bool {
-        self.tokens.has_room(user)
+    /// Whether the token limits allow another token for `user`.
+    pub(crate) fn can_issue_token(&self, user: &str) -> bool {
+        self.tokens.can_issue(user)
     }
 
-    /// Takes note of reports of use, the entry at `index`. One for a token that has ended says nothing.
+    /// Applies a `token-refresh` log entry at log index `index`. `notes` lists the tokens to refresh. Refreshing a
+    /// token that has already been invalidated has no effect.
     pub(crate) fn refresh(&mut self, index: u64, notes: &[TokenNote]) {
         for note in notes {
             self.tokens.refresh(note.login_index, index);
         }
     }
 
-    /// Expires tokens, the entry at `index`: those whose use has not been reported since the entry was proposed. Gives
-    /// the logins whose tokens have ended by it.
+    /// Applies a `token-expire` log entry at log index `index`. `notes` lists the tokens that the entry names. A listed
+    /// token stays valid if it was refreshed after the entry was proposed.
+    ///
+    /// Returns the tokens that expired. Each token is identified by the call number of its login.
     pub(crate) fn expire(&mut self, index: u64, notes: &[TokenNote]) -> Vec<u64> {
         let mut ended = Vec::new();
         for note in notes {
             if self.tokens.refreshes(note.login_index) == Some(note.refresh_count) {
-                ended.extend(self.tokens.end(note.login_index, index, Ending::Expired));
+                ended.extend(self.tokens.invalidate(
+                    note.login_index,
+                    index,
+                    TokenInvalidationCause::Expired,
+                ));
             }
         }
         ended

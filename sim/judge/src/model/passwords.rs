@@ -1,38 +1,43 @@
-//! Which password each user had, and in which epoch, at every index so far: what a login may have been compared with.
+//! Records which password each user had at each log index, to determine which passwords a login may have been verified
+//! against. It also records each user's credential epoch: the auth revision at which the user's earlier tokens were
+//! last invalidated.
 
-use super::accounts::Accounts;
+use super::accounts::AuthAccounts;
 use crate::record::Op;
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::ops::RangeInclusive;
 
-/// What held from an index on.
+/// One change of a user's password. The record applies from its log index until the next record for the same user.
 #[derive(Clone, Debug)]
-struct Since {
+struct PasswordRecord {
     index: u64,
-    /// Password and epoch without the floor; `None`: no such user.
+    /// The password, and the auth revision at which it was set. `None` if the user was deleted at this log index.
     user: Option<(Text, u64)>,
 }
 
-/// Every user's passwords and epochs, by index.
+/// The history of every user's password along the raft log. It records the log index at which each password was set. It
+/// also records each auth revision at which a user's earlier tokens became invalid.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Passwords {
-    users: OrdMap<Text, Vector<Since>>,
-    /// From which index on no epoch lay below which auth revision.
+pub(crate) struct PasswordHistory {
+    users: OrdMap<Text, Vector<PasswordRecord>>,
+    /// One element for each AuthDisable call: its log index, and the auth revision just after it. From that log index
+    /// on, every token that was issued at a lower auth revision is invalid.
     floors: Vector<(u64, u64)>,
 }
 
-impl Passwords {
-    /// Takes note of what `op`, the entry at `index`, left in `accounts`.
-    pub(super) fn note(&mut self, index: u64, op: &Op, accounts: &Accounts) {
+impl PasswordHistory {
+    /// Updates the password history for the auth change `op`, whose log entry is at `index`. `accounts` is the auth
+    /// state after this change.
+    pub(super) fn record(&mut self, index: u64, op: &Op, accounts: &AuthAccounts) {
         match op {
             Op::UserAdd { user, .. }
             | Op::UserDelete { user }
             | Op::ChangePassword { user, .. } => {
                 let found = accounts.user(user);
-                let user_now = found.map(|found| (found.password.clone(), found.renewed));
-                let past = self.users.entry(user.clone()).or_default();
-                past.push_back(Since {
+                let user_now = found.map(|found| (found.password.clone(), found.password_revision));
+                let records = self.users.entry(user.clone()).or_default();
+                records.push_back(PasswordRecord {
                     index,
                     user: user_now,
                 });
@@ -42,7 +47,11 @@ impl Passwords {
         }
     }
 
-    /// The user's epochs within `window` in which `password` was the user's, oldest first.
+    /// Returns the credential epochs in which `user` had the password `password`, oldest first. Only the log indices in
+    /// `window` are considered.
+    ///
+    /// A new epoch begins when the user is created, when the user's password changes, and when auth is disabled. An
+    /// epoch is identified by the auth revision at which it began.
     pub(crate) fn epochs_with(
         &self,
         user: &str,
@@ -50,14 +59,14 @@ impl Passwords {
         window: RangeInclusive<u64>,
     ) -> Vec<u64> {
         let mut epochs = Vec::new();
-        for (stretch, base) in self.stretches_with(user, password, window) {
-            let first_floor = self.floor_at(*stretch.start());
+        for (interval, base) in self.intervals_with(user, password, window) {
+            let first_floor = self.floor_at(*interval.start());
             let later = self
                 .floors
                 .iter()
                 .rev()
-                .take_while(|(index, _)| index > stretch.start())
-                .filter(|(index, _)| stretch.contains(index))
+                .take_while(|(index, _)| index > interval.start())
+                .filter(|(index, _)| interval.contains(index))
                 .map(|(_, floor)| base.max(*floor));
             epochs.push(base.max(first_floor));
             epochs.extend(later);
@@ -67,40 +76,42 @@ impl Passwords {
         epochs
     }
 
-    /// The last index in `window` at which `password` was the user's.
+    /// Returns the last log index at which `user` had the password `password`. Only the log indices in `window` are
+    /// considered.
     pub(crate) fn last_with(
         &self,
         user: &str,
         password: &str,
         window: RangeInclusive<u64>,
     ) -> Option<u64> {
-        let stretches = self.stretches_with(user, password, window);
-        stretches.iter().map(|(stretch, _)| *stretch.end()).max()
+        let intervals = self.intervals_with(user, password, window);
+        intervals.iter().map(|(interval, _)| *interval.end()).max()
     }
 
-    /// The parts of `window` in which `password` was the user's, each with its epoch without the floor.
-    fn stretches_with(
+    /// Returns the ranges of log indices during which `user` had the password `password`. Only the log indices in
+    /// `window` are considered. Each range comes with the auth revision at which the password was set.
+    fn intervals_with(
         &self,
         user: &str,
         password: &str,
         window: RangeInclusive<u64>,
     ) -> Vec<(RangeInclusive<u64>, u64)> {
-        let mut stretches = Vec::new();
+        let mut intervals = Vec::new();
         let mut end = *window.end();
-        for since in self.users.get(user).into_iter().flatten().rev() {
-            let start = since.index.max(*window.start());
-            if let Some((had, base)) = &since.user
+        for record in self.users.get(user).into_iter().flatten().rev() {
+            let start = record.index.max(*window.start());
+            if let Some((had, base)) = &record.user
                 && had == password
                 && start <= end
             {
-                stretches.push((start..=end, *base));
+                intervals.push((start..=end, *base));
             }
-            if since.index <= *window.start() {
+            if record.index <= *window.start() {
                 break;
             }
-            end = end.min(since.index - 1);
+            end = end.min(record.index - 1);
         }
-        stretches
+        intervals
     }
 
     fn floor_at(&self, index: u64) -> u64 {
@@ -112,12 +123,12 @@ impl Passwords {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Model;
+    use super::super::ReferenceModel;
     use crate::record::Op;
     use crate::text::Text;
 
-    fn model() -> Model {
-        let mut model = Model::new();
+    fn model() -> ReferenceModel {
+        let mut model = ReferenceModel::new();
         let user = || Text::from("alice");
         let add = |password: &str| Op::UserAdd {
             user: user(),
@@ -136,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn epochs_are_those_in_which_the_password_was_right() {
+    fn password_history_finds_every_period_in_which_a_password_was_correct() {
         let model = model();
         let epochs = |password, window| model.passwords().epochs_with("alice", password, window);
         assert_eq!(epochs("old", 0..=20), [2, 4, 6]);
@@ -151,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_right_index_is_the_one_before_the_change() {
+    fn password_stays_valid_until_the_log_entry_that_changes_it() {
         let model = model();
         let last = |password, window| model.passwords().last_with("alice", password, window);
         assert_eq!(last("old", 0..=6), Some(4));
@@ -161,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disable_starts_an_epoch_with_the_same_password() {
+    fn disabling_auth_invalidates_tokens_even_if_the_password_is_unchanged() {
         let mut model = model();
         let root = |op: fn(Text) -> Op| op("root".into());
         let add = root(|user| Op::UserAdd {
@@ -173,7 +184,7 @@ mod tests {
             user,
         });
         for (index, op) in [(12, &add), (13, &grant), (14, &Op::AuthEnable {})] {
-            model.perform(index, op); // Auth revision 8 in the end.
+            model.perform(index, op); // The auth revision ends at 8.
         }
         model.perform(15, &Op::AuthDisable {});
         let epochs = |window| model.passwords().epochs_with("alice", "old", window);

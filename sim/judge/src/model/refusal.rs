@@ -1,81 +1,86 @@
-//! The refusals that the rules know, with etcd's texts (`api/v3rpc/rpctypes/error.go`).
+//! The errors that the model knows, with etcd's texts (`api/v3rpc/rpctypes/error.go`).
 
-/// Why a call is refused.
+/// An etcd error with which a member rejects a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Refusal {
-    /// No identity, or an empty name.
+    /// The caller is anonymous, or the request has an empty user name.
     UserEmpty,
-    /// The token was never good, or has died.
+    /// The token was never valid, or is no longer valid.
     InvalidToken,
-    /// A signed token claims an older auth revision than that of the state that is asked for keys. With any other credential
-    /// no reason to refuse anything.
+    /// A key-value call presented a JWT whose auth revision is older than the current one. This error is never correct
+    /// for a simple token or a certificate.
     OldRevision,
-    /// The caller lacks the right.
+    /// The caller lacks the permission.
     PermissionDenied,
-    /// AuthEnable without a user `root`.
+    /// AuthEnable was called while the user `root` does not exist.
     NoRootUser,
-    /// AuthEnable while `root` lacks the role `root`.
+    /// AuthEnable was called while the user `root` lacks the role `root`.
     NoRootRole,
-    /// UserAdd of a known name.
+    /// UserAdd named a user that already exists.
     UserExists,
-    /// No such user.
+    /// The user does not exist.
     UserNotFound,
-    /// RoleAdd of a known name.
+    /// RoleAdd named a role that already exists.
     RoleExists,
-    /// No such role.
+    /// The role does not exist.
     RoleNotFound,
-    /// RoleAdd of an empty name.
+    /// RoleAdd was called with an empty name.
     RoleEmpty,
-    /// Unknown user or wrong password.
+    /// A login named an unknown user or presented a wrong password.
     AuthFailed,
-    /// Login while auth is off.
+    /// A login was attempted while auth is disabled.
     NotEnabled,
-    /// A protected name, or a range that holds no key.
+    /// The call is an invalid change to users or roles. This error has two causes:
+    /// - Auth is enabled, and the call would delete the user `root`, delete the role `root`, or revoke the role `root`
+    ///   from the user `root`.
+    /// - The call would grant a permission on an empty key range.
     InvalidManagement,
-    /// RevokeRole of a role that the user does not hold.
+    /// RevokeRole named a role that the user does not hold.
     RoleNotGranted,
-    /// RevokePermission of a permission that the role does not hold.
+    /// RevokePermission named a permission that the role does not hold.
     PermissionNotGranted,
-    /// A read at a revision that does not exist yet.
+    /// A read or a compaction requested a revision that does not exist yet.
     FutureRevision,
-    /// A read at a revision that has been compacted, or a compaction that takes nothing away.
+    /// A read requested a revision that has been compacted, or a compaction requested a revision that is already
+    /// compacted.
     Compacted,
-    /// A write while some member has no space.
+    /// A write was attempted while a NOSPACE alarm is active.
     NoSpace,
-    /// A login while there are as many tokens as there may be.
+    /// A login would exceed the limit on the total number of tokens.
     TooManyTokens,
-    /// No such lease.
+    /// The lease does not exist.
     LeaseNotFound,
-    /// LeaseGrant of a known id.
+    /// LeaseGrant named a lease id that already exists.
     LeaseExists,
-    /// LeaseGrant for longer than any lease may live.
+    /// LeaseGrant requested more than the maximum TTL.
     LeaseTooLong,
-    /// No such member, or no more.
+    /// A membership call named a member that does not exist or has been removed.
     MemberNotFound,
-    /// MemberAdd of a machine that belongs to the cluster.
+    /// MemberAdd named a node that is already a member.
     MemberKnown,
-    /// MemberPromote of a member that has a vote.
+    /// MemberPromote named a member that is already a voter.
     NotALearner,
-    /// MemberAdd of a learner beside another one.
+    /// MemberAdd was asked to add a learner, but the cluster already has one. Only one learner is allowed.
     TooManyLearners,
-    /// MemberPromote of a learner that has not caught up.
+    /// MemberPromote named a learner that has not caught up with the leader.
     LearnerLags,
-    /// Those members that have started would be no majority.
+    /// A membership change was rejected because too few members are running. After the change, the started members
+    /// would not form a quorum.
     NotEnoughStarted,
-    /// MoveLeader at a member that does not lead.
+    /// MoveLeader was sent to a member that is not the leader.
     NotLeader,
-    /// MoveLeader to a member without a vote, or to none.
+    /// MoveLeader named a learner or an unknown member as the new leader.
     BadTransferee,
-    /// A login at a member that cannot sign tokens.
+    /// A login was sent to a member that cannot sign JWTs. That member can only verify them.
     VerifyOnly,
-    /// A put that keeps the value or the lease of a key that does not exist.
+    /// A put with `ignore_value` or `ignore_lease` named a key that does not exist.
     KeyNotFound,
-    /// Leader of an election without candidates.
+    /// The Leader call of etcd's Election service named an election that has no candidates.
     NobodyElected,
 }
 
 impl Refusal {
-    /// Every refusal.
+    /// All variants of this enum.
     pub const ALL: [Refusal; 34] = [
         Refusal::UserEmpty,
         Refusal::InvalidToken,
@@ -113,7 +118,8 @@ impl Refusal {
         Refusal::NobodyElected,
     ];
 
-    /// Whether it says who the members are, or how they are, and nothing else.
+    /// Returns whether the error is caused only by the state of the cluster's members. That state consists of the
+    /// membership, the members' health, and which member is the raft leader.
     pub(crate) fn is_about_members(self) -> bool {
         matches!(
             self,
@@ -127,12 +133,14 @@ impl Refusal {
         ) || self.is_about_leadership()
     }
 
-    /// Whether it says who leads, or who could. That the model does not know; but whoever is told of it was let in.
+    /// Returns whether the error depends on which member is the raft leader, or on which member can become the leader.
+    /// The model does not track leadership. All that the model learns from such an error is that the caller passed the
+    /// auth checks.
     pub(crate) fn is_about_leadership(self) -> bool {
         matches!(self, Refusal::NotLeader | Refusal::BadTransferee)
     }
 
-    /// The text, without etcd's prefix.
+    /// Returns the error's text without etcd's prefix.
     pub fn text(self) -> &'static str {
         match self {
             Refusal::UserEmpty => "user name is empty",
@@ -154,7 +162,7 @@ impl Refusal {
             Refusal::FutureRevision => "required revision is a future revision",
             Refusal::Compacted => "required revision has been compacted",
             Refusal::NoSpace => "database space exceeded",
-            // Etcd has no such limit; its text for another one is what its clients know.
+            // etcd has no token limit. This is its text for overload, which its clients recognise.
             Refusal::TooManyTokens => "too many requests",
             Refusal::LeaseNotFound => "requested lease not found",
             Refusal::LeaseExists => "lease already exists",
@@ -177,15 +185,16 @@ impl Refusal {
         }
     }
 
-    /// The refusal with this text.
+    /// Returns the error whose message, without etcd's prefix, is `text`.
     pub fn from_text(text: &str) -> Option<Refusal> {
         Refusal::ALL
             .into_iter()
             .find(|refusal| refusal.text() == text)
     }
 
-    /// The refusal in a gRPC message, which carries etcd's prefix and, for the key-value store, a second one; what only the
-    /// store of users says has a prefix of its own.
+    /// Returns the error that the gRPC status message `message` denotes, or `None` if the error is not known. Before
+    /// the lookup, this strips etcd's prefix `etcdserver: `, and then the prefix `mvcc: ` or `auth: `. Each prefix is
+    /// optional.
     pub fn from_message(message: &str) -> Option<Refusal> {
         let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
         let inner = text.strip_prefix("mvcc: ");
@@ -198,7 +207,7 @@ mod tests {
     use super::Refusal;
 
     #[test]
-    fn every_refusal_is_known_by_its_text_and_by_its_message() {
+    fn every_etcd_error_is_parsed_with_and_without_its_prefix() {
         for refusal in Refusal::ALL {
             assert_eq!(Refusal::from_text(refusal.text()), Some(refusal));
             assert_eq!(

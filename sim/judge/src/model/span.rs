@@ -1,67 +1,69 @@
-//! Ranges of keys, and whether a list of grants covers one: by laying the grants' pieces side by side, with none of the
-//! structures that a fast implementation would use.
+//! Key ranges, and the check whether a list of granted permissions covers a key range. The check simply sorts and scans
+//! the permissions, and deliberately avoids the data structures of a fast implementation.
 
 use crate::record::{Grant, GrantKind};
 
-/// The range end that means "everything from the key on".
+/// The special value of `range_end` with which an etcd request selects every key that is greater than or equal to its
+/// `key`.
 const OPEN_END: &str = "\0";
 
-/// The keys from a first one up to, but not including, an end.
+/// A range of keys that includes its first key and excludes its end. The range may also have no end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct KeyRange {
     first: Vec<u8>,
-    /// `None`: no end.
+    /// Exclusive end of the range, or `None` if it is unbounded.
     end: Option<Vec<u8>>,
 }
 
-impl Span {
-    /// The range that `key` and `range_end` name in a request or a grant.
-    pub fn new(key: &str, range_end: &str) -> Span {
+impl KeyRange {
+    /// Creates the key range that `key` and `range_end` denote in an etcd request or permission.
+    pub fn new(key: &str, range_end: &str) -> KeyRange {
         let first = key.as_bytes().to_vec();
         let end = match range_end {
-            // The next string after a key is the key with a zero byte behind it.
+            // The successor of a key is the key followed by a zero byte.
             "" => Some([key.as_bytes(), &[0]].concat()),
             OPEN_END => None,
             end => Some(end.as_bytes().to_vec()),
         };
-        Span { first, end }
+        KeyRange { first, end }
     }
 
-    /// Whether no key can lie in it.
+    /// Returns whether the range is empty, which is the case if its end is not greater than its first key.
     pub fn is_empty(&self) -> bool {
         self.end.as_ref().is_some_and(|end| *end <= self.first)
     }
 
-    /// Whether `key` lies in it.
+    /// Whether the range contains `key`.
     pub fn contains(&self, key: &str) -> bool {
         key.as_bytes() >= self.first.as_slice() && !self.ends_before(key)
     }
 
-    /// Whether it has no end.
+    /// Returns whether the range has no end, so that it contains every key from its first key onwards.
     pub fn is_open(&self) -> bool {
         self.end.is_none()
     }
 
-    /// Whether every key of `other` lies in it.
-    pub fn covers(&self, other: &Span) -> bool {
+    /// Whether the range contains every key of `other`.
+    pub fn covers(&self, other: &KeyRange) -> bool {
         let reaches = match (&self.end, &other.end) {
             (None, _) => true,
             (Some(_), None) => false,
-            (Some(end), Some(asked)) => asked <= end,
+            (Some(end), Some(other_end)) => other_end <= end,
         };
         self.first <= other.first && reaches
     }
 
-    /// Whether they have a key in common, or one begins where the other ends.
-    pub fn touches(&self, other: &Span) -> bool {
-        let reaches = |one: &Span, other: &Span| match &one.end {
+    /// Whether the two ranges overlap or are adjacent.
+    pub fn touches(&self, other: &KeyRange) -> bool {
+        let reaches = |one: &KeyRange, other: &KeyRange| match &one.end {
             None => true,
             Some(end) => other.first <= *end,
         };
         reaches(self, other) && reaches(other, self)
     }
 
-    /// Whether it ends at or before `key`.
+    /// Returns whether the whole range lies before `key`. This is the case if the range's exclusive end is less than or
+    /// equal to `key`.
     pub fn ends_before(&self, key: &str) -> bool {
         self.end
             .as_ref()
@@ -69,29 +71,30 @@ impl Span {
     }
 }
 
-/// Whether `key` and `range_end` may stand in a grant.
+/// Whether `key` and `range_end` form a key range on which a permission can be granted.
 pub(super) fn may_be_granted(key: &str, range_end: &str) -> bool {
-    !key.is_empty() && !Span::new(key, range_end).is_empty()
+    !key.is_empty() && !KeyRange::new(key, range_end).is_empty()
 }
 
-/// Whether `grants` together give the right to read (or write) every key in `span`.
+/// Returns whether the permissions in `grants` together cover every key in the key range `span`. If `to_write` is true,
+/// each key needs write permission. Otherwise each key needs read permission.
 pub(super) fn is_covered<'a>(
     grants: impl Iterator<Item = &'a Grant>,
     to_write: bool,
-    span: &Span,
+    span: &KeyRange,
 ) -> bool {
     let unwanted = if to_write {
         GrantKind::Read
     } else {
         GrantKind::Write
     };
-    let mut pieces: Vec<Span> = grants
+    let mut pieces: Vec<KeyRange> = grants
         .filter(|grant| grant.kind != unwanted)
-        .map(|grant| Span::new(&grant.key, &grant.range_end))
+        .map(|grant| KeyRange::new(&grant.key, &grant.range_end))
         .collect();
     pieces.sort_by(|a, b| a.first.cmp(&b.first));
-    // Where nothing is asked for, the key with which it begins decides.
-    let first_key = Span {
+    // For an empty range, the permission on its start key decides.
+    let first_key = KeyRange {
         first: span.first.clone(),
         end: Some([&span.first[..], &[0]].concat()),
     };
@@ -116,7 +119,7 @@ pub(super) fn is_covered<'a>(
 mod tests {
     use super::*;
 
-    fn check(grants: &[(&str, &str)], asked: (&str, &str), expected: bool) {
+    fn check(grants: &[(&str, &str)], requested: (&str, &str), expected: bool) {
         let grants: Vec<Grant> = grants
             .iter()
             .map(|(key, end)| Grant {
@@ -125,20 +128,20 @@ mod tests {
                 range_end: (*end).into(),
             })
             .collect();
-        let span = Span::new(asked.0, asked.1);
+        let span = KeyRange::new(requested.0, requested.1);
         assert_eq!(
             is_covered(grants.iter(), false, &span),
             expected,
-            "{grants:?} {asked:?}"
+            "{grants:?} {requested:?}"
         );
         assert!(
             !is_covered(grants.iter(), true, &span),
-            "reading is not writing"
+            "a read grant must not permit writing"
         );
     }
 
     #[test]
-    fn a_request_needs_every_key_of_its_range() {
+    fn permissions_must_cover_every_key_of_the_requested_range() {
         check(&[("a", "")], ("a", ""), true);
         check(&[("a", "")], ("b", ""), false);
         check(&[("a", "")], ("a", "b"), false);
@@ -156,8 +159,8 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_touch_and_wider_ones_cover() {
-        let span = |(key, end)| Span::new(key, end);
+    fn key_range_methods_detect_touching_and_covering_ranges() {
+        let span = |(key, end)| KeyRange::new(key, end);
         for (one, other, touch, cover) in [
             (("a", "c"), ("b", ""), true, true),
             (("a", "c"), ("c", ""), true, false),
@@ -176,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_needs_a_key_and_an_end_after_it() {
+    fn permission_is_grantable_only_on_a_non_empty_key_and_range() {
         assert!(may_be_granted("a", ""));
         assert!(may_be_granted("a", "\0"));
         assert!(may_be_granted("\0", "\0"));

@@ -1,143 +1,184 @@
-//! Simple tokens as the log has them: given by logins, refreshed by reports of their use, and ended by expiry, by room
-//! that is made for later logins, or by what moves their user's epoch. Signed tokens are noted here, and are none of theirs.
+//! Model of simple tokens. A login issues a token and log entries refresh it. A token becomes invalid when it expires,
+//! when a later login evicts it, or when its user's credential epoch ends: the user is deleted, the password is changed
+//! or auth is disabled.
+//!
+//! JWTs and certificates are also registered here, but are never refreshed or evicted and do not count towards the
+//! limits.
 
 use crate::record::TokenRules;
 use crate::text::Text;
 use imbl::{OrdMap, OrdSet};
 
-/// A token that the log says was issued.
+/// A credential known to the model: a simple token, a JWT or a client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Token {
-    /// Whom it names.
+pub(crate) struct IssuedToken {
+    /// Name of the user that the token identifies.
     pub user: Text,
-    /// Index of the login's entry.
+    /// Index of the log entry of the login that issued the token.
     pub index: u64,
-    /// Auth revision at that index.
+    /// The cluster's auth revision at the moment when the login that issued the token was applied.
     pub auth_revision: u64,
-    /// Epochs of the user in which the presented password was the user's, within the login's interval. The token is
-    /// good while the user's epoch is one of them, wherever it was really minted (property P6).
+    /// The epochs of the token's user in which the token is valid (property P6).
+    ///
+    /// An epoch is a period during which a user's credentials stay the same. A new epoch starts when the user is
+    /// created, when the user's password changes, and when auth is disabled. Each epoch is identified by the auth
+    /// revision at which it started.
+    ///
+    /// A login can overlap several epochs. The list holds each of those in which the login's password was correct. It
+    /// does not matter in which of them the member really issued the token.
     pub epochs: Vec<u64>,
-    /// For a signed token: the auth revision that it claims. Nobody keeps such a token, so nothing but its claims and its
-    /// user's epoch can end it. One that was signed outside of the cluster, or whose login is still to come, has no `epochs`.
+    /// For a JWT, the auth revision that is stored in its claims. `None` for a simple token or a certificate.
+    ///
+    /// The cluster does not store JWTs, so it cannot expire or evict them. A JWT becomes invalid only because of its
+    /// own claims, such as its expiry time, or because its user is deleted, the user's password is changed or auth is
+    /// disabled.
+    ///
+    /// The `epochs` field is empty for a JWT in two cases: if the JWT was signed outside the cluster, and if the
+    /// checker has not yet replayed the login that issued it.
     pub claim: Option<u64>,
-    /// Whether it is no token, but a certificate: whoever issued that ends it, and nothing that happens here.
+    /// Whether this credential is a client certificate. The model never invalidates a certificate, because only the
+    /// certificate's issuer can do that.
     pub is_certificate: bool,
-    /// Reports of use so far. An expiry counts only if its proposer had seen as many.
+    /// Number of times that the token has been refreshed.
+    ///
+    /// A `token-expire` log entry carries the value of this counter that the proposing member saw. The entry expires
+    /// the token only if the counter still has that value.
     pub refreshes: u64,
-    /// Index of the last report of use, or of the login.
+    /// Log index of the token's last refresh, or of its login if it has never been refreshed.
     pub refreshed_at: u64,
-    /// What ended it, if it has ended.
-    pub end: Option<End>,
+    /// Log index and cause of the token's invalidation, or `None` if the token has not been invalidated.
+    pub invalidation: Option<TokenInvalidation>,
 }
 
-/// The end of a token.
+/// The log index at which a token was invalidated, and the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct End {
-    /// Index of the entry that ended it.
+pub(crate) struct TokenInvalidation {
+    /// Index of the log entry that invalidated the token.
     pub index: u64,
-    /// What ended it.
-    pub why: Ending,
+    /// Cause of the invalidation.
+    pub cause: TokenInvalidationCause,
 }
 
-/// Why a token has ended.
+/// The cause of a token's invalidation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
-    /// It was not used for long.
+pub(crate) enum TokenInvalidationCause {
+    /// The token was unused for too long.
     Expired,
-    /// Its user had too many; the login with this call number needed the room.
-    MadeRoom(u64),
-    /// The user was deleted, got another password, or auth was switched off.
-    EpochMoved,
+    /// A new login evicted the token, because the user had reached the limit on tokens per user. The field is the call
+    /// number of that new login.
+    Evicted(u64),
+    /// The token's epoch ended. An epoch is the period during which a user's credentials stay the same. It ends when
+    /// the user is deleted, the user's password is changed, or auth is disabled.
+    EpochChanged,
 }
 
-/// Every token that was ever issued, and which of them are held: those that have not ended.
+/// Table of all tokens that were ever issued. It also has an index, by user, of the tokens that are still valid.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tokens {
+pub(super) struct TokenTable {
     rules: TokenRules,
-    /// By the login's call number.
-    issued: OrdMap<u64, Token>,
-    /// Call numbers of the logins, by the index of their entry.
+    /// All tokens, keyed by the call number of the login that issued them.
+    issued: OrdMap<u64, IssuedToken>,
+    /// Map from the log index of each login to its call number in the history.
     logins: OrdMap<u64, u64>,
-    /// Each user's held tokens, the least recently refreshed first: index of the last report, index of the login.
-    held: OrdMap<Text, OrdSet<(u64, u64)>>,
-    held_in_all: u64,
-    /// How many have ended.
-    pub(super) ended: u64,
+    /// The valid tokens of each user, keyed by user name. Each token is stored as the pair `(log index of its last
+    /// refresh, log index of its login)`, so the least recently refreshed token sorts first.
+    live: OrdMap<Text, OrdSet<(u64, u64)>>,
+    live_count: u64,
+    /// Number of tokens that have been invalidated.
+    pub(super) invalidated: u64,
 }
 
-impl Tokens {
-    pub(super) fn new(rules: TokenRules) -> Tokens {
-        Tokens {
+impl TokenTable {
+    pub(super) fn new(rules: TokenRules) -> TokenTable {
+        TokenTable {
             rules,
-            ..Tokens::default()
+            ..TokenTable::default()
         }
     }
 
-    pub(super) fn get(&self, login: u64) -> Option<&Token> {
+    pub(super) fn get(&self, login: u64) -> Option<&IssuedToken> {
         self.issued.get(&login)
     }
 
-    /// Whether a login of `user` finds room: one that ends another token of the same user always does.
-    pub(super) fn has_room(&self, user: &str) -> bool {
-        self.is_full(user) || self.held_in_all < self.rules.total_max
+    /// Returns whether the limits on the number of tokens allow a new token for `user`. There is a limit per user and a
+    /// limit on the total.
+    ///
+    /// A user who has reached the per-user limit can always get a new token. The new token evicts one of that user's
+    /// old tokens, so the total does not grow.
+    pub(super) fn can_issue(&self, user: &str) -> bool {
+        self.is_at_user_limit(user) || self.live_count < self.rules.total_max
     }
 
-    /// Whether a further token of `user` must end another.
-    fn is_full(&self, user: &str) -> bool {
-        let held = self.held.get(user).map_or(0, OrdSet::len);
-        held > 0 && held as u64 >= self.rules.per_user_max
+    /// Whether another token for `user` would evict an existing one.
+    fn is_at_user_limit(&self, user: &str) -> bool {
+        let live = self.live.get(user).map_or(0, OrdSet::len);
+        live > 0 && live as u64 >= self.rules.per_user_max
     }
 
-    /// Takes note of a signed token.
-    pub(super) fn note(&mut self, call: u64, token: Token) {
+    /// Adds a JWT or a client certificate to the table, under the call number `call`. Such a credential does not count
+    /// towards the limits on the number of tokens.
+    pub(super) fn register(&mut self, call: u64, token: IssuedToken) {
         self.issued.insert(call, token);
     }
 
-    /// Adds the token of `login`, and makes room for it among its user's.
-    pub(super) fn issue(&mut self, login: u64, token: Token) {
-        while self.is_full(&token.user) {
-            let Some((_, oldest)) = self.held.get(&token.user).and_then(OrdSet::get_min) else {
+    /// Adds `token` to the table. `login` is the call number of the login that issued the token. If the token's user
+    /// already has the maximum number of tokens, the user's least recently refreshed tokens are evicted first.
+    pub(super) fn issue(&mut self, login: u64, token: IssuedToken) {
+        while self.is_at_user_limit(&token.user) {
+            let Some((_, oldest)) = self.live.get(&token.user).and_then(OrdSet::get_min) else {
                 break;
             };
-            self.end(*oldest, token.index, Ending::MadeRoom(login));
+            self.invalidate(*oldest, token.index, TokenInvalidationCause::Evicted(login));
         }
         let order = (token.refreshed_at, token.index);
-        let held = self.held.entry(token.user.clone()).or_default();
-        self.held_in_all += u64::from(held.insert(order).is_none());
+        let live = self.live.entry(token.user.clone()).or_default();
+        self.live_count += u64::from(live.insert(order).is_none());
         self.logins.insert(token.index, login);
         self.issued.insert(login, token);
     }
 
-    /// Ends every token of `user`, or of all users.
-    pub(super) fn end_epoch(&mut self, user: Option<&str>, index: u64) {
+    /// Invalidates all valid tokens of `user`, or the tokens of all users if `user` is `None`.
+    ///
+    /// `index` is the log index of the entry that causes the invalidation. That entry deletes the user, changes the
+    /// user's password, or disables auth.
+    pub(super) fn invalidate_user_tokens(&mut self, user: Option<&str>, index: u64) {
         let of_user = |(name, _): &(&Text, _)| user.is_none_or(|user| user == name.as_str());
-        let held = self.held.iter().filter(of_user);
-        let ended: Vec<u64> = held
-            .flat_map(|(_, held)| held.iter().map(|(_, issued)| *issued))
+        let live = self.live.iter().filter(of_user);
+        let ended: Vec<u64> = live
+            .flat_map(|(_, live)| live.iter().map(|(_, issued)| *issued))
             .collect();
         for issued in ended {
-            self.end(issued, index, Ending::EpochMoved);
+            self.invalidate(issued, index, TokenInvalidationCause::EpochChanged);
         }
     }
 
     pub(super) fn refresh(&mut self, issued: u64, index: u64) {
-        let Some(token) = held_token(&self.logins, &mut self.issued, issued) else {
+        let Some(token) = live_token(&self.logins, &mut self.issued, issued) else {
             return;
         };
-        let held = self.held.entry(token.user.clone()).or_default();
-        held.remove(&(token.refreshed_at, issued));
+        let live = self.live.entry(token.user.clone()).or_default();
+        live.remove(&(token.refreshed_at, issued));
         token.refreshed_at = index;
         token.refreshes += 1;
-        held.insert((index, issued));
+        live.insert((index, issued));
     }
 
-    /// Ends the held token whose login stands at `issued`; gives the login's call number.
-    pub(super) fn end(&mut self, issued: u64, index: u64, why: Ending) -> Option<u64> {
-        let token = held_token(&self.logins, &mut self.issued, issued)?;
-        token.end = Some(End { index, why });
-        self.ended += 1;
-        if let Some(held) = self.held.get_mut(&token.user) {
-            self.held_in_all -= u64::from(held.remove(&(token.refreshed_at, issued)).is_some());
+    /// Invalidates the token that was issued by the login at log index `issued`. `index` is the log index of the entry
+    /// that causes the invalidation.
+    ///
+    /// Returns the call number of that login. Returns `None` if there is no such token, or if the token is already
+    /// invalid.
+    pub(super) fn invalidate(
+        &mut self,
+        issued: u64,
+        index: u64,
+        cause: TokenInvalidationCause,
+    ) -> Option<u64> {
+        let token = live_token(&self.logins, &mut self.issued, issued)?;
+        token.invalidation = Some(TokenInvalidation { index, cause });
+        self.invalidated += 1;
+        if let Some(live) = self.live.get_mut(&token.user) {
+            self.live_count -= u64::from(live.remove(&(token.refreshed_at, issued)).is_some());
         }
         self.logins.get(&issued).copied()
     }
@@ -148,24 +189,25 @@ impl Tokens {
     }
 }
 
-/// The token whose login stands at `issued`, if it has not ended.
-fn held_token<'t>(
+/// Returns the token that was issued by the login at log index `issued`. Returns `None` if there is no such token, or
+/// if the token has been invalidated.
+fn live_token<'t>(
     logins: &OrdMap<u64, u64>,
-    tokens: &'t mut OrdMap<u64, Token>,
+    tokens: &'t mut OrdMap<u64, IssuedToken>,
     issued: u64,
-) -> Option<&'t mut Token> {
+) -> Option<&'t mut IssuedToken> {
     let token = tokens.get_mut(logins.get(&issued)?)?;
-    token.end.is_none().then_some(token)
+    token.invalidation.is_none().then_some(token)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Ending;
-    use crate::model::Model;
+    use super::TokenInvalidationCause;
+    use crate::model::ReferenceModel;
     use crate::record::{Op, TokenNote, TokenRules};
 
-    fn model(per_user_max: u64, total_max: u64) -> Model {
-        let mut model = Model::with_rules(TokenRules {
+    fn model(per_user_max: u64, total_max: u64) -> ReferenceModel {
+        let mut model = ReferenceModel::with_rules(TokenRules {
             per_user_max,
             total_max,
             ..TokenRules::default()
@@ -177,8 +219,8 @@ mod tests {
         model
     }
 
-    /// The login with call number `index` stands at that index.
-    fn log_in(model: &mut Model, index: u64, user: &str) {
+    /// Issues a token to `user`. `index` serves as both the log index and the call number of the login.
+    fn log_in(model: &mut ReferenceModel, index: u64, user: &str) {
         assert!(model.issue(index, index, user, "p", index));
     }
 
@@ -189,12 +231,14 @@ mod tests {
         }]
     }
 
-    fn alive(model: &Model) -> Vec<u64> {
-        (0..20).filter(|login| model.is_alive(*login)).collect()
+    fn alive(model: &ReferenceModel) -> Vec<u64> {
+        (0..20)
+            .filter(|login| model.is_token_valid(*login))
+            .collect()
     }
 
     #[test]
-    fn the_least_recently_refreshed_token_of_the_user_makes_room() {
+    fn least_recently_refreshed_token_is_evicted_at_the_per_user_limit() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");
@@ -204,12 +248,15 @@ mod tests {
         assert_eq!(alive(&model), [3, 4, 7]);
         log_in(&mut model, 8, "alice");
         assert_eq!(alive(&model), [4, 7, 8]);
-        let end = model.token(3).unwrap().end.unwrap();
-        assert_eq!((end.index, end.why), (8, Ending::MadeRoom(8)));
+        let end = model.token(3).unwrap().invalidation.unwrap();
+        assert_eq!(
+            (end.index, end.cause),
+            (8, TokenInvalidationCause::Evicted(8))
+        );
     }
 
     #[test]
-    fn of_tokens_refreshed_by_one_entry_the_older_login_makes_room() {
+    fn older_of_two_tokens_refreshed_together_is_evicted_first() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "alice");
@@ -219,20 +266,23 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_has_room_only_for_who_makes_it() {
+    fn total_token_limit_allows_only_logins_that_evict_a_token() {
         let mut model = model(2, 3);
         for (index, user) in [(3, "alice"), (4, "alice"), (5, "bob")] {
-            assert!(model.has_room(user));
+            assert!(model.can_issue_token(user));
             log_in(&mut model, index, user);
         }
-        assert!(model.has_room("alice"), "by ending one of her own");
-        assert!(!model.has_room("bob"));
+        assert!(
+            model.can_issue_token("alice"),
+            "alice evicts one of her own tokens"
+        );
+        assert!(!model.can_issue_token("bob"));
         model.expire(6, &note(3, 0));
-        assert!(model.has_room("bob"));
+        assert!(model.can_issue_token("bob"));
     }
 
     #[test]
-    fn an_expiry_counts_only_for_the_uses_that_it_has_seen() {
+    fn expiry_entry_is_ignored_if_the_token_was_refreshed_meanwhile() {
         let mut model = model(9, 9);
         log_in(&mut model, 3, "alice");
         model.refresh(4, &note(3, 0));
@@ -240,22 +290,25 @@ mod tests {
         assert_eq!(model.expire(6, &note(9, 0)), [0u64; 0], "no such token");
         assert_eq!(alive(&model), [3]);
         assert_eq!(model.expire(7, &note(3, 1)), [3]);
-        assert_eq!(model.expire(8, &note(3, 1)), [0u64; 0], "it has ended");
+        assert_eq!(model.expire(8, &note(3, 1)), [0u64; 0], "already expired");
         assert_eq!(alive(&model), [0u64; 0]);
-        assert_eq!(model.token(3).unwrap().end.unwrap().index, 7);
+        assert_eq!(model.token(3).unwrap().invalidation.unwrap().index, 7);
     }
 
     #[test]
-    fn what_moves_the_epoch_frees_the_room() {
+    fn password_change_invalidates_tokens_and_frees_their_quota() {
         let mut model = model(9, 2);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");
-        assert!(!model.has_room("alice"));
+        assert!(!model.can_issue_token("alice"));
         let (user, password) = ("alice".into(), "q".into());
         model.perform(5, &Op::ChangePassword { user, password });
         assert_eq!(alive(&model), [4]);
-        assert!(model.has_room("bob"));
-        let end = model.token(3).unwrap().end.unwrap();
-        assert_eq!((end.index, end.why), (5, Ending::EpochMoved));
+        assert!(model.can_issue_token("bob"));
+        let end = model.token(3).unwrap().invalidation.unwrap();
+        assert_eq!(
+            (end.index, end.cause),
+            (5, TokenInvalidationCause::EpochChanged)
+        );
     }
 }

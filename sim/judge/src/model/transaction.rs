@@ -1,42 +1,47 @@
-//! Data calls that may write: all of their changes carry one revision, and later operations of the same call see the
-//! earlier ones.
+//! Executes key-value calls that may write. All changes of one call have the same revision, and later operations in the
+//! call see the earlier ones.
 
 use super::keyspace::Keyspace;
 use crate::record::{Compare, Op, Operand, Pair, Relation, Reply};
 use crate::text::Text;
 
-/// A data call at work.
-pub(super) struct Work<'a> {
+/// A key-value call that is being executed against the keyspace.
+pub(super) struct KeyspaceTxn<'a> {
     keys: &'a mut Keyspace,
-    /// Revision that its changes carry.
+    /// The revision that all writes of this call get.
     revision: i64,
     changed: bool,
 }
 
-/// The branch that a transaction takes, and the same for every operation in it; nothing for what is no transaction.
+/// The branches that one transaction and its nested transactions take.
+///
+/// `succeeded` says whether the transaction takes its success branch or its failure branch. `inner` has one element for
+/// each operation in that branch. The element of a nested transaction describes the branches of that transaction. The
+/// element of any other operation is empty.
 #[derive(Default)]
-struct Path {
+struct TakenTxnBranches {
     succeeded: bool,
-    inner: Vec<Path>,
+    inner: Vec<TakenTxnBranches>,
 }
 
 impl Keyspace {
-    /// Begins a data call.
-    pub(super) fn begin(&mut self) -> Work<'_> {
+    /// Starts to execute a key-value call. The call's writes will get the revision that follows the current one.
+    pub(super) fn begin(&mut self) -> KeyspaceTxn<'_> {
         let revision = self.revision() + 1;
-        Work {
+        KeyspaceTxn {
             keys: self,
             revision,
             changed: false,
         }
     }
 
-    /// Whether every comparison holds.
+    /// Whether all of a transaction's comparisons are true in the current state.
     pub(super) fn holds(&self, compares: &[Compare]) -> bool {
         compares.iter().all(|compare| {
             let pairs = self.pairs(&compare.key, compare.range_end(), i64::MAX);
             if pairs.is_empty() {
-                // An absent key has all numbers 0. It has no value, not even the empty one, so none can be compared.
+                // A missing key has 0 for its version, revisions and lease. It has no value, not even an empty one, so
+                // value comparisons fail.
                 let (_, operand) = compare.terms();
                 return !matches!(operand, Operand::Value(_))
                     && self.satisfies(&Pair::default(), compare);
@@ -53,7 +58,9 @@ impl Keyspace {
             Operand::ModRevision(revision) => pair.mod_revision.cmp(revision),
             Operand::CreateRevision(revision) => pair.create_revision.cmp(revision),
             Operand::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
-            Operand::Condition(_) => unreachable!("conditions do not nest"),
+            Operand::Condition(_) => {
+                unreachable!("a comparison's operand is never a nested `Condition`")
+            }
         };
         match relation {
             Relation::Equals => order.is_eq(),
@@ -63,36 +70,39 @@ impl Keyspace {
         }
     }
 
-    fn path(&self, op: &Op) -> Path {
+    fn path(&self, op: &Op) -> TakenTxnBranches {
         let Op::Txn {
             compare,
             success,
             failure,
         } = op
         else {
-            return Path::default();
+            return TakenTxnBranches::default();
         };
         let succeeded = self.holds(compare);
         let branch = if succeeded { success } else { failure };
         let inner = branch.iter().map(|op| self.path(op)).collect();
-        Path { succeeded, inner }
+        TakenTxnBranches { succeeded, inner }
     }
 }
 
-impl Work<'_> {
-    /// Whether anything was written.
+impl KeyspaceTxn<'_> {
+    /// Whether the call has written anything.
     pub(super) fn changed(&self) -> bool {
         self.changed
     }
 
-    /// Carries out one operation and gives its answer, without a header. Comparisons of inner transactions look at the
-    /// keys as they were before the first change, too (etcd's `server/etcdserver/txn/txn.go`, `compareToPath`).
+    /// Executes one operation and returns its response. The response header is not filled in.
+    ///
+    /// If the operation is a transaction, all of its comparisons are evaluated before its first write. This includes
+    /// the comparisons of nested transactions. etcd does the same in `compareToPath`, in
+    /// `server/etcdserver/txn/txn.go`.
     pub(super) fn run(&mut self, op: &Op) -> Reply {
         let path = self.keys.path(op);
-        self.follow(op, &path)
+        self.run_on_path(op, &path)
     }
 
-    fn follow(&mut self, op: &Op, path: &Path) -> Reply {
+    fn run_on_path(&mut self, op: &Op, path: &TakenTxnBranches) -> Reply {
         match op {
             Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
             Op::Put {
@@ -134,7 +144,7 @@ impl Work<'_> {
                 let succeeded = path.succeeded;
                 let branch = if succeeded { success } else { failure };
                 let steps = branch.iter().zip(&path.inner);
-                let responses = steps.map(|(op, path)| self.follow(op, path)).collect();
+                let responses = steps.map(|(op, path)| self.run_on_path(op, path)).collect();
                 Reply {
                     succeeded: Some(succeeded),
                     responses,
@@ -167,13 +177,13 @@ impl Work<'_> {
 
     pub(super) fn delete(&mut self, key: &str, range_end: &str, prev_kv: bool) -> Reply {
         let found = self.keys.pairs(key, range_end, i64::MAX);
-        let gone: Vec<Pair> = found.into_iter().cloned().collect();
-        for pair in &gone {
+        let deleted: Vec<Pair> = found.into_iter().cloned().collect();
+        for pair in &deleted {
             self.keys.write(&pair.key, self.revision, None);
             self.changed = true;
         }
-        let count = i64::try_from(gone.len()).unwrap_or(i64::MAX);
-        let kvs = if prev_kv { gone } else { Vec::new() };
+        let count = i64::try_from(deleted.len()).unwrap_or(i64::MAX);
+        let kvs = if prev_kv { deleted } else { Vec::new() };
         Reply {
             kvs,
             count,
@@ -226,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_and_revisions_count_as_etcd_counts_them() {
+    fn key_versions_and_revisions_are_numbered_as_in_etcd() {
         let mut keys = Keyspace::default();
         assert_eq!(keys.perform(&put("a", "1")).kvs, []);
         assert_eq!(keys.perform(&put("a", "2")).kvs, [pair("1", 2, 2, 1)]);
@@ -245,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_has_one_revision_and_sees_its_own_writes() {
+    fn transaction_writes_at_one_revision_and_reads_its_own_writes() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let compare = Compare {
@@ -266,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn comparisons_of_inner_transactions_see_nothing_of_the_outer_ones() {
+    fn nested_comparisons_do_not_see_the_outer_transactions_writes() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let inner = |value: &str| Op::Txn {
@@ -289,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_key_has_version_zero_and_no_value() {
+    fn missing_key_has_version_zero_and_no_value() {
         let keys = Keyspace::default();
         let holds = |equals| {
             keys.holds(&[Compare {

@@ -1,74 +1,80 @@
-//! Who may keep a watch: decided anew at each auth change, without the token that opened it, whose age does not matter any
-//! more.
+//! Decides whether an open watch may continue. The decision is repeated at each auth change, and does not depend on the
+//! expiry of the token that opened the watch.
 
-use super::{Caller, Model, Refusal, Token};
+use super::{Caller, IssuedToken, ReferenceModel, Refusal};
 use crate::record::Op;
 use crate::text::Text;
 
-/// Who opened a watch.
+/// The identity under which a watch was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Watcher {
-    /// Nobody in particular, which was enough while auth was off.
+pub(crate) enum WatcherIdentity {
+    /// An anonymous caller, which may watch only while auth is disabled.
     Anonymous,
-    /// A user.
+    /// A user identified by a simple token.
     User {
-        /// Its name.
+        /// The user's name.
         name: Text,
-        /// Its epoch at that moment.
+        /// The user's epoch at the time when the watch was opened. The epoch is the auth revision of the most recent of
+        /// three events: the creation of the user, a change of the user's password, and an AuthDisable call. If the
+        /// epoch changes later, the watch must be cancelled.
         epoch: u64,
     },
-    /// Whom a signed token or a certificate names, which it does while auth is off as well.
+    /// A user whose name is claimed by a JWT or by a client certificate. Unlike a simple token, these credentials
+    /// identify the user even while auth is disabled.
     Claimed {
-        /// Its name.
+        /// The user's name.
         name: Text,
-        /// The auth revision that the token claims.
+        /// The auth revision that is stored in the JWT's claims. It is `u64::MAX` if the user was identified by a
+        /// certificate.
         claim: u64,
     },
 }
 
-impl Model {
-    /// Who opens a watch now. While auth is off, tokens name nobody.
-    pub(crate) fn watcher(&self, caller: Caller) -> Watcher {
+impl ReferenceModel {
+    /// Returns the identity under which `caller` would open a watch in this state. A caller with a simple token is
+    /// anonymous while auth is disabled.
+    pub(crate) fn watcher(&self, caller: Caller) -> WatcherIdentity {
         let Caller::Bearer { login } = caller else {
-            return Watcher::Anonymous;
+            return WatcherIdentity::Anonymous;
         };
         let certified = self.token(login).filter(|token| token.is_certificate);
-        if let Some(Token { user, .. }) = certified {
-            let (name, claim) = (user.clone(), u64::MAX); // No epoch ends it.
-            return Watcher::Claimed { name, claim };
+        if let Some(IssuedToken { user, .. }) = certified {
+            let (name, claim) = (user.clone(), u64::MAX); // No epoch change invalidates a certificate.
+            return WatcherIdentity::Claimed { name, claim };
         }
         if let Some((token, claim)) = self.token(login).and_then(|t| Some((t, t.claim?))) {
             let name = token.user.clone();
             return match claim <= self.accounts.revision() {
-                true => Watcher::Claimed { name, claim },
-                false => Watcher::Anonymous, // Nobody believes in what has not come yet.
+                true => WatcherIdentity::Claimed { name, claim },
+                false => WatcherIdentity::Anonymous, // A JWT with a future auth revision is ignored.
             };
         }
         let token = self.token(login).filter(|_| self.accounts.is_enabled());
         let user = token.and_then(|token| {
             let epoch = self.accounts.epoch(&token.user)?;
             let name = token.user.clone();
-            Some(Watcher::User { name, epoch })
+            Some(WatcherIdentity::User { name, epoch })
         });
-        user.unwrap_or(Watcher::Anonymous)
+        user.unwrap_or(WatcherIdentity::Anonymous)
     }
 
-    /// Whether an open watch, asked for with `op`, may go on.
+    /// Checks whether an open watch may continue in the current auth state. `watcher` is the identity that opened the
+    /// watch, and `op` is the request that opened it.
     ///
     /// # Errors
-    /// Why it ends.
-    pub(crate) fn keep(&self, watcher: &Watcher, op: &Op) -> Result<(), Refusal> {
+    /// Returns the error with which the watch must be cancelled.
+    pub(crate) fn check_watch(&self, watcher: &WatcherIdentity, op: &Op) -> Result<(), Refusal> {
         if !self.accounts.is_enabled() {
             return Ok(());
         }
         let (name, last_epoch) = match watcher {
-            Watcher::Anonymous => return Err(Refusal::UserEmpty),
-            Watcher::User { name, epoch } => (name, epoch),
-            Watcher::Claimed { name, claim } => (name, claim),
+            WatcherIdentity::Anonymous => return Err(Refusal::UserEmpty),
+            WatcherIdentity::User { name, epoch } => (name, epoch),
+            WatcherIdentity::Claimed { name, claim } => (name, claim),
         };
         match self.accounts.epoch(name) {
             Some(now) if now > *last_epoch => Err(Refusal::InvalidToken),
-            Some(_) if self.accounts.may(name, &self.keys.in_full(op)) => Ok(()),
+            Some(_) if self.accounts.may(name, &self.keys.with_leased_keys(op)) => Ok(()),
             _ => Err(Refusal::PermissionDenied),
         }
     }

@@ -1,63 +1,69 @@
-//! A text that grows at its end. A search holds thousands of states that differ in their last words alone, so what they have
-//! in common is held once, and two texts are compared by fingerprints that follow from those of their pieces.
+//! An appendable string for the key-value model.
+//!
+//! The linearizability search holds thousands of states whose strings differ only in the last appended pieces. Strings
+//! therefore share their common prefix in memory. They are compared by hash, and a string's hash is computed from the
+//! hashes of its pieces.
 
 use crate::text::Text;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// Characters shown of a longer text, at its end: there is what was added last.
-const SHOWN: usize = 60;
+/// Maximum number of characters that are shown when a string is displayed. A longer string is shortened to its last
+/// characters, because they hold the most recent appends.
+const DISPLAY_CHARS_MAX: usize = 60;
 
-/// A text. Clones share their memory.
+/// An immutable string that is cheap to clone, to compare and to extend. Appending creates a new string that shares its
+/// memory with the original.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
-    last: Option<Arc<Piece>>,
-    /// Length of the text.
+    last: Option<Arc<AppendedStringPiece>>,
+    /// Length of the string in bytes.
     bytes: usize,
-    print: Fingerprint,
+    fingerprint: RollingHash,
 }
 
-/// The end of a text, and what stands before it.
+/// A node in the linked list that stores a `Content` string. Each node holds the text of one append, and points to the
+/// node of the previous append.
 #[derive(Debug)]
-struct Piece {
+struct AppendedStringPiece {
     text: Text,
-    before: Option<Arc<Piece>>,
+    before: Option<Arc<AppendedStringPiece>>,
 }
 
 impl Content {
-    /// This text with another one behind it.
+    /// Returns this string with `more` appended.
     #[must_use]
     pub fn followed_by(&self, more: &Content) -> Content {
-        let behind = |before: Option<Arc<Piece>>, text: &Text| {
+        let append = |before: Option<Arc<AppendedStringPiece>>, text: &Text| {
             let text = text.clone();
-            Some(Arc::new(Piece { text, before }))
+            Some(Arc::new(AppendedStringPiece { text, before }))
         };
         let last = match &more.last {
             None => self.last.clone(),
-            Some(piece) if piece.before.is_none() => behind(self.last.clone(), &piece.text),
+            Some(piece) if piece.before.is_none() => append(self.last.clone(), &piece.text),
             Some(_) => {
                 let pieces: Vec<&Text> = more.pieces().collect();
                 let pieces = pieces.into_iter().rev();
-                pieces.fold(self.last.clone(), behind)
+                pieces.fold(self.last.clone(), append)
             }
         };
         Content {
             last,
             bytes: self.bytes + more.bytes,
-            print: self.print.followed_by(more.print),
+            fingerprint: self.fingerprint.followed_by(more.fingerprint),
         }
     }
 
-    /// Whether the other text begins with this one.
+    /// Returns whether this string is a prefix of `other`.
     pub fn begins(&self, other: &Content) -> bool {
         let pieces: Vec<&str> = other.pieces().map(Text::as_str).collect();
-        let own;
+        let joined;
         let other = match pieces.as_slice() {
             [one] => one,
             many => {
-                own = many.iter().rev().copied().collect::<String>();
-                own.as_str()
+                joined = many.iter().rev().copied().collect::<String>();
+                joined.as_str()
             }
         };
         let Some(mut rest) = other.get(..self.bytes) else {
@@ -70,15 +76,15 @@ impl Content {
         })
     }
 
-    /// From the last to the first.
+    /// Iterates over the appended pieces of the string, from last to first.
     fn pieces(&self) -> impl Iterator<Item = &Text> {
         let pieces = std::iter::successors(self.last.as_deref(), |piece| piece.before.as_deref());
         pieces.map(|piece| &piece.text)
     }
 }
 
-impl Drop for Piece {
-    /// One after the other: as many within each other as a text can have would be too many for the stack.
+impl Drop for AppendedStringPiece {
+    /// Drops the linked list of pieces in a loop, because recursion over a long list would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.before.take();
         while let Some(mut piece) = next.and_then(Arc::into_inner) {
@@ -93,19 +99,19 @@ impl From<&str> for Content {
             return Content::default();
         }
         Content {
-            last: Some(Arc::new(Piece {
+            last: Some(Arc::new(AppendedStringPiece {
                 text: Text::from(text),
                 before: None,
             })),
             bytes: text.len(),
-            print: Fingerprint::of(text.as_bytes()),
+            fingerprint: RollingHash::of(text.as_bytes()),
         }
     }
 }
 
 impl PartialEq for Content {
     fn eq(&self, other: &Content) -> bool {
-        self.print == other.print
+        self.fingerprint == other.fingerprint
     }
 }
 
@@ -113,81 +119,88 @@ impl Eq for Content {}
 
 impl Hash for Content {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.print.hash(state);
+        self.fingerprint.hash(state);
     }
 }
 
 impl fmt::Display for Content {
-    /// In quotes; of a long text the end.
+    /// Formats the string in quotes. Only the end of a long string is shown.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut end = Vec::new();
         'pieces: for piece in self.pieces() {
-            for letter in piece.chars().rev() {
-                if end.len() > SHOWN {
+            for ch in piece.chars().rev() {
+                if end.len() > DISPLAY_CHARS_MAX {
                     break 'pieces;
                 }
-                end.push(letter);
+                end.push(ch);
             }
         }
-        let dots = if end.len() > SHOWN { "…" } else { "" };
-        let end: String = end.into_iter().take(SHOWN).collect();
+        let dots = if end.len() > DISPLAY_CHARS_MAX {
+            "…"
+        } else {
+            ""
+        };
+        let end: String = end.into_iter().take(DISPLAY_CHARS_MAX).collect();
         let end: String = end.chars().rev().collect();
         write!(f, "\"{dots}{}\"", end.escape_debug())
     }
 }
 
-/// A number that two different texts have in common once in 2^61 squared: the text as the digits of a number, in two bases,
-/// modulo a prime.
+/// Polynomial hash of a string, modulo a prime. The hash is computed twice, with two different bases. Two different
+/// strings therefore collide with a probability of only about 1 in (2^61)^2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Fingerprint {
-    /// The remainders.
-    rest: [u64; 2],
-    /// What the digits before the text are multiplied by: the bases to the power of its length.
+struct RollingHash {
+    /// The two hash values of the string, one for each base of the polynomial hash.
+    values: [u64; 2],
+    /// The factor by which another string's hash is multiplied when this string is appended to it. There is one factor
+    /// for each of the two bases of the polynomial hash. Each factor is the base raised to the power of this string's
+    /// length.
     shift: [u64; 2],
 }
 
-/// 2^61 - 1.
+/// The Mersenne prime 2^61 - 1.
 const PRIME: u64 = (1 << 61) - 1;
 
 const BASES: [u64; 2] = [0x0d6e_8feb_8665_9fd9, 0x1a2b_f58b_3c6e_f373];
 
-impl Default for Fingerprint {
+impl Default for RollingHash {
     fn default() -> Self {
-        Fingerprint {
-            rest: [0; 2],
+        RollingHash {
+            values: [0; 2],
             shift: [1; 2],
         }
     }
 }
 
-impl Fingerprint {
-    fn of(bytes: &[u8]) -> Fingerprint {
-        let of_byte = |byte: &u8| Fingerprint {
-            rest: [u64::from(*byte) + 1; 2],
+impl RollingHash {
+    fn of(bytes: &[u8]) -> RollingHash {
+        let of_byte = |byte: &u8| RollingHash {
+            values: [u64::from(*byte) + 1; 2],
             shift: BASES,
         };
         let all = bytes.iter().map(of_byte);
-        all.fold(Fingerprint::default(), Fingerprint::followed_by)
+        all.fold(RollingHash::default(), RollingHash::followed_by)
     }
 
-    fn followed_by(self, more: Fingerprint) -> Fingerprint {
+    fn followed_by(self, more: RollingHash) -> RollingHash {
         let rest = |lane: usize| {
-            let moved = times(self.rest[lane], more.shift[lane]) + more.rest[lane];
+            let moved = mul_mod(self.values[lane], more.shift[lane]) + more.values[lane];
             if moved >= PRIME { moved - PRIME } else { moved }
         };
-        let shift = |lane: usize| times(self.shift[lane], more.shift[lane]);
-        Fingerprint {
-            rest: [rest(0), rest(1)],
+        let shift = |lane: usize| mul_mod(self.shift[lane], more.shift[lane]);
+        RollingHash {
+            values: [rest(0), rest(1)],
             shift: [shift(0), shift(1)],
         }
     }
 }
 
-/// The product of two numbers below the prime, modulo the prime.
-fn times(one: u64, other: u64) -> u64 {
+/// Multiplies two numbers below `PRIME`, modulo `PRIME`.
+fn mul_mod(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
-    let low = u64::try_from(product & u128::from(PRIME)).expect("61 bits");
-    let high = u64::try_from(product >> 61).expect("61 bits, because both factors have no more");
+    let low = u64::try_from(product & u128::from(PRIME)).expect("the value is masked to 61 bits");
+    let high = u64::try_from(product >> 61)
+        .expect("the product of two 61-bit numbers has at most 122 bits");
     let sum = low + high;
     if sum >= PRIME { sum - PRIME } else { sum }
 }
@@ -197,21 +210,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_the_same_however_it_was_put_together() {
-        let put_together = |pieces: &[&str]| {
+    fn string_equality_does_not_depend_on_how_pieces_were_appended() {
+        let concatenate = |pieces: &[&str]| {
             let pieces = pieces.iter().map(|piece| Content::from(*piece));
             pieces.fold(Content::default(), |all, piece| all.followed_by(&piece))
         };
-        assert_eq!(put_together(&["a", "bc", ""]), put_together(&["ab", "c"]));
-        assert_eq!(put_together(&["a", "bc"]), Content::from("abc"));
+        assert_eq!(concatenate(&["a", "bc", ""]), concatenate(&["ab", "c"]));
+        assert_eq!(concatenate(&["a", "bc"]), Content::from("abc"));
         for other in ["acb", "ab", "abcd", "", "\0abc", "abc\0"] {
             assert_ne!(Content::from("abc"), Content::from(other));
         }
-        assert_eq!(put_together(&["x 1", "\ny"]).to_string(), "\"x 1\\ny\"");
+        assert_eq!(concatenate(&["x 1", "\ny"]).to_string(), "\"x 1\\ny\"");
     }
 
     #[test]
-    fn a_text_of_many_pieces_can_be_dropped() {
+    fn dropping_a_string_with_many_pieces_does_not_overflow_the_stack() {
         let more = Content::from("a");
         let long = (0..1_000_000).fold(Content::default(), |all, _| all.followed_by(&more));
         drop(long.clone());
@@ -219,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_begins_with_each_of_its_beginnings() {
+    fn prefix_check_accepts_only_real_prefixes() {
         let begins = |pieces: [&str; 2], whole: &str| {
             let [one, two] = pieces.map(Content::from);
             one.followed_by(&two).begins(&Content::from(whole))
@@ -235,13 +248,14 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_text_the_end_is_shown() {
-        let long = Content::from("a").followed_by(&Content::from("bc".repeat(SHOWN).as_str()));
+    fn display_shows_only_the_end_of_a_long_string() {
+        let long =
+            Content::from("a").followed_by(&Content::from("bc".repeat(DISPLAY_CHARS_MAX).as_str()));
         let shown = long.to_string();
         assert!(
             shown.starts_with("\"…bcb") && shown.ends_with("bc\""),
             "{shown}"
         );
-        assert_eq!(shown.chars().count(), SHOWN + 3);
+        assert_eq!(shown.chars().count(), DISPLAY_CHARS_MAX + 3);
     }
 }

@@ -1,4 +1,5 @@
-//! Objects that many stores offer, as models for [`check`](crate::linearizability::check): a register and a key-value store.
+//! Models of common objects for the linearizability checker, [`check`](crate::linearizability::check): read/write
+//! registers and a key-value store.
 
 mod content;
 mod key_value;

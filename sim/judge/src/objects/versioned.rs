@@ -1,22 +1,24 @@
-//! Registers that count how often they were changed, as the keys of etcd do.
+//! Model of registers that count their changes, like the version of an etcd key.
 
 use super::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// Registers whose answers can say how often they were changed.
+/// Linearizability model of registers that also have a version. A register's version is the number of times that it has
+/// been changed. A response may report this version.
 #[derive(Clone, Debug, Default)]
 pub struct VersionedRegister {
-    /// What they hold.
+    /// The plain register model, to which this model adds versions. It tracks the values of the registers.
     pub register: Register,
 }
 
-/// What a client is told.
+/// A response of a versioned register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedAnswer {
-    /// What any register would tell.
+    /// The register's response, apart from the version.
     pub told: RegisterAnswer,
-    /// How often the register had been changed then, this call included, if that is told.
+    /// The register's version after this call, which is the number of times that the register has been changed. `None`
+    /// if the response did not report a version.
     pub version: Option<u64>,
 }
 
@@ -43,8 +45,8 @@ impl Model for VersionedRegister {
             RegisterAct::Cas { from, .. } => from == held,
         };
         let version = version + u64::from(changes);
-        let said = answer.and_then(|answer| answer.version);
-        let fits = said.is_none_or(|said| said == version);
+        let reported = answer.and_then(|answer| answer.version);
+        let fits = reported.is_none_or(|reported| reported == version);
         fits.then_some((version, after))
     }
 

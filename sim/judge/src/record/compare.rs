@@ -5,34 +5,41 @@ use serde::{Deserialize, Serialize};
 
 /// One comparison of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Written", into = "Written")]
+#[serde(try_from = "SerialisedCompare", into = "SerialisedCompare")]
 pub struct Compare {
-    /// Key whose newest version is looked at.
+    /// The key that the comparison tests. If the comparison tests a range of keys, this is the first key of the range.
     pub key: Text,
-    /// What it must be equal to, or an [`Operand::Condition`].
+    /// The field of the key to test, and the value that this field must equal.
+    ///
+    /// That describes the common case, an equality test on a single key. For any other comparison this holds an
+    /// [`Operand::Condition`], which has its own operator and key range.
     pub equals: Operand,
 }
 
-/// The field that a comparison looks at.
+/// The operand of a transaction comparison. The variant selects the field of the key to test, and holds the value with
+/// which that field is compared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Operand {
-    /// Content of the key.
+    /// Compares the key's value with this text.
     Value(Text),
-    /// Puts since creation; 0 says that the key is absent.
+    /// Compares the key's version with this number. The version is the number of puts since the key was created. A key
+    /// that does not exist has version 0.
     Version(i64),
-    /// Revision of the last put.
+    /// Compares the key's mod revision, which is the revision of its last put, with this number.
     ModRevision(i64),
-    /// Revision of the put that created it; 0 says that the key is absent.
+    /// Compares the key's create revision with this number. A key that does not exist has the create revision 0.
     CreateRevision(i64),
-    /// Lease that the key is attached to; 0 for none.
+    /// Compares the id of the key's lease with this number. A key without a lease has the lease id 0.
     Lease(i64),
-    /// Another relation than equality, or a range of keys: see [`Compare::new`].
+    /// Holds the details of a comparison that tests a range of keys, or that uses an operator other than equality. Use
+    /// [`Compare::new`] to create this variant.
     #[serde(skip)]
     Condition(Box<Condition>),
 }
 
-/// What every key of a range must satisfy.
+/// The details of a transaction comparison that is not a plain equality test on one key. It holds the end of the key
+/// range, the operator and the operand. Every key in the range must satisfy the comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     range_end: Text,
@@ -40,21 +47,23 @@ pub struct Condition {
     operand: Operand,
 }
 
-/// How a key's field must relate to the operand.
+/// Operator of a transaction comparison, such as "equals" or "greater than". The key's field is on the left of the
+/// operator, and the operand is on the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// They are the same.
+    /// The tested field of the key is equal to the operand.
     Equals,
-    /// They are not.
+    /// The tested field of the key is not equal to the operand.
     Differs,
-    /// The field is greater.
+    /// The tested field of the key is greater than the operand.
     Greater,
-    /// The field is less.
+    /// The tested field of the key is less than the operand.
     Less,
 }
 
 impl Compare {
-    /// A comparison of every key in a range.
+    /// Creates a transaction comparison that holds if every key from `key` up to `range_end` has `relation` to
+    /// `operand`. If `range_end` is empty, only `key` is tested.
     pub fn new(key: Text, range_end: Text, relation: Relation, operand: Operand) -> Compare {
         let operand = match operand {
             Operand::Condition(condition) => condition.operand,
@@ -72,7 +81,7 @@ impl Compare {
         Compare { key, equals }
     }
 
-    /// End of the range of keys; empty for a single key.
+    /// Returns the end of the key range, which is empty for a single key.
     pub fn range_end(&self) -> &str {
         match &self.equals {
             Operand::Condition(condition) => &condition.range_end,
@@ -80,7 +89,9 @@ impl Compare {
         }
     }
 
-    /// The relation and the operand, which is never a condition.
+    /// Returns the operator and the operand of the comparison. If the comparison is stored as an
+    /// [`Operand::Condition`], this returns the operator and the operand inside that condition. The returned operand is
+    /// therefore never a condition itself.
     pub fn terms(&self) -> (Relation, &Operand) {
         match &self.equals {
             Operand::Condition(condition) => (condition.relation, &condition.operand),
@@ -89,10 +100,11 @@ impl Compare {
     }
 }
 
-/// A comparison in a file: the relation is the name of the operand's field.
+/// Serialised form of a [`Compare`]. Exactly one of the fields `equals`, `differs`, `greater` and `less` is set. The
+/// name of that field gives the comparison's operator, and its value gives the operand.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct SerialisedCompare {
     key: Text,
     #[serde(default, skip_serializing_if = "Text::is_empty")]
     range_end: Text,
@@ -106,10 +118,10 @@ struct Written {
     less: Option<Operand>,
 }
 
-impl TryFrom<Written> for Compare {
+impl TryFrom<SerialisedCompare> for Compare {
     type Error = &'static str;
 
-    fn try_from(written: Written) -> Result<Compare, Self::Error> {
+    fn try_from(written: SerialisedCompare) -> Result<Compare, Self::Error> {
         let (relation, operand) = match (
             written.equals,
             written.differs,
@@ -122,7 +134,7 @@ impl TryFrom<Written> for Compare {
             (None, None, None, Some(operand)) => (Relation::Less, operand),
             _ => {
                 return Err(
-                    "a comparison has exactly one of `equals`, `differs`, `greater` and `less`",
+                    "a transaction comparison must have exactly one of `equals`, `differs`, `greater` and `less`",
                 );
             }
         };
@@ -135,17 +147,17 @@ impl TryFrom<Written> for Compare {
     }
 }
 
-impl From<Compare> for Written {
-    fn from(compare: Compare) -> Written {
+impl From<Compare> for SerialisedCompare {
+    fn from(compare: Compare) -> SerialisedCompare {
         let (relation, operand) = compare.terms();
-        let under = |field| (relation == field).then(|| operand.clone());
-        Written {
+        let operand_for = |field| (relation == field).then(|| operand.clone());
+        SerialisedCompare {
             key: compare.key.clone(),
             range_end: compare.range_end().into(),
-            equals: under(Relation::Equals),
-            differs: under(Relation::Differs),
-            greater: under(Relation::Greater),
-            less: under(Relation::Less),
+            equals: operand_for(Relation::Equals),
+            differs: operand_for(Relation::Differs),
+            greater: operand_for(Relation::Greater),
+            less: operand_for(Relation::Less),
         }
     }
 }
@@ -155,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comparison_is_written_as_it_was_read() {
+    fn txn_comparison_round_trips_through_json() {
         for text in [
             r#"{"key":"a","equals":{"version":1}}"#,
             r#"{"key":"a","range_end":"b","less":{"lease":7}}"#,
@@ -166,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comparison_has_one_relation() {
+    fn txn_comparison_must_have_exactly_one_operator() {
         for text in [
             r#"{"key":"a"}"#,
             r#"{"key":"a","less":{"lease":7},"equals":{"lease":7}}"#,

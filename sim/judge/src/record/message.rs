@@ -1,71 +1,78 @@
-//! What members said to each other: what each message was about and what became of it, and nothing of what entries say. Most
-//! messages are much like others, so those that differ in their times alone are told together.
+//! Records of the raft messages between members: their metadata and delivery, but not the contents of log entries. To
+//! save space, messages that differ only in their send and arrival times are stored as one group.
 
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// Messages that one member sent to another one, all of them alike.
+/// A group of raft messages from one member to another that differ only in their send and arrival times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Row", into = "Row")]
+#[serde(try_from = "SerialisedMessages", into = "SerialisedMessages")]
 pub struct Messages {
-    /// Member that sent them.
+    /// Member that sent the messages.
     pub from: u64,
-    /// Member that they were for.
+    /// Member to which the messages were sent.
     pub to: u64,
-    /// What they are, by the name that etcd's raft has for it without its `Msg`: `app`, `heartbeat`. A response that refuses ends in
-    /// `-reject`.
+    /// Type of the raft messages, such as `app` or `heartbeat`. It is the name that etcd's raft library uses, without
+    /// the prefix `Msg`. If the messages are rejections, the name has the suffix `-reject`.
     pub kind: Text,
     /// The sender's raft term.
     pub term: u64,
-    /// The log index that they are about: of the entry before the first one that they bring, of the last one that a response
-    /// confirms or that its refusing sender has, of a candidate's last one, of a snapshot.
+    /// Log index that each raft message in this group carries. Its meaning depends on the message type:
+    /// - In an append, it is the index that precedes the first appended entry.
+    /// - In a successful response, it is the last index that the sender acknowledges.
+    /// - In a rejection, it is the last index of the sender's log.
+    /// - In a vote request, it is the last index of the candidate's log.
+    /// - In a snapshot message, it is the index of the snapshot.
     pub index: u64,
-    /// How many entries each brings.
+    /// Number of log entries in each message.
     pub entries: u64,
-    /// Up to which index their sender knows the log to be committed, where it says so.
+    /// Commit index of the sender, for message types that carry it.
     pub commit: u64,
-    /// When each was sent, in order, and what became of it.
+    /// One element for each message in this group, in the order of sending. Each element holds the time at which the
+    /// message was sent, and whether it arrived. Times are in milliseconds since the start of the run.
     pub sent: Vec<(u64, MessageEnd)>,
 }
 
-/// What became of a message. Times of messages are milliseconds since the start of the run.
+/// How the delivery of a raft message ended. Times are in milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageEnd {
-    /// It arrived then.
+    /// The message arrived at this time.
     Arrived(u64),
-    /// It was lost, for this reason.
+    /// The message was lost for this reason.
     Lost(Text),
-    /// The run was over first.
+    /// The delivery result is still open: the message was in flight when the run ended.
     Open,
 }
 
-/// Alike messages as they stand in a file, the fields in their order. For each message there are two figures: how long after the
-/// one before it was sent, and after how long it arrived, or why it did not.
+/// Compact form in which [`Messages`] is serialised. The fields are in the same order as in that struct.
+///
+/// The last field holds two consecutive values for each message. The first value is the time since the previous message
+/// was sent. The second value is the message's latency or, if the message did not arrive, the reason.
 #[derive(Serialize, Deserialize)]
-struct Row(u64, u64, Text, u64, u64, u64, u64, Vec<Figure>);
+struct SerialisedMessages(u64, u64, Text, u64, u64, u64, u64, Vec<MessageTimeOrLoss>);
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum Figure {
+enum MessageTimeOrLoss {
     Time(u64),
     Reason(Text),
     Open,
 }
 
-impl From<Messages> for Row {
-    fn from(messages: Messages) -> Row {
+impl From<Messages> for SerialisedMessages {
+    fn from(messages: Messages) -> SerialisedMessages {
         let mut before = 0;
-        let mut figures = Vec::with_capacity(2 * messages.sent.len());
+        let mut values = Vec::with_capacity(2 * messages.sent.len());
         for (sent, end) in messages.sent {
-            figures.push(Figure::Time(sent.saturating_sub(before)));
-            figures.push(match end {
-                MessageEnd::Arrived(at) => Figure::Time(at.saturating_sub(sent)),
-                MessageEnd::Lost(reason) => Figure::Reason(reason),
-                MessageEnd::Open => Figure::Open,
+            values.push(MessageTimeOrLoss::Time(sent.saturating_sub(before)));
+            values.push(match end {
+                MessageEnd::Arrived(at) => MessageTimeOrLoss::Time(at.saturating_sub(sent)),
+                MessageEnd::Lost(reason) => MessageTimeOrLoss::Reason(reason),
+                MessageEnd::Open => MessageTimeOrLoss::Open,
             });
             before = sent;
         }
-        Row(
+        SerialisedMessages(
             messages.from,
             messages.to,
             messages.kind,
@@ -73,29 +80,33 @@ impl From<Messages> for Row {
             messages.index,
             messages.entries,
             messages.commit,
-            figures,
+            values,
         )
     }
 }
 
-impl TryFrom<Row> for Messages {
+impl TryFrom<SerialisedMessages> for Messages {
     type Error = &'static str;
 
-    fn try_from(row: Row) -> Result<Messages, &'static str> {
-        const TOO_LATE: &str = "a message at a time that no run reaches";
-        let Row(from, to, kind, term, index, entries, commit, figures) = row;
-        let mut sent = Vec::with_capacity(figures.len() / 2);
+    fn try_from(row: SerialisedMessages) -> Result<Messages, &'static str> {
+        const TIME_OUT_OF_RANGE: &str = "a raft message's send or arrival time is out of range";
+        let SerialisedMessages(from, to, kind, term, index, entries, commit, values) = row;
+        let mut sent = Vec::with_capacity(values.len() / 2);
         let mut at: u64 = 0;
-        let mut figures = figures.into_iter();
-        while let Some(after) = figures.next() {
-            let (Figure::Time(after), Some(end)) = (after, figures.next()) else {
-                return Err("each message has two figures, and the first is a time");
+        let mut values = values.into_iter();
+        while let Some(after) = values.next() {
+            let (MessageTimeOrLoss::Time(after), Some(end)) = (after, values.next()) else {
+                return Err(
+                    "each raft message needs two values: its send time, then its latency or why it was lost",
+                );
             };
-            at = at.checked_add(after).ok_or(TOO_LATE)?;
+            at = at.checked_add(after).ok_or(TIME_OUT_OF_RANGE)?;
             let end = match end {
-                Figure::Time(took) => MessageEnd::Arrived(at.checked_add(took).ok_or(TOO_LATE)?),
-                Figure::Reason(reason) => MessageEnd::Lost(reason),
-                Figure::Open => MessageEnd::Open,
+                MessageTimeOrLoss::Time(took) => {
+                    MessageEnd::Arrived(at.checked_add(took).ok_or(TIME_OUT_OF_RANGE)?)
+                }
+                MessageTimeOrLoss::Reason(reason) => MessageEnd::Lost(reason),
+                MessageTimeOrLoss::Open => MessageEnd::Open,
             };
             sent.push((at, end));
         }

@@ -1,73 +1,81 @@
-//! The history of one run: every call with its virtual times, every applied entry on every member, every fault. It is
-//! all that the judge reads, and what `check` takes from a file: JSON lines, a header first.
+//! The history of one run: every call with its virtual start and end times, every log entry that each member applied,
+//! and every fault. A history is the checker's only input. The `check` command reads it from a file of JSON lines that
+//! starts with a header.
 //!
-//! Passwords are ids and tokens are the ids of the logins that gave them, so a history holds no secret.
+//! A history contains no secrets. Each password is replaced by an id, and each token by the call number of the login
+//! that issued it.
 
 mod compare;
 mod message;
 mod op;
 mod options;
+mod response;
 mod v2;
 
 pub use compare::{Compare, Condition, Operand, Relation};
 pub use message::{MessageEnd, Messages};
 pub use op::{HealthProbe, Op, place_key};
 pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
+pub use response::{AuthStatus, Change, Grant, GrantKind, Outcome, Pair, Reply, Watched};
 pub use v2::V2Ask;
 
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use serde::{Deserialize, Serialize};
 
-/// Value of [`Header::format`].
+/// Name of the history file format. Every history stores it in [`Header::format`].
 pub const FORMAT: &str = "gatehouse-history";
 
-/// Version of the file format; a reader refuses a newer one.
+/// Version of the history file format that this crate writes. This crate refuses to read a history file with a newer
+/// version.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// A run, in the order in which things happened.
+/// The record of one run: a header and the events in the order in which they happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct History {
-    /// What was run.
+    /// Description of the run: the name of its test plan, its seed and the cluster's settings.
     pub header: Header,
-    /// What happened, with times that never decrease.
+    /// Events of the run, with non-decreasing timestamps.
     pub events: Vec<Event>,
 }
 
-/// What was run.
+/// The first record of a history. It describes the run: the name of its test plan, its seed and the cluster's settings.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Header {
-    /// Always `gatehouse-history`.
+    /// Name of the file format. It is always `gatehouse-history`.
     pub format: String,
-    /// [`FORMAT_VERSION`] of the writer.
+    /// Version of the file format. It is the [`FORMAT_VERSION`] of the program that wrote the history.
     pub version: u32,
-    /// Name of the plan.
+    /// Name of the test plan that was run. The plan is either a scenario file or a randomly generated plan.
     pub scenario: String,
-    /// Number that decided everything the plan left open.
+    /// Random seed of the run.
     pub seed: u64,
-    /// The planted bug's slug, if one was on.
+    /// Name of the planted bug that was enabled for this run, if any. A planted bug is a deliberate bug in the server
+    /// that the simulator can switch on.
     pub bug: Option<String>,
-    /// Commit of the program that ran: a short hash, with `-dirty` behind it if its sources had been changed since. `None` if
-    /// nobody knew, as in older files.
+    /// Short Git commit hash of the program that produced the history. It has the suffix `-dirty` if the program was
+    /// built with uncommitted changes. It is `None` if the commit is unknown, as it is in older history files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
-    /// Members, numbered 1 to this.
+    /// Number of members. They are numbered from 1.
     pub members: u64,
-    /// How long simple tokens live, and how many there may be.
+    /// Settings for simple tokens: how long a token lives, and how many tokens may exist.
     #[serde(default)]
     pub tokens: TokenRules,
-    /// Set if logins give signed tokens instead.
+    /// JWT settings, if logins issue JWTs instead of simple tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signed: Option<SignedRules>,
-    /// Set if the cluster compacts by itself.
+    /// Setting that says how many old revisions automatic compaction keeps, or `None` if automatic compaction is
+    /// disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 }
 
 impl Header {
-    /// Creates a header of the current format version for a cluster of `members`. The other fields have their defaults.
+    /// Creates a header for a run of the test plan `scenario` on a cluster with `members` members. The header has the
+    /// current format version. All other fields have their default values.
     pub fn new(scenario: impl Into<String>, members: u64) -> Header {
         Header {
             format: FORMAT.to_owned(),
@@ -79,38 +87,44 @@ impl Header {
     }
 }
 
-/// What of the past of keys can still be read, whoever leads: all members were told the same.
+/// Setting that says how many old revisions automatic compaction must keep readable, either by age or by count. All
+/// members have the same setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Retention {
-    /// What was the state within so many milliseconds of a member's own clock.
+    /// Keep the revisions of the last period of this many milliseconds. A revision is kept if it was the current
+    /// revision at any time during that period. Each member measures the period on its own clock.
     TimeMs(u64),
-    /// So many revisions.
+    /// Keep this many revisions.
     Revisions(u64),
 }
 
-/// How members sign tokens.
+/// Settings for the signed tokens (JWTs) of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedRules {
-    /// How long a token lives from its login on, seconds of the signing member's time of day.
+    /// Lifetime of a JWT in seconds. It starts at the login, and is measured on the wall clock of the member that signs
+    /// the JWT.
     pub ttl_s: u64,
-    /// Members that verify tokens and cannot sign any.
+    /// Members that can verify JWTs but cannot sign them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_only: Vec<u64>,
 }
 
-/// How long simple tokens live, and how many there may be: the same on every member.
+/// Settings for etcd's simple tokens: how long a token lives, and how many tokens may exist. All members have the same
+/// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TokenRules {
-    /// Lifetime after the last use, milliseconds of a member's own clock.
+    /// Time after its last use at which a token expires, in milliseconds. Each member measures this time on its own
+    /// clock.
     pub ttl_ms: u64,
-    /// Most live tokens of one user; a further login makes room by ending the one that was least recently refreshed.
+    /// Maximum number of live tokens per user. At this limit, a login evicts the user's least recently refreshed token.
     pub per_user_max: u64,
-    /// Most live tokens of all users; a further login is refused.
+    /// Maximum number of valid tokens, summed over all users. When this limit is reached, a login is rejected if it
+    /// would increase the number of tokens.
     pub total_max: u64,
-    /// How much faster or slower than true time a member's clock runs at most, millionths.
+    /// Maximum drift of a member's clock in either direction, in parts per million.
     pub drift_ppm: u64,
 }
 
@@ -125,18 +139,21 @@ impl Default for TokenRules {
     }
 }
 
-/// One thing that happened.
+/// A timestamped event of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Virtual time since the start of the run, microseconds.
+    /// Virtual time since the start of the run, in microseconds.
     pub at_us: u64,
-    /// What it was.
+    /// Kind and details of the event.
     #[serde(flatten)]
     pub what: What,
 }
 
 impl History {
-    /// The event that ends this history, with what the run itself objects to.
+    /// Builds the `Over` event, which the caller appends as the last event of this history.
+    ///
+    /// `objection` is a failure that the simulator detected during the run, for example that the cluster made no
+    /// progress. It is `None` if the simulator detected no failure.
     pub fn ending(&self, objection: Option<&Verdict>) -> Event {
         let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
         Event {
@@ -145,7 +162,8 @@ impl History {
         }
     }
 
-    /// Whether the run came to its end; `None` if the history does not say.
+    /// Returns how the run ended. The result is `Some(Ok(()))` for a normal end, and `Some(Err(_))` if the simulator
+    /// detected a failure during the run. The result is `None` if the history lacks its final `Over` event.
     pub fn end(&self) -> Option<Result<(), &Failure>> {
         match &self.events.last()?.what {
             What::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
@@ -154,164 +172,183 @@ impl History {
     }
 }
 
-// Histories hold millions of events, so what is large or rare stands behind a pointer.
+// Histories hold millions of events, so large or rare data is boxed.
 const _: () = assert!(size_of::<Event>() <= 56);
 const _: () = assert!(size_of::<Applied>() <= 120);
 
-/// Kinds of events.
+/// Kind and details of an event in a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum What {
     /// A client sends a call.
     Invoke {
-        /// Number of the call, unique in the run, from 1.
+        /// Number of the call. Numbers start at 1 and are unique within the run.
         call: u64,
-        /// Name of the client; its copies have names of their own.
+        /// Name of the client. If the plan runs several copies of one client, each copy has its own name.
         client: Text,
-        /// The member it is sent to, from 1.
+        /// Number of the member to which the call is sent, starting at 1.
         member: u64,
-        /// The call whose token goes with it, or none: a login, or what [`Signed::call`] says.
+        /// The auth token that the call presents, if any. The history does not store the token itself. A simple token
+        /// is identified by the call number of the login that issued it. A JWT is identified by the number in
+        /// [`Signed::call`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<u64>,
-        /// What it asks, with passwords and tokens as ids.
+        /// The request that the client sends. It contains no secrets: a short id stands in for each password and each
+        /// token.
         op: Box<Op>,
     },
-    /// The call ends for its client.
+    /// A call returns to its client.
     Return {
-        /// The call.
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
-        /// What the client was told, or that it was told nothing.
+        /// Outcome of the call: a response, a rejection, or an unknown outcome.
         outcome: Outcome,
     },
-    /// A member proposed the call. A login that starts over is proposed again, with another request id.
+    /// A member proposed a client's call to raft. One login call can have several of these events, because a member
+    /// that retries a login proposes it again with a new request id.
     Proposed {
-        /// The member that took the call.
+        /// Member that received the call.
         member: u64,
-        /// The call.
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
-        /// The id in the log entry.
+        /// Id that the member gave to the request. The call's log entry carries the same id.
         request_id: u64,
     },
-    /// A member answered the call from its published view.
+    /// A member answered a call directly from the state that it had applied so far, without proposing a log entry.
     Served {
-        /// The member.
+        /// Member that answered.
         member: u64,
-        /// The call.
+        /// Number that identifies the call. It is the number in the call's `Invoke` event.
         call: u64,
-        /// Applied index of the view.
+        /// Applied index of the state from which the member answered.
         index: u64,
     },
-    /// A member applied an entry.
+    /// A member applied a log entry.
     Applied(Box<Applied>),
-    /// A member has loaded its store.
+    /// A member started and loaded its store.
     Started {
-        /// The member.
+        /// Member that started.
         member: u64,
-        /// Applied index on disk.
+        /// The applied index that the member found on its disk when it started.
         index: u64,
     },
-    /// A member's log lost its beginning.
+    /// A member removed old entries from the start of its raft log.
     Truncated {
-        /// The member.
+        /// Member that truncated its log.
         member: u64,
-        /// Index of its log's first entry now; all before it have been applied there.
+        /// Index of the first remaining entry. The member has applied all earlier entries.
         first_index: u64,
     },
-    /// A member, as leader, has handed a snapshot to another one.
+    /// A leader sent a snapshot to another member.
     SnapshotSent {
-        /// Leader that sent it.
+        /// Leader that sent the snapshot.
         member: u64,
-        /// Member that is to install it.
+        /// Member that receives the snapshot.
         to: u64,
         /// Applied index of the snapshot's state.
         index: u64,
     },
-    /// A member has put the state of a snapshot in the place of its own, without applying what lies between.
+    /// A member installed a snapshot from the leader. The member therefore never applies the log entries between its
+    /// previous applied index and the snapshot's index.
     Installed(Box<Installed>),
-    /// A member compared everything that it derives from the stored state with what a start would derive from it: after
-    /// each start and install, and when a probe asks.
+    /// A member compared its in-memory state with the state that it would rebuild from its disk after a restart. A
+    /// member does this after it starts, after it installs a snapshot, and when it is asked for the hashes of its
+    /// state.
     Compared {
-        /// The member.
+        /// Member that checked its in-memory state.
         member: u64,
-        /// Its applied index.
+        /// Applied index of the member.
         index: u64,
-        /// Whether they are the same.
+        /// Whether the in-memory state equalled the state that was rebuilt from disk.
         equal: bool,
     },
-    /// A member became leader, or stopped being it.
+    /// A member's raft role changed: it became the leader, or it stopped being the leader.
     Role {
-        /// The member.
+        /// Member that gained or lost the raft leadership.
         member: u64,
-        /// Raft term in which it leads, or led.
+        /// Raft term of the leadership that began or ended.
         term: u64,
-        /// Whether it leads.
+        /// Whether the member is the leader after the change.
         leader: bool,
     },
-    /// The schedule did something to the cluster, or something rare came of it.
+    /// The simulator injected a fault or healed one. This event is also used to record a rare consequence of a fault,
+    /// for example that a member discarded the end of its log.
     Fault {
-        /// In plain words, e.g. `kill n2`.
+        /// Description of the fault, such as `kill n2`.
         what: String,
     },
-    /// A client's connections are secured with a certificate that names a user: its calls without a token are that user's.
+    /// A client connects with a TLS certificate whose common name (CN) is a user name. If this client sends a call
+    /// without a token, the call is executed as that user.
     Certified {
         /// Name of the client.
         client: Text,
-        /// The certificate's common name.
+        /// The common name (CN) in the client's certificate. It is used as the user name.
         user: Text,
     },
-    /// A client holds a signed token from now on.
+    /// A client obtained a signed token (JWT).
     Signed(Box<Signed>),
-    /// A member's time of day was set, or began to run at another speed. Told only where signed tokens depend on it; a member
-    /// of which nothing is told has a right clock.
+    /// A member's wall clock was set to a new time, or began to drift at a new rate. This event is recorded only in
+    /// runs that use JWTs, because the expiry of a JWT depends on the wall clock. If a history has no such event for a
+    /// member, that member's clock is accurate.
     Clock {
-        /// The member.
+        /// Member whose clock changed.
         member: u64,
-        /// How far it is ahead of the true time now, microseconds.
+        /// Offset of the member's clock from the simulation's exact time, in microseconds. A positive value means that
+        /// the member's clock is ahead.
         ahead_us: i64,
-        /// How much faster than true time it runs from now on, millionths.
+        /// Drift of the clock from here on, in parts per million. A positive value means that the clock runs fast.
         drift_ppm: i64,
     },
-    /// Faults are over and healed; from here on the cluster owes progress.
+    /// All faults have been healed. From here on, the cluster must make progress.
     Healed,
-    /// A member's state, read at the end or at a checkpoint.
+    /// The simulator took hashes of a member's state at one applied index. The checker compares these hashes between
+    /// members.
     Probe {
-        /// The member.
+        /// Member whose state was hashed.
         member: u64,
-        /// Applied index that the hashes describe.
+        /// The member's applied index at the moment when its state was hashed.
         index: u64,
         /// Hash over keys and values.
         kv_hash: u32,
-        /// Hash over users, roles, tokens, flag and revisions.
+        /// Hash over the member's auth state. It covers the users, the roles, the tokens, the revisions, and whether
+        /// auth is enabled.
         auth_hash: u64,
-        /// Running hash over every applied entry.
+        /// Running hash over all log entries that the member has applied up to `index`.
         digest: u64,
     },
-    /// Messages between members. They are told when all is over, many at a time, and an empty list where nobody had anything to
-    /// say. Responses to heartbeats are told only if they did not arrive. A history without this event is of a program that did not tell
-    /// of messages.
+    /// A batch of the raft messages that the members sent to each other.
+    ///
+    /// Events of this kind are written at the end of the run. The batch is empty if no messages were sent. A heartbeat
+    /// response is included only if it failed to arrive.
+    ///
+    /// If a history has no event of this kind at all, the program that wrote the history did not record raft messages.
     Messages {
-        /// The messages, in the order in which the first of each kind was sent.
+        /// The raft messages. Messages that differ only in their send and arrival times form one group. The groups are
+        /// sorted by the send time of their first message.
         messages: Box<[Messages]>,
     },
-    /// The run came to its end: the last event. It is missing where a history was cut off, and in those of programs that did not
-    /// tell of it.
+    /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
+    /// the history does not record this event.
     Over {
-        /// What only the run itself could notice.
+        /// A failure that the simulator detected during the run, and that the other events do not show. An example is a
+        /// cluster that made no progress. `None` if the simulator detected no such failure.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         failure: Option<Box<Failure>>,
     },
 }
 
-/// Why a run failed, where no other event shows it: the cluster made no progress, say.
+/// A failure that the simulator detected during a run, and that the events of the history do not show. An example is a
+/// cluster that made no progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Failure {
-    /// In one word.
+    /// The kind of verdict that this failure gives the run, for example a violation or a stuck cluster.
     pub verdict: VerdictKind,
-    /// The property that was broken, or the layer that could not decide.
+    /// Id of the violated correctness property, such as `P17`. If the run's verdict is "undecided", this is instead the
+    /// name of the check that could not decide.
     pub property: String,
-    /// In one sentence.
+    /// One-sentence description of the failure.
     pub sentence: String,
 }
 
@@ -325,100 +362,112 @@ impl From<&Verdict> for Failure {
     }
 }
 
-/// One entry as one member applied it.
+/// Record of one member applying one log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Applied {
-    /// The member.
+    /// Member that applied the entry.
     pub member: u64,
-    /// Log index.
+    /// Log index of the entry.
     pub index: u64,
-    /// Raft term in which it was proposed.
+    /// Raft term in which the entry was proposed.
     pub term: u64,
-    /// The entry's request id; 0 for raft's own entries.
+    /// Id that the proposing member gave to the request in this log entry. It is 0 for entries that raft itself
+    /// creates.
     pub request_id: u64,
-    /// Kind of the operation (`put`, `authenticate`, …), empty for raft's own entries.
+    /// Name of the operation in the log entry, such as `put` or `authenticate`. It is empty for entries that raft
+    /// itself creates.
     pub kind: Text,
-    /// User in the entry's header, empty for none.
+    /// The user name that is stored in the request header of the log entry. It is empty if the header has no user name.
     pub user: Text,
-    /// Auth revision in the entry's header.
+    /// The auth revision that is stored in the request header of the log entry.
     pub header_auth_revision: u64,
-    /// `ok`, `again` (a login that must start over), or the refusal's text.
+    /// Result of applying the log entry. It is `ok` for success, `again` for a login that the member must retry, and
+    /// otherwise the text of the error.
     pub decision: Text,
-    /// Auth revision after the entry.
+    /// Auth revision after the log entry was applied.
     pub auth_revision: u64,
-    /// Whether auth is on after the entry.
+    /// Whether auth is enabled after the log entry was applied.
     pub auth_enabled: bool,
-    /// For `auto-compact`: the key-value revision that is to be the oldest one from then on. No history is so long that it needs
-    /// more bits, and a wider field would make every record larger.
+    /// For an `auto-compact` log entry, the key-value revision up to which the entry compacts the store.
+    ///
+    /// The field is only 32 bits wide. No history has larger revisions, and a wider field would make every `Applied`
+    /// record larger.
     #[serde(default, skip_serializing_if = "is_zero_revision")]
     pub compacted: u32,
-    /// Key-value revision after the entry.
+    /// Key-value revision after the log entry was applied.
     pub kv_revision: i64,
-    /// The member's running hash after the entry.
+    /// Running hash over all log entries that the member has applied, up to and including this entry.
     pub digest: u64,
-    /// For `token-refresh` and `token-expire`: the tokens that the entry names.
+    /// For a `token-refresh` log entry, the tokens that the entry refreshes. For a `token-expire` log entry, the tokens
+    /// that the entry expires. Empty for all other entries.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub tokens: Box<[TokenNote]>,
-    /// For `lease-expire`: the lease that the entry names.
+    /// For a `lease-expire` log entry, the lease that has expired. `None` for all other entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Box<LeaseNote>>,
 }
 
-/// What a signed token says.
+/// A signed token (JWT) that a client obtained. The record holds the JWT's claims, not the JWT itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signed {
-    /// The call by which histories know the token: the login that gave it, or the AuthStatus that told somebody outside of
-    /// the cluster which auth revision to put in.
+    /// The call number that identifies this JWT in the history.
+    ///
+    /// Usually this is the number of the login call that issued the JWT. A test client can also sign a JWT itself,
+    /// using the auth revision that an AuthStatus call returned. The JWT is then identified by the number of that
+    /// AuthStatus call.
     pub call: u64,
-    /// Whom it names.
+    /// User name in the token.
     pub user: Text,
-    /// The auth revision that it claims.
+    /// The auth revision that is stored in the JWT's claims.
     pub revision: u64,
-    /// When its time is over by a right clock, microseconds since the start of the run; below 0 if that was before.
+    /// Expiry time of the JWT, in microseconds since the start of the run. It is measured on the simulation's exact
+    /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
     pub expires_us: i64,
-    /// Whether the key that signed it is none that members trust.
+    /// Whether the JWT was signed with a signing key that the members do not trust.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }
 
-/// The state of a snapshot as one member installed it.
+/// Record of one member installing a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Installed {
-    /// The member.
+    /// Member that installed the snapshot.
     pub member: u64,
-    /// Applied index of the state.
+    /// Applied index of the snapshot.
     pub index: u64,
-    /// Term of the entry at that index.
+    /// Term of the entry at `index`.
     pub term: u64,
-    /// Auth revision.
+    /// Auth revision of the snapshot.
     pub auth_revision: u64,
-    /// Whether auth is on.
+    /// Whether auth is enabled in the snapshot.
     pub auth_enabled: bool,
-    /// Key-value revision.
+    /// Key-value revision of the snapshot.
     pub kv_revision: i64,
-    /// Running hash over every entry up to the index.
+    /// Running hash over every log entry up to the snapshot's index.
     pub digest: u64,
 }
 
-/// A token as an entry of the cluster's own names it.
+/// Identifies one simple token that a `token-refresh` or `token-expire` log entry refreshes or expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenNote {
-    /// Log index of the login's entry.
+    /// Log index of the login that issued the token.
     pub login_index: u64,
-    /// For an expiry: the reports of use that its proposer had seen. For a refresh: 0.
+    /// In a `token-expire` log entry, the number of times that the token had been refreshed, as far as the proposing
+    /// member knew. In a `token-refresh` entry, this is always 0.
     #[serde(default, skip_serializing_if = "is_zero_count")]
     pub refresh_count: u64,
 }
 
-/// A lease as the entry that expires it names it.
+/// Identifies the lease that a `lease-expire` log entry expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LeaseNote {
-    /// Its id.
+    /// Id of the lease.
     pub lease: i64,
-    /// Log index of the last renewal, or of the grant, that the entry's proposer had seen.
+    /// Log index of the last renewal of the lease that was known to the member that proposed the expiry. If the lease
+    /// was never renewed, this is the log index at which the lease was granted.
     pub renewed_index: u64,
 }
 
@@ -436,146 +485,4 @@ fn is_zero_count(number: &u64) -> bool {
 )]
 fn is_zero_revision(number: &u32) -> bool {
     *number == 0
-}
-
-/// How a call ended.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "outcome", rename_all = "kebab-case")]
-pub enum Outcome {
-    /// It was done.
-    Ok(Box<Reply>),
-    /// It was refused and definitely had no effect.
-    Refused {
-        /// gRPC code by name, e.g. `PermissionDenied`.
-        code: Text,
-        /// The member's text, which says what was refused.
-        message: Text,
-    },
-    /// The answer was lost or says nothing: the call may have taken effect, may yet, or may never.
-    Unknown {
-        /// gRPC code by name.
-        code: Text,
-        /// What the connection or the member said.
-        message: Text,
-    },
-}
-
-/// The content of an answer; what does not apply stays empty.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Reply {
-    /// Key-value revision of the header.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub revision: i64,
-    /// Pairs of a range, or the previous pairs of a write.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub kvs: Vec<Pair>,
-    /// Keys counted by a range, or deleted.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub count: i64,
-    /// Branch of a transaction.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub succeeded: Option<bool>,
-    /// Answers of a transaction's operations.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub responses: Vec<Reply>,
-    /// Names of a listing (users, roles, roles of a user, keys of a lease, ids of leases).
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub names: Vec<Text>,
-    /// Permissions of a role.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub permissions: Vec<Grant>,
-    /// For AuthStatus.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub auth: Option<AuthStatus>,
-    /// For how many seconds a lease was granted. Without such a lease: 0 to a keep-alive, -1 to the question for its time.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ttl: Option<i64>,
-    /// What a watch was told; `revision` is that of its creation.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub watched: Option<Box<Watched>>,
-}
-
-/// What a watch was told while its client listened.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Watched {
-    /// Changes, in the order in which they came.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub changes: Vec<Change>,
-    /// The message with which the member ended it, if it did.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ended: Option<Text>,
-    /// Whether its client left it, after it had listened for as long as it wanted to. A watch that was neither ended nor left
-    /// broke off with its stream, and nobody knows what it would have told.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub left: bool,
-}
-
-/// A change of a key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Change {
-    /// Key-value revision of the change.
-    pub revision: i64,
-    /// Key that was written or deleted.
-    pub key: Text,
-    /// Its new value, none if it was deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub value: Option<Text>,
-}
-
-fn is_zero(number: &i64) -> bool {
-    *number == 0
-}
-
-/// A key and its value.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Pair {
-    /// The key.
-    pub key: Text,
-    /// The value.
-    pub value: Text,
-    /// Revision of the put that created the key.
-    pub create_revision: i64,
-    /// Revision of the last put.
-    pub mod_revision: i64,
-    /// Puts since creation.
-    pub version: i64,
-}
-
-/// A permission.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Grant {
-    /// `read`, `write` or `readwrite`.
-    pub kind: GrantKind,
-    /// First key.
-    pub key: Text,
-    /// Empty: the key alone. `\u0000`: everything from the key on.
-    #[serde(default, skip_serializing_if = "Text::is_empty")]
-    pub range_end: Text,
-}
-
-/// What a permission allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum GrantKind {
-    /// Reading.
-    Read,
-    /// Writing.
-    Write,
-    /// Both.
-    Readwrite,
-}
-
-/// Answer to AuthStatus.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AuthStatus {
-    /// Whether auth is on.
-    pub enabled: bool,
-    /// Etcd's auth revision.
-    pub revision: u64,
 }

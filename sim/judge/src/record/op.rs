@@ -1,380 +1,399 @@
-//! What a call asks: the language of plans and histories.
+//! The operations that clients send. Plans and histories use the same type.
 
 use super::compare::{Compare, Operand};
 use super::options::{GetOptions, PutOptions, WatchOptions};
+use super::response::{Grant, is_zero};
 use super::v2::V2Ask;
-use super::{Grant, is_zero};
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// What a call asks. The same language stands in plans (as steps) and in histories. Passwords are ids.
+/// A request that a client sends to the cluster. The same type is used for a step of a test plan and for a call in a
+/// history. It holds no real passwords: a short id stands in for each password.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum Op {
-    /// Authenticate: the answer's token is called by this call's number.
+    /// Authenticate: logs a user in and returns a token. A history does not store the token. It refers to the token by
+    /// the call number of this login.
     Login {
-        /// User whose token is asked for.
+        /// User who logs in.
         user: Text,
-        /// Password id.
+        /// Short id that stands in for the password. Histories do not contain real passwords.
         password: Text,
     },
-    /// AuthEnable.
+    /// AuthEnable: enables authentication.
     AuthEnable {},
-    /// AuthDisable.
+    /// AuthDisable: disables authentication.
     AuthDisable {},
-    /// AuthStatus.
+    /// AuthStatus: returns whether auth is enabled, and the auth revision.
     AuthStatus {},
-    /// UserAdd.
+    /// UserAdd: creates a user.
     UserAdd {
         /// Name of the new user.
         user: Text,
-        /// Password id.
+        /// Id that stands for the password.
         password: Text,
     },
-    /// UserDelete.
+    /// UserDelete: deletes a user.
     UserDelete {
-        /// User that goes, with its roles and its tokens.
+        /// User to delete. The user's role grants and tokens are deleted too.
         user: Text,
     },
-    /// UserGet.
+    /// UserGet: returns a user's roles.
     UserGet {
-        /// User whose roles are asked for.
+        /// User whose roles are requested.
         user: Text,
     },
-    /// UserList.
+    /// UserList: lists all users.
     UserList {},
-    /// UserChangePassword.
+    /// UserChangePassword: changes a user's password.
     ChangePassword {
-        /// User whose tokens from before end with it.
+        /// User whose password changes. The user's existing tokens become invalid.
         user: Text,
-        /// Id of the new password.
+        /// Short id that stands in for the new password. Histories do not contain real passwords.
         password: Text,
     },
-    /// UserGrantRole.
+    /// UserGrantRole: grants a role to a user.
     GrantRole {
         /// User who gets the role.
         user: Text,
-        /// Role whose rights the user gets.
+        /// Role to grant.
         role: Text,
     },
-    /// UserRevokeRole.
+    /// UserRevokeRole: revokes a role from a user.
     RevokeRole {
         /// User who loses the role.
         user: Text,
-        /// Role that the user must hold.
+        /// Role to revoke. The user must have it.
         role: Text,
     },
-    /// RoleAdd.
+    /// RoleAdd: creates a role.
     RoleAdd {
-        /// Name of the new role, which has no rights yet.
+        /// Name of the new role, which starts without permissions.
         role: Text,
     },
-    /// RoleDelete.
+    /// RoleDelete: deletes a role.
     RoleDelete {
-        /// Role that goes, and that every holder loses.
+        /// Role to delete. It is also revoked from all users.
         role: Text,
     },
-    /// RoleGet.
+    /// RoleGet: returns a role's permissions.
     RoleGet {
-        /// Role whose permissions are asked for.
+        /// Role whose permissions are requested.
         role: Text,
     },
-    /// RoleList.
+    /// RoleList: lists all roles.
     RoleList {},
-    /// RoleGrantPermission.
+    /// RoleGrantPermission: grants a permission to a role.
     GrantPermission {
         /// Role that gets the permission.
         role: Text,
-        /// The permission; it takes the place of one for the same range.
+        /// Permission to grant. It replaces any existing permission for the same range.
         grant: Grant,
     },
-    /// RoleRevokePermission.
+    /// RoleRevokePermission: revokes a permission from a role.
     RevokePermission {
         /// Role that loses the permission.
         role: Text,
-        /// First key of the permission.
+        /// First key of the key range of the permission to revoke.
         key: Text,
-        /// Its range end, just as it was granted.
+        /// End of the key range of the permission to revoke. It must be exactly the range end with which the permission
+        /// was granted.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
     },
-    /// Put.
+    /// Put: writes a key.
     Put {
         /// Key to write.
         key: Text,
-        /// Its new value.
+        /// Value to write.
         value: Text,
-        /// Answer with the previous pair.
+        /// Whether to return the previous key-value pair.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         prev_kv: bool,
-        /// The lease that the key goes with, 0 for none.
+        /// Lease to attach the key to, or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         lease: i64,
     },
-    /// Range.
+    /// Range: reads a key or a range of keys.
     Get {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// Read this member's own state, without a barrier.
+        /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         serializable: bool,
-        /// Most pairs, 0 for all.
+        /// Maximum number of pairs to return, or 0 for no limit.
         #[serde(default, skip_serializing_if = "is_zero")]
         limit: i64,
-        /// Key-value revision of the state to read, 0 for the newest.
+        /// Key-value revision to read at, or 0 for the latest.
         #[serde(default, skip_serializing_if = "is_zero")]
         revision: i64,
-        /// Count only.
+        /// Whether to return only the number of keys.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         count_only: bool,
-        /// Take the answer in parts (RangeStream).
+        /// Whether the client uses the streaming RangeStream call, which returns the response in several parts.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         in_parts: bool,
     },
-    /// DeleteRange.
+    /// DeleteRange: deletes a key or a range of keys.
     Delete {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// Answer with what was deleted.
+        /// Whether to return the deleted key-value pairs.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         prev_kv: bool,
     },
-    /// Txn.
+    /// Txn: runs one of two lists of operations atomically, depending on comparisons.
     Txn {
-        /// All must hold for `success` to run.
+        /// Comparisons that must all hold for `success` to run.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         compare: Vec<Compare>,
-        /// `put`, `get`, `delete` and `txn` only.
+        /// Operations to run if all comparisons hold. Only `put`, `get`, `delete` and `txn` are allowed.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         success: Vec<Op>,
-        /// The same, for when a comparison fails.
+        /// Operations to run if a comparison fails. Only `put`, `get`, `delete` and `txn` are allowed.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         failure: Vec<Op>,
     },
-    /// LeaseGrant.
+    /// LeaseGrant: creates a lease.
     LeaseGrant {
-        /// Its id, not 0.
+        /// Id of the new lease. It must not be 0.
         lease: i64,
-        /// How long it lives without a renewal, seconds. A member may grant more.
+        /// Requested time to live, in seconds. The member may grant a longer time.
         ttl: i64,
     },
-    /// LeaseRevoke.
+    /// LeaseRevoke: revokes a lease.
     LeaseRevoke {
-        /// Lease that ends, and takes its keys with it.
+        /// Lease to revoke. Its keys are deleted.
         lease: i64,
     },
-    /// LeaseKeepAlive: one message on a stream of its own.
+    /// LeaseKeepAlive: renews a lease once. The client opens a new stream and sends a single request on it.
     LeaseKeepAlive {
-        /// Lease whose time begins anew.
+        /// Lease to renew.
         lease: i64,
     },
-    /// LeaseTimeToLive.
+    /// LeaseTimeToLive: returns a lease's time to live.
     LeaseTimeToLive {
-        /// Lease whose time is asked for.
+        /// Lease to look up.
         lease: i64,
-        /// Answer with the keys attached to it.
+        /// Whether to return the keys attached to the lease.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         keys: bool,
     },
-    /// LeaseLeases.
+    /// LeaseLeases: lists all leases.
     Leases {},
-    /// Lock: waits until nobody is left in the queue under this name who came before.
+    /// Lock: joins the queue of a lock, and waits until all earlier holders and waiters have left the queue.
     Lock {
-        /// The lock.
+        /// Name of the lock.
         name: Text,
-        /// The lease that is to hold it, not 0.
+        /// Id of the lease to which the caller's lock key is attached. It must not be 0.
         lease: i64,
     },
-    /// Unlock.
+    /// Unlock: releases a lock. If the caller is still waiting for the lock, this removes the caller from the queue of
+    /// waiters.
     Unlock {
-        /// The lock.
+        /// Name of the lock.
         name: Text,
-        /// The lease that holds it, or waits for it.
+        /// Id of the lease with which the caller acquired the lock or is waiting for it.
         lease: i64,
     },
-    /// Campaign: the same queue for an election, in which a key holds a value. Whoever is first leads.
+    /// Campaign, of etcd's Election service: joins the queue of candidates for an election, and waits until the caller
+    /// is the election's leader. It works like Lock, except that the candidate's key also stores a value.
     Campaign {
-        /// The election.
+        /// Name of the election.
         name: Text,
-        /// The lease that is to lead, not 0.
+        /// Id of the lease to which the candidate's key is attached. It must not be 0.
         lease: i64,
-        /// What it proclaims.
+        /// Value that the candidate publishes once it is the election's leader.
         value: Text,
     },
-    /// Proclaim: whoever leads says something else.
+    /// Proclaim, of etcd's Election service: changes the value that the election's leader publishes.
     Proclaim {
-        /// The election.
+        /// Name of the election in etcd's Election service.
         name: Text,
-        /// The lease that leads.
+        /// Id of the lease with which the election's leader campaigned.
         lease: i64,
-        /// What it proclaims.
+        /// New value to proclaim.
         value: Text,
-        /// Revision at which its key was created, as Campaign was answered. In a plan 0, for what the client was told
-        /// last, or 1 if it never was.
+        /// Create revision of the election leader's key, as the Campaign call returned it.
+        ///
+        /// A test plan cannot know this revision in advance, so it may give 0 as a placeholder. The client then sends
+        /// the revision from its last Campaign response, or 1 if it has had no such response.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
-    /// Resign. Whoever does not lead any more has nothing to give up, and is told the same.
+    /// Resign, of etcd's Election service: gives up the leadership of an election. The call also succeeds if the caller
+    /// is no longer the leader.
     Resign {
-        /// The election.
+        /// Name of the election in etcd's Election service.
         name: Text,
-        /// The lease that leads.
+        /// Id of the lease with which the election's leader campaigned.
         lease: i64,
-        /// As for Proclaim.
+        /// Create revision of the election leader's key, as the Campaign call returned it.
+        ///
+        /// A test plan cannot know this revision in advance, so it may give 0 as a placeholder. The client then fills
+        /// in the revision, as it does for Proclaim.
         #[serde(default, skip_serializing_if = "is_zero")]
         elected: i64,
     },
-    /// MemberAdd: a machine that does not belong to the cluster yet may join it.
+    /// MemberAdd: allows a new machine to join the cluster.
     MemberAdd {
-        /// Its number.
+        /// Number of the new member.
         new: u64,
-        /// Without a vote until it is promoted.
+        /// Whether to add the member as a learner, which has no vote until it is promoted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         learner: bool,
     },
-    /// MemberPromote: a learner gets its vote.
+    /// MemberPromote: promotes a learner to a voting member.
     MemberPromote {
-        /// Its number.
+        /// Member number of the learner to promote.
         new: u64,
     },
-    /// MemberRemove.
+    /// MemberRemove: removes a member permanently.
     MemberRemove {
-        /// Number of the member that leaves for good.
+        /// Number of the member to remove.
         old: u64,
     },
-    /// Compact: what was overwritten or deleted below a revision is forgotten.
+    /// Compact: discards old versions of keys. A version is discarded if it was overwritten or deleted before
+    /// `revision`.
     Compact {
-        /// Oldest key-value revision that can be read from then on.
+        /// Oldest key-value revision that remains readable.
         revision: i64,
     },
-    /// Alarm, to say that a member's store has no space left: nothing is written until that is over.
+    /// Alarm: raises the NOSPACE alarm for a member. Writes are rejected until the alarm is disarmed.
     AlarmRaise {
-        /// Number of the member.
+        /// Number of the member whose alarm is raised.
         of: u64,
     },
-    /// Alarm, to say that there is space again.
+    /// Alarm: disarms the NOSPACE alarm of a member.
     AlarmDisarm {
-        /// Number of the member.
+        /// Number of the member whose alarm is disarmed.
         of: u64,
     },
-    /// MemberList. The [answer](super::Reply::names) names the members, as in `n1`; histories of earlier releases leave them out.
+    /// MemberList: lists the members. The history stores their names, such as `n1`, in the response's
+    /// [`names`](super::Reply::names) field. That field is empty in histories that earlier releases wrote.
     MemberList {
-        /// Ask for this member's own state, without a barrier.
+        /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         serializable: bool,
     },
-    /// Alarm, to look at them.
+    /// Alarm: lists the active alarms.
     Alarms {},
-    /// MoveLeader: only the member that leads can do it.
+    /// MoveLeader: transfers raft leadership. Only the current leader accepts this call.
     MoveLeader {
-        /// Number of the member that is to lead.
+        /// Number of the member that is to become the leader.
         to: u64,
     },
-    /// Defragment: the member that is asked builds its own store anew.
+    /// Defragment: defragments the store of the member that receives the call.
     Defragment {},
-    /// Watch: one watch on a stream of its own.
+    /// Watch: opens a single watch on a new stream.
     Watch {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// First revision to hear of, 0 for what comes next.
+        /// First revision to watch, or 0 to start with the next change.
         #[serde(default, skip_serializing_if = "is_zero")]
         start_revision: i64,
-        /// For how long the client listens, milliseconds.
+        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
     },
-    /// A request of etcd's v2 API, over HTTP. It brings its own password.
+    /// A request to etcd's v2 API over HTTP. Each request carries its own credentials.
     V2 {
-        /// Who asks; nobody if empty.
+        /// User name, or empty for an anonymous caller.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         user: Text,
-        /// Password id.
+        /// Short id that stands in for the password. Histories do not contain real passwords.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         password: Text,
-        /// What.
+        /// The v2 request.
         ask: V2Ask,
     },
-    /// Put, with options.
+    /// A put that can use etcd's options `ignore_value` and `ignore_lease`.
     PutWith {
         /// Key to write.
         key: Text,
-        /// Its new value.
+        /// Value to write.
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         value: Text,
-        /// Answer with the previous pair.
+        /// Whether to return the previous key-value pair.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         prev_kv: bool,
-        /// The lease that the key goes with, 0 for none.
+        /// Lease to attach the key to, or 0 for none.
         #[serde(default, skip_serializing_if = "is_zero")]
         lease: i64,
-        /// What stays as it is.
+        /// Options that make the put keep the key's current value or its current lease.
         #[serde(default)]
         options: PutOptions,
     },
-    /// Range, with options.
+    /// A range read that uses additional options. It can filter keys by revision, sort the result, or return keys
+    /// without their values.
     GetWith {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// Read this member's own state, without a barrier.
+        /// Whether to read the member's local state, without a ReadIndex.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         serializable: bool,
-        /// Most pairs, 0 for all.
+        /// Maximum number of pairs to return, or 0 for no limit.
         #[serde(default, skip_serializing_if = "is_zero")]
         limit: i64,
-        /// Key-value revision of the state to read, 0 for the newest.
+        /// Key-value revision to read at, or 0 for the latest.
         #[serde(default, skip_serializing_if = "is_zero")]
         revision: i64,
-        /// Filters and order.
+        /// Filters and sort order.
         #[serde(default)]
         options: Box<GetOptions>,
     },
-    /// Watch, with options.
+    /// A watch that uses additional options. It can filter events, request previous values, request progress
+    /// notifications, or open a second watch on the same stream.
     WatchWith {
-        /// First key.
+        /// First key of the range.
         key: Text,
-        /// As [`Grant::range_end`].
+        /// End of the range, in the format of [`Grant::range_end`].
         #[serde(default, skip_serializing_if = "Text::is_empty")]
         range_end: Text,
-        /// First revision to hear of, 0 for what comes next.
+        /// First revision to watch, or 0 to start with the next change.
         #[serde(default, skip_serializing_if = "is_zero")]
         start_revision: i64,
-        /// For how long the client listens, milliseconds.
+        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
-        /// Filters, and what it asks for besides the changes.
+        /// Options that filter the watch's events or request additional information, such as previous values.
         #[serde(default)]
         options: WatchOptions,
     },
-    /// Leader: the key that leads an election.
+    /// Leader, of etcd's Election service: returns the key of the election's current leader.
     Leader {
-        /// The election.
+        /// Name of the election in etcd's Election service.
         name: Text,
     },
-    /// Observe: the [answer](super::Reply::kvs) lists every leader of an election, and every value that it proclaims.
+    /// Observe, of etcd's Election service: reports the leaders of an election as they change. The history stores the
+    /// reports in the response's [`kvs`](super::Reply::kvs) field. That field lists the key of each successive leader,
+    /// with every value that the leader published.
     Observe {
-        /// The election.
+        /// Name of the election in etcd's Election service.
         name: Text,
-        /// Time for which the client listens, milliseconds.
+        /// Time for which the client keeps the stream open and receives responses, in milliseconds.
         for_ms: u64,
     },
-    /// Status. The [answer](super::Reply::count) holds the applied index that the member reports.
+    /// Status: returns the status of the member that receives the call. The history stores the applied index that the
+    /// member reports in the response's [`count`](super::Reply::count) field.
     Status {},
-    /// Snapshot, read to its end. The answer holds the revision of the backup.
+    /// Snapshot: downloads a complete backup. The response holds the backup's revision.
     Snapshot {},
-    /// A health check. The [answer](super::Reply::names) is [`HealthProbe::HEALTHY`] or empty.
+    /// A health check. If the member is healthy, the response's [`names`](super::Reply::names) field holds the string
+    /// [`HealthProbe::HEALTHY`]. Otherwise that field is empty.
     Health {
-        /// The endpoint that is asked.
+        /// Health endpoint to query.
         probe: HealthProbe,
     },
 }
@@ -384,23 +403,24 @@ pub enum Op {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum HealthProbe {
-    /// `grpc.health.v1.Health/Check`.
+    /// The gRPC method `grpc.health.v1.Health/Check`.
     Grpc,
-    /// `/health?serializable=true`.
+    /// The HTTP endpoint `/health?serializable=true`.
     Health,
-    /// `/readyz`.
+    /// The HTTP endpoint `/readyz`.
     Readyz,
-    /// `/livez`.
+    /// The HTTP endpoint `/livez`.
     Livez,
 }
 
 impl HealthProbe {
-    /// The only name in the answer of a member that reports itself healthy.
+    /// The string that marks a healthy member. If a member reports that it is healthy, the `names` field of the health
+    /// check's response holds this string.
     pub const HEALTHY: &str = "healthy";
 }
 
 impl Op {
-    /// Whether a lease plays any part in it.
+    /// Returns whether the operation involves a lease. Calls to etcd's Lock and Election services always do.
     pub fn is_about_leases(&self) -> bool {
         match self {
             Op::LeaseGrant { .. }
@@ -423,7 +443,9 @@ impl Op {
         }
     }
 
-    /// Whether it has any of the less common options, or compares more than one key's equality.
+    /// Returns whether the operation uses one of the less common features of etcd's API. This is true for `PutWith`,
+    /// `GetWith` and `WatchWith`. It is also true for a transaction with a comparison that tests a lease, tests a key
+    /// range, or uses an operator other than equality.
     pub fn has_options(&self) -> bool {
         match self {
             Op::PutWith { .. } | Op::GetWith { .. } | Op::WatchWith { .. } => true,
@@ -440,8 +462,11 @@ impl Op {
         }
     }
 
-    /// The call by which a member begins a call for a lock or an election: it takes the place in the queue, changes it, or gives
-    /// it up. `None` for any other call.
+    /// Returns the key-value operation with which a member begins to execute a lock call or an election call. Returns
+    /// `None` for all other calls.
+    ///
+    /// The clients that use a lock or an election form a queue, and each client's place in that queue is a key. The
+    /// returned operation creates, updates or deletes the caller's key.
     pub fn place(&self) -> Option<Op> {
         let (Op::Lock { name, lease }
         | Op::Unlock { name, lease }
@@ -500,7 +525,8 @@ impl Op {
         })
     }
 
-    /// Whether it asks for something of the cluster or of a member, and leaves no entry of its own in the log.
+    /// Returns whether this is one of the calls to etcd's Cluster, Maintenance or health services that write no raft
+    /// log entry. Examples are MemberList and Defragment.
     pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
@@ -514,7 +540,8 @@ impl Op {
         )
     }
 
-    /// Whether it asks for keys, so that it may stand in a transaction.
+    /// Returns whether this operation is a put, a range read, a delete or a transaction. Only these key-value
+    /// operations may appear inside a transaction.
     pub fn is_data(&self) -> bool {
         matches!(
             self,
@@ -527,8 +554,9 @@ impl Op {
         )
     }
 
-    /// Whether it asks for a member's own state, which may be old. A transaction that only compares needs no barrier either,
-    /// nor does a watch.
+    /// Returns whether a member answers this call from its local state, which may be stale, without a ReadIndex
+    /// request. Serializable reads are answered in this way. So are watches, and transactions that have comparisons but
+    /// no operations.
     pub fn is_local(&self) -> bool {
         let is_local_get = |op: &Op| {
             matches!(
@@ -557,7 +585,8 @@ impl Op {
     }
 }
 
-/// The key that a lease has in the queue of a lock or an election.
+/// Returns the key that represents a client's place in the queue of a lock or an election. `name` is the name of the
+/// lock or election, and `lease` is the client's lease id. The key has the form `<name>/<lease id in hex>`.
 pub fn place_key(name: &str, lease: i64) -> String {
     format!("{name}/{lease:x}")
 }

@@ -1,104 +1,105 @@
-//! What is asked over etcd's v2 API, which has keys, users and roles of its own.
+//! Requests of etcd's v2 API, which has its own keys, users and roles.
 
 use crate::text::Text;
 use serde::{Deserialize, Serialize};
 
-/// One request.
+/// A request of etcd's v2 API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum V2Ask {
     /// Writes a key.
     Put {
-        /// The key, with a `/` before it.
+        /// Key to write, with a leading `/`.
         key: Text,
-        /// Its new value. A judge tells reads apart by it, so that no two writes should have the same.
+        /// Value to write. Values should be unique, because the checker matches reads to writes by value.
         value: Text,
     },
     /// Reads a key.
     Get {
-        /// The key.
+        /// Key to read.
         key: Text,
-        /// Ask for what no majority knows better.
+        /// Whether to make a quorum read.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         quorum: bool,
     },
-    /// Waits for the next change of a key, for as long as the step may take.
+    /// Waits for the next change of a key, or until the call times out.
     Watch {
-        /// The key.
+        /// Key to watch.
         key: Text,
     },
-    /// Makes a user, or gives it another password.
+    /// Creates a user, or changes an existing user's password.
     User {
-        /// Who.
+        /// Name of the user.
         name: Text,
-        /// Password id.
+        /// Short id that stands in for the user's password. Histories do not contain real passwords.
         password: Text,
-        /// Its roles; none for `root`, which has its own, and for another password.
+        /// Roles that a new user starts with. The list is empty if the request changes a password. It is also empty for
+        /// the user `root`, which always has the role `root`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         roles: Vec<Text>,
     },
     /// Deletes a user.
     UserDelete {
-        /// Who.
+        /// Name of the user.
         name: Text,
     },
-    /// Gives a user a role.
+    /// Grants a role to a user.
     Grant {
-        /// Who.
+        /// Name of the user.
         name: Text,
-        /// Which.
+        /// Role to grant.
         role: Text,
     },
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     Revoke {
-        /// Who.
+        /// Name of the user.
         name: Text,
-        /// Which.
+        /// Role to revoke.
         role: Text,
     },
-    /// Makes a role.
+    /// Creates a role.
     Role {
-        /// Its name.
+        /// Name of the role.
         role: Text,
-        /// Patterns of keys that may be read.
+        /// Patterns of the keys that the role may read.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         read: Vec<Text>,
-        /// Patterns of keys that may be written.
+        /// Patterns of the keys that the role may write.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         write: Vec<Text>,
     },
     /// Deletes a role.
     RoleDelete {
-        /// Which.
+        /// Role to delete.
         role: Text,
     },
-    /// Gives a role a pattern for reading and writing.
+    /// Grants a role both read access and write access to the keys that match a pattern.
     Allow {
-        /// Which.
+        /// Name of the role.
         role: Text,
-        /// The pattern.
+        /// Pattern of the keys to which the role gets access.
         pattern: Text,
     },
-    /// Takes a pattern for reading and writing from a role.
+    /// Revokes both the read access and the write access of a role to the keys that match a pattern.
     Forbid {
-        /// Which.
+        /// Name of the role.
         role: Text,
-        /// The pattern.
+        /// Pattern of the keys to which the role loses access.
         pattern: Text,
     },
-    /// Users and roles decide from now on.
+    /// Enables v2 authentication.
     Enable {},
-    /// Or no more.
+    /// Disables v2 authentication.
     Disable {},
 }
 
 impl V2Ask {
-    /// Whether it waits for a change.
+    /// Returns whether the request is a watch.
     pub(crate) fn is_watch(&self) -> bool {
         matches!(self, V2Ask::Watch { .. })
     }
 
-    /// Whether it changes nothing.
+    /// Returns whether the request is read-only: a get or a watch.
     pub fn is_read(&self) -> bool {
         matches!(self, V2Ask::Get { .. } | V2Ask::Watch { .. })
     }

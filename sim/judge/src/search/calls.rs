@@ -1,68 +1,83 @@
-//! The calls of a history as clients saw them: sent, ended, told. Nothing that members recorded is read here.
+//! Extracts the calls of a history as the clients saw them: send time, end time and response. Events that members
+//! recorded are not read.
 
+use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
-use crate::noncommittal::tells_nothing;
 use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The end of a call that never ended: later than every event.
+/// Value that is used as the index of a call's return event if the call never returned. It is greater than every real
+/// event index.
 pub(super) const NEVER: usize = usize::MAX;
 
-/// What the client was told.
+/// Outcome of a call, classified by what it tells the linearization search.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Told<'h> {
-    /// It was done.
+pub(super) enum CallResult<'h> {
+    /// The call succeeded with this response.
     Done(&'h Reply),
-    /// It was refused, and had no effect.
+    /// The call was rejected and had no effect. The model can check whether this error was the correct response.
     Refused(Refusal),
-    /// Nothing, or nothing that says anything about the call's effect.
+    /// The outcome is indeterminate: the call may or may not have taken effect.
     Unknown,
-    /// It was refused for its form, or because the cluster could not: no effect, and no word about any state.
-    Nothing,
+    /// The call was rejected as malformed, or the cluster could not serve it. It had no effect and reveals nothing
+    /// about the state.
+    NoEffect,
 }
 
-/// One call.
+/// A call as its client observed it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Call<'h> {
+pub(super) struct ObservedCall<'h> {
     pub(super) number: u64,
     pub(super) client: &'h str,
     pub(super) member: u64,
-    /// The login whose token was presented.
+    /// The token that this call presents, if any. The token is identified by the call number of the login that issued
+    /// it.
     pub(super) token: Option<u64>,
-    /// Whom that login named.
+    /// Name of the user to whom the call's token was issued. It is empty if the call has no token.
     pub(super) user: &'h str,
     pub(super) op: &'h Op,
-    /// Number of the event that sent it, and its time in microseconds.
+    /// Position of the call's invoke event in the history's list of events. The field `sent_us` holds the time of that
+    /// event in microseconds.
     pub(super) sent: usize,
     pub(super) sent_us: u64,
-    /// The same of the event that ended it; [`NEVER`] without one.
+    /// Position of the call's return event in the history's list of events, or [`NEVER`] if the call never returned.
+    /// The field `ended_us` holds the time of that event in microseconds.
     pub(super) ended: usize,
     pub(super) ended_us: u64,
-    pub(super) told: Told<'h>,
-    /// Whether the rules allow that its token had died of age, or had made room for others.
-    pub(super) may_have_died: bool,
-    /// For a login: whether any call presents its token.
+    pub(super) result: CallResult<'h>,
+    /// Whether the call's token may have expired or been evicted by the time that the call returned. This is estimated
+    /// from the configured token lifetime and the limit on tokens per user.
+    pub(super) token_may_have_expired: bool,
+    /// Whether this call is a login whose token is later presented by some call in the history.
     pub(super) token_is_used: bool,
-    /// Whether it is to have a place in the order although a member answers it from its own state.
-    pub(super) takes_place: bool,
+    /// Whether this call is a serializable read that has been added to the linearization search. By default the search
+    /// leaves serializable reads out, and they are checked afterwards against the linearization that the search found.
+    pub(super) is_read_in_search: bool,
 }
 
-/// Why calls could not be read.
+/// A call that the linearization search cannot check, together with a sentence that says why.
 #[derive(Debug)]
-pub(super) struct Unreadable {
+pub(super) struct UnsupportedCall {
     pub(super) sentence: String,
     pub(super) call: u64,
 }
 
-/// Collects the calls, in the order in which they were sent.
+/// Extracts the calls from `history`, in the order in which they were sent.
 ///
 /// # Errors
-/// A refusal that no rule knows; or a call about leases: when one ends of itself, and takes its keys with it, no client is
-/// told; or about old revisions, where the cluster forgets them by itself; or a watch, whose answer is that of many moments; or a signed token, which says of itself until when it is good.
-pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
-    let mut calls: Vec<Call<'_>> = Vec::new();
-    let mut places = BTreeMap::new();
+/// Returns an error for the first call that cannot be checked using only what the clients observed. These calls are:
+/// - a call that was rejected with an error that the model does not know;
+/// - a call that involves a lease, because clients do not see when a lease expires and its keys are deleted;
+/// - a call that depends on past revisions, if automatic compaction is enabled;
+/// - a watch, because its events come from many revisions;
+/// - a call that reports the state of one member;
+/// - a call that uses less common options, such as sorting;
+/// - a call that is authenticated by a client certificate;
+/// - a call that obtains a JWT, because a JWT carries its own expiry time.
+pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, UnsupportedCall> {
+    let mut calls: Vec<ObservedCall<'_>> = Vec::new();
+    let mut indices = BTreeMap::new();
     let mut certified = BTreeSet::new();
     let mut users: BTreeMap<u64, &str> = BTreeMap::new();
     for (event, at) in history.events.iter().enumerate() {
@@ -77,15 +92,17 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
                 if let Op::Login { user, .. } = &**op {
                     users.insert(*number, user);
                 }
-                check(*number, client, op, history.header.retention.is_some())?;
+                ensure_supported(*number, client, op, history.header.retention.is_some())?;
                 if token.is_none() && certified.contains(client) {
-                    return Err(Unreadable {
-                        sentence: format!("call {number} comes from whom a certificate names"),
+                    return Err(UnsupportedCall {
+                        sentence: format!(
+                            "call {number} is authenticated by a client certificate, which the search does not support"
+                        ),
                         call: *number,
                     });
                 }
-                places.insert(*number, calls.len());
-                calls.push(Call {
+                indices.insert(*number, calls.len());
+                calls.push(ObservedCall {
                     number: *number,
                     client,
                     member: *member,
@@ -96,93 +113,106 @@ pub(super) fn read(history: &History) -> Result<Vec<Call<'_>>, Unreadable> {
                     sent_us: at.at_us,
                     ended: NEVER,
                     ended_us: u64::MAX,
-                    told: Told::Unknown,
-                    may_have_died: false,
+                    result: CallResult::Unknown,
+                    token_may_have_expired: false,
                     token_is_used: false,
-                    takes_place: false,
+                    is_read_in_search: false,
                 });
             }
             What::Certified { client, .. } => {
                 certified.insert(client);
             }
             What::Signed(signed) => {
-                return Err(Unreadable {
+                return Err(UnsupportedCall {
                     sentence: format!(
-                        "call {} gave a signed token, and whether one is good hangs on revisions and clocks that no client sees",
+                        "call {} obtained a JWT, which the search does not support: the validity of a JWT depends \
+                         on revisions and clocks that clients cannot see",
                         signed.call
                     ),
                     call: signed.call,
                 });
             }
             What::Return { call, outcome } => {
-                let Some(place) = places.get(call) else {
-                    continue; // Cannot be: the judge has seen to it that answers have questions.
+                let Some(index) = indices.get(call) else {
+                    continue; // Unreachable: validation ensures that every return has an invoke.
                 };
-                let call = &mut calls[*place];
+                let call = &mut calls[*index];
                 (call.ended, call.ended_us) = (event, at.at_us);
-                call.told = told(call, outcome)?;
+                call.result = classify_outcome(call, outcome)?;
             }
             _ => {}
         }
     }
-    note_tokens(&mut calls, &users);
-    note_deaths(&mut calls, history.header.tokens);
+    resolve_tokens(&mut calls, &users);
+    mark_expirable_tokens(&mut calls, history.header.tokens);
     Ok(calls)
 }
 
-/// Refuses a call whose answer hangs on more than the order of calls. `forgets` says that the cluster compacts by itself.
-fn check(number: u64, client: &str, op: &Op, forgets: bool) -> Result<(), Unreadable> {
-    let why = if op.is_about_leases() {
-        "is about leases, and what clients saw does not tell when those end"
+/// Returns an error if the linearization search cannot check the call. That is the case if the call's response depends
+/// on more than the order of the calls. For example, the response to a lease call depends on when the lease expires.
+///
+/// `auto_compacts` is true if automatic compaction is enabled.
+fn ensure_supported(
+    number: u64,
+    client: &str,
+    op: &Op,
+    auto_compacts: bool,
+) -> Result<(), UnsupportedCall> {
+    let reason = if op.is_about_leases() {
+        "involves a lease, and clients cannot see when a lease expires"
     } else if let Op::Watch { .. } = op {
-        "is answered from many states, one after the other"
+        "is a watch, which the linearization search does not support"
     } else if op.is_maintenance() && op.is_local() {
-        "reports the state of one member, which the search does not follow"
+        "reports the state of one member, which the search does not track"
     } else if op.has_options() {
-        "has options that the search does not know"
-    } else if forgets && asks_for_the_past(op) {
-        "asks for the past, and what clients saw does not tell when the cluster forgets it"
+        "has options that the search does not support"
+    } else if auto_compacts && depends_on_compaction(op) {
+        "depends on automatic compaction, which clients cannot see"
     } else {
         return Ok(());
     };
-    Err(Unreadable {
-        sentence: format!("call {number} ({client} {}) {why}", words::describe_op(op)),
+    Err(UnsupportedCall {
+        sentence: format!(
+            "call {number} ({client} {}) {reason}",
+            words::describe_op(op)
+        ),
         call: number,
     })
 }
 
-/// Whether the answer hangs on what has been compacted.
-fn asks_for_the_past(op: &Op) -> bool {
+/// Returns whether the response depends on which revisions have been compacted.
+fn depends_on_compaction(op: &Op) -> bool {
     match op {
         Op::Compact { .. } => true,
         Op::Get { revision, .. } => *revision > 0,
         Op::Txn {
             success, failure, ..
-        } => success.iter().chain(failure).any(asks_for_the_past),
+        } => success.iter().chain(failure).any(depends_on_compaction),
         _ => false,
     }
 }
 
-/// The calls as they would have been read from the same history without the answers of those that are not in the set: one
-/// whose answer is lost may have had any, and may have taken effect at any later time, or never.
+/// Returns a copy of `calls` in which only the calls whose indices are in `set` keep their responses. The outcome of
+/// every other call becomes unknown. Such a call may have taken effect at any time after it was sent, or not at all.
 pub(super) fn with_answers_of<'h>(
-    calls: &[Call<'h>],
+    calls: &[ObservedCall<'h>],
     set: &BTreeSet<usize>,
     rules: TokenRules,
-) -> Vec<Call<'h>> {
-    let mut left: Vec<Call<'h>> = calls.to_vec();
-    for (id, call) in left.iter_mut().enumerate() {
+) -> Vec<ObservedCall<'h>> {
+    let mut copy: Vec<ObservedCall<'h>> = calls.to_vec();
+    for (id, call) in copy.iter_mut().enumerate() {
         if !set.contains(&id) {
             (call.ended, call.ended_us) = (NEVER, u64::MAX);
-            call.told = Told::Unknown;
+            call.result = CallResult::Unknown;
         }
     }
-    // A login that was refused may now have given a token, which may have died or have made others die.
-    note_deaths(&mut left, rules);
-    left
+    // A rejected login whose response is dropped may have issued a token, which may have expired or evicted other
+    // tokens.
+    mark_expirable_tokens(&mut copy, rules);
+    copy
 }
 
-fn note_tokens<'h>(calls: &mut [Call<'h>], users: &BTreeMap<u64, &'h str>) {
+fn resolve_tokens<'h>(calls: &mut [ObservedCall<'h>], users: &BTreeMap<u64, &'h str>) {
     let mut used = BTreeSet::new();
     for call in calls.iter_mut() {
         let Some(login) = call.token else { continue };
@@ -194,79 +224,97 @@ fn note_tokens<'h>(calls: &mut [Call<'h>], users: &BTreeMap<u64, &'h str>) {
     }
 }
 
-fn told<'h>(call: &Call<'_>, outcome: &'h Outcome) -> Result<Told<'h>, Unreadable> {
+fn classify_outcome<'h>(
+    call: &ObservedCall<'_>,
+    outcome: &'h Outcome,
+) -> Result<CallResult<'h>, UnsupportedCall> {
     Ok(match outcome {
-        Outcome::Ok(reply) => Told::Done(reply),
-        Outcome::Unknown { .. } => Told::Unknown,
-        Outcome::Refused { code, message } if tells_nothing(call.op, code, message) => {
-            Told::Nothing
+        Outcome::Ok(reply) => CallResult::Done(reply),
+        Outcome::Unknown { .. } => CallResult::Unknown,
+        Outcome::Refused { code, message } if is_inconclusive(call.op, code, message) => {
+            CallResult::NoEffect
         }
         Outcome::Refused { message, .. } => match Refusal::from_message(message) {
-            Some(refusal) => Told::Refused(refusal),
+            Some(refusal) => CallResult::Refused(refusal),
             None => {
                 let sentence = format!(
-                    "call {} ({} {}) was refused with `{}`, which the model does not know",
+                    "call {} ({} {}) was refused with `{}`, an error that the checker's model does not know",
                     call.number,
                     call.client,
                     words::describe_op(call.op),
                     message.escape_debug()
                 );
                 let call = call.number;
-                return Err(Unreadable { sentence, call });
+                return Err(UnsupportedCall { sentence, call });
             }
         },
     })
 }
 
-/// Notes whose token may have died without an auth change. A use renews a token only once its member has reported it, and
-/// clients cannot see whether that happened; so age counts from the login, and a crowd from all logins of the user. That
-/// lets some false refusals pass, and accuses nobody of a right one.
-fn note_deaths(calls: &mut [Call<'_>], rules: TokenRules) {
+/// Sets `token_may_have_expired` on each call whose token may have expired or been evicted.
+///
+/// Using a token refreshes it, but clients cannot see when a refresh takes effect. This function therefore assumes the
+/// worst case. It counts a token's age from its login, and it counts every login of a user towards the limit on tokens
+/// per user.
+///
+/// As a result, the search may fail to notice that a member wrongly rejected a token. However, the search never reports
+/// a correct rejection as a violation.
+fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
     let slack = rules.ttl_ms.saturating_mul(rules.drift_ppm) / 1000; // Microseconds.
     let lifetime_us = rules.ttl_ms.saturating_mul(1000).saturating_sub(slack);
-    let mut born: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut issued_us: BTreeMap<u64, u64> = BTreeMap::new();
     let mut logins: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for call in calls.iter() {
         if let Op::Login { user, .. } = call.op
-            && matches!(call.told, Told::Done(_) | Told::Unknown)
+            && matches!(call.result, CallResult::Done(_) | CallResult::Unknown)
         {
-            born.insert(call.number, call.sent_us);
+            issued_us.insert(call.number, call.sent_us);
             logins.entry(user).or_default().push(call.sent);
         }
     }
     for call in calls.iter_mut() {
-        let Some(born) = call.token.and_then(|login| born.get(&login)) else {
+        let Some(issued_us) = call.token.and_then(|login| issued_us.get(&login)) else {
             continue;
         };
-        let is_old = call.ended_us.saturating_sub(*born) >= lifetime_us;
+        let is_old = call.ended_us.saturating_sub(*issued_us) >= lifetime_us;
         let sent = logins.get(call.user).map_or(&[][..], Vec::as_slice);
-        let crowd = sent.partition_point(|sent| *sent < call.ended) as u64;
-        call.may_have_died = is_old || crowd > rules.per_user_max;
+        let login_count = sent.partition_point(|sent| *sent < call.ended) as u64;
+        call.token_may_have_expired = is_old || login_count > rules.per_user_max;
     }
 }
 
-impl Call<'_> {
-    /// Whether a member answers it from its own state, which may be old, so that it needs no place in the order.
+impl ObservedCall<'_> {
+    /// Returns whether the linearization search leaves this call out because it is a local read. A member answers a
+    /// local read, such as a serializable one, from its own state, which may be stale. Returns false for a local read
+    /// that has been added to the search.
     pub(super) fn is_local(&self) -> bool {
-        self.op.is_local() && !self.takes_place
+        self.op.is_local() && !self.is_read_in_search
     }
 
-    /// Whether its client was told something about the state.
+    /// Returns whether the call has a response that the model can check. This is true for a success, and for an error
+    /// that depends on the state. It is false for an unknown outcome, and for an error that says nothing about the
+    /// state.
     pub(super) fn is_answered(&self) -> bool {
-        matches!(self.told, Told::Done(_) | Told::Refused(_))
+        matches!(self.result, CallResult::Done(_) | CallResult::Refused(_))
     }
 
-    /// Event after which it may stand in the order. What a member's own state shows may be as old as the run.
+    /// Returns the earliest point at which the call can take effect, as the index of a history event. Normally this is
+    /// the call's invoke event.
+    ///
+    /// The result is 0 for a serializable read that has been added to the search. Such a read may be stale, so it may
+    /// return any state since the start of the run.
     pub(super) fn earliest(&self) -> usize {
-        if self.takes_place { 0 } else { self.sent }
+        if self.is_read_in_search { 0 } else { self.sent }
     }
 
-    /// Whether its member had answered the other call before this one was sent, and so had applied what that shows.
-    pub(super) fn comes_after(&self, other: &Call<'_>) -> bool {
+    /// Returns whether this call must come after `other`, because both went to the same member and the member answered
+    /// `other` before this call was sent. This call must then see a state that is at least as new as the state that
+    /// `other` saw.
+    pub(super) fn comes_after(&self, other: &ObservedCall<'_>) -> bool {
         other.member == self.member && other.is_answered() && other.ended < self.sent
     }
 
-    /// Whether it can change nothing, whatever the state.
+    /// Returns whether the call is read-only.
     pub(super) fn only_reads(&self) -> bool {
         only_reads(self.op)
     }
@@ -286,7 +334,7 @@ fn only_reads(op: &Op) -> bool {
         Op::Txn {
             success, failure, ..
         } => success.iter().chain(failure).all(only_reads),
-        // Who leads, and how large a store is, no answer of another call tells.
+        // No other response reveals the leader or the size of a store, so maintenance calls count as reads.
         op => op.is_maintenance(),
     }
 }

@@ -1,177 +1,215 @@
-//! Why there is no order, in words: a few calls that cannot be ordered, how far they can, and what is wrong with the next.
-//! Which calls these are is [`shrink`](super::shrink)'s business.
+//! Explains why a history is not linearizable. The explanation has a small set of conflicting calls, the longest valid
+//! order of them, and the reason why the next call cannot follow. [`minimise`](super::minimise) selects the calls.
 
-use super::calls::{Call, NEVER, Told};
-use super::order::{Found, Search};
-use super::problem::{Contradiction, Ground, Problem};
-use super::shrink::{self, Shrinking, Shrunk, Why};
-use super::solve::Proof;
-use super::state::{Scope, State, Step};
+use super::calls::{CallResult, NEVER, ObservedCall};
+use super::minimise::{
+    self, CounterexampleMinimiser, MinimisedCounterexample, NonLinearizabilityEvidence,
+};
+use super::order::{LinearizationSearch, SingleSearchResult};
+use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
+use super::solve::NonLinearizabilityProof;
+use super::state::{CallExecutionResult, SearchScope, SearchState};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, TokenRules};
 use crate::words;
 use std::collections::BTreeSet;
 
-/// Why no order explains what clients were told.
+/// Report for the user that says why a history is not linearizable, with a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Explanation {
-    /// The property that is broken: `LIN`, or another if the calls make it plain.
+pub struct NoOrderExplanation {
+    /// Id of the violated correctness property. It is a specific id, such as `P2`, if the calls show which rule was
+    /// broken. Otherwise it is `LIN`, which stands for linearizability in general.
     pub property: &'static str,
-    /// What happened and what should have, in one sentence.
+    /// One sentence that states what happened and what was expected.
     pub sentence: String,
-    /// Calls whose answers no order explains, whatever those of all others were.
+    /// Call numbers of the calls that form the counterexample. The responses of these calls contradict each other,
+    /// regardless of what any other call returned.
     pub calls: Vec<u64>,
-    /// Whether each of them is needed: without the answer of any one of them an order was found. If not, the search for
-    /// fewer calls ran out of its budget.
+    /// Whether the counterexample in `calls` is minimal. It is minimal if ignoring the response of any one of its calls
+    /// makes the others linearizable. If this is false, the minimisation reached its step limit before it could show
+    /// that.
     pub is_minimal: bool,
-    /// The set, and how far it can be ordered, a line each.
+    /// Lines of text for the user. They list the calls that contradict each other, the longest valid order of those
+    /// calls, and the call that cannot be appended to that order.
     pub lines: Vec<String>,
 }
 
-/// Most calls that are listed, a line each; more would not be read.
+/// Maximum number of calls listed in an explanation, one per line.
 const LISTED_MAX: usize = 40;
 
-/// How long is looked for an order of all calls, to say how far it goes.
-const LOOK: Budget = Budget {
+/// Limits on the steps and the stored states of the search that prepares the explanation of a violation. That search
+/// finds the longest valid order of calls in the whole history. The explanation then shows the state after those calls
+/// as the expected state.
+const PREFIX_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 100_000,
 };
 
-/// What there is to say if no single call can be blamed.
-const CONTRADICT: &str = "their times and answers contradict each other";
+/// Fallback explanation for when no single call can be identified as wrong.
+const GENERIC_EXPLANATION: &str = "the calls' times and responses contradict each other";
 
-/// Explains a proof.
+/// Builds a readable explanation, with a minimised counterexample, from a proof that the history is not linearizable.
 pub(super) fn explain<'h>(
-    calls: &[Call<'h>],
+    calls: &[ObservedCall<'h>],
     rules: TokenRules,
-    proof: &Proof<'h>,
+    proof: &NonLinearizabilityProof<'h>,
     budget: Budget,
-) -> Explanation {
+) -> NoOrderExplanation {
     let part = match proof {
-        Proof::Whole => shrink::part_without_order(calls, budget),
+        NonLinearizabilityProof::Whole => minimise::find_slice_without_order(calls, budget),
         _ => None,
     };
     let proof = part.as_ref().unwrap_or(proof);
-    let shrunk = Shrinking::new(calls, rules, proof, budget).run();
-    let (property, sentence, reason) = match &shrunk.why {
-        Why::Contradiction(contradiction) => of_contradiction(calls, contradiction),
-        Why::Search { deepest } => of_search(calls, &shrunk, deepest),
-        Why::Proved => ("LIN", CONTRADICT.to_owned(), Vec::new()),
+    let minimised = CounterexampleMinimiser::new(calls, rules, proof, budget).run();
+    let (property, sentence, reason) = match &minimised.refutation {
+        NonLinearizabilityEvidence::Contradiction(contradiction) => {
+            diagnose_contradiction(calls, contradiction)
+        }
+        NonLinearizabilityEvidence::Search { deepest } => {
+            diagnose_failed_search(calls, &minimised, deepest)
+        }
+        NonLinearizabilityEvidence::Proved => ("LIN", GENERIC_EXPLANATION.to_owned(), Vec::new()),
     };
-    let mut lines = listed(calls, &shrunk);
+    let mut lines = list_counterexample(calls, &minimised);
     lines.extend(reason);
-    Explanation {
+    NoOrderExplanation {
         property,
-        sentence: format!("no order of the calls explains what clients were told: {sentence}"),
-        calls: shrunk.set.iter().map(|id| calls[*id].number).collect(),
-        is_minimal: shrunk.is_minimal,
+        sentence: format!("no order of the calls explains the responses: {sentence}"),
+        calls: minimised.set.iter().map(|id| calls[*id].number).collect(),
+        is_minimal: minimised.is_minimal,
         lines,
     }
 }
 
-/// The calls of the set, and the logins of their tokens.
-fn listed(calls: &[Call<'_>], shrunk: &Shrunk) -> Vec<String> {
-    let count = shrunk.set.len();
-    let mut lines = vec![match (count, shrunk.is_minimal) {
-        (1, _) => "1 call has no place:".to_owned(),
+/// Returns lines of text that list the calls of the counterexample, followed by the logins that issued the tokens of
+/// those calls.
+fn list_counterexample(
+    calls: &[ObservedCall<'_>],
+    minimised: &MinimisedCounterexample,
+) -> Vec<String> {
+    let count = minimised.set.len();
+    let mut lines = vec![match (count, minimised.is_minimal) {
+        (1, _) => "1 call has an impossible response:".to_owned(),
         (_, true) => format!(
-            "no order explains the answers of these {count} calls; without any one of them, there is one:"
+            "no order explains the answers of these {count} calls; removing any one call makes a valid order possible:"
         ),
         (_, false) => format!("{count} calls cannot be put in order:"),
     }];
-    let list = |ids: Vec<usize>| ids.into_iter().map(|id| format!("  {}", line(&calls[id])));
-    let few = shrunk.set.iter().copied().take(LISTED_MAX);
-    lines.extend(list(few.collect()));
+    let list = |ids: Vec<usize>| {
+        ids.into_iter()
+            .map(|id| format!("  {}", describe_call_with_result(&calls[id])))
+    };
+    let shown = minimised.set.iter().copied().take(LISTED_MAX);
+    lines.extend(list(shown.collect()));
     if count > LISTED_MAX {
         lines.push(format!("  and {} more", count - LISTED_MAX));
     }
-    let logins: Vec<usize> = shrunk.logins.iter().copied().take(LISTED_MAX).collect();
+    let logins: Vec<usize> = minimised.logins.iter().copied().take(LISTED_MAX).collect();
     if !logins.is_empty() {
-        lines.push("they used the tokens of:".to_owned());
+        lines.push("these calls used the tokens of the following logins:".to_owned());
         lines.extend(list(logins));
     }
     lines
 }
 
-/// The property, the sentence and further lines.
-type Reason = (&'static str, String, Vec<String>);
+/// Diagnosis of a violation, as a tuple of the violated property's id, a one-sentence summary, and further lines of
+/// explanation.
+type ViolationDiagnosis = (&'static str, String, Vec<String>);
 
-fn of_contradiction(calls: &[Call<'_>], contradiction: &Contradiction) -> Reason {
+fn diagnose_contradiction(
+    calls: &[ObservedCall<'_>],
+    contradiction: &ResponseContradiction,
+) -> ViolationDiagnosis {
     let what = match contradiction {
-        Contradiction::SameRevision { first, second } => format!(
-            "{} and {} cannot both have made the same key-value revision",
-            call(&calls[*first]),
-            call(&calls[*second])
+        ResponseContradiction::SameRevision { first, second } => format!(
+            "{} and {} cannot both have created the same key-value revision",
+            describe_call(&calls[*first]),
+            describe_call(&calls[*second])
         ),
-        Contradiction::Backwards { first, second } => format!(
-            "{} stands after {} by the revision that it was told, but had ended before that was sent",
-            call(&calls[*second]),
-            call(&calls[*first])
+        ResponseContradiction::Backwards { first, second } => format!(
+            "{} returned before {} was sent, but their revisions show that they took effect in the opposite order",
+            describe_call(&calls[*second]),
+            describe_call(&calls[*first])
         ),
-        Contradiction::Orphan {
+        ResponseContradiction::UnwrittenPair {
             reader,
             key,
             revision,
         } => format!(
-            "{} was told of {} with revision {revision}, which no call can have written",
-            call(&calls[*reader]),
+            "{} returned key {} with mod revision {revision}, which no call can have written",
+            describe_call(&calls[*reader]),
             key.escape_debug()
         ),
     };
     ("LIN", what, Vec::new())
 }
 
-fn of_search(calls: &[Call<'_>], shrunk: &Shrunk, deepest: &[usize]) -> Reason {
-    let shown: BTreeSet<usize> = shrunk.set.union(&shrunk.logins).copied().collect();
-    let mut lines = vec![how_far(calls, deepest, &shown)];
-    // Without the answers of the others hardly anything is known, so what is right is said of an order of all calls.
-    let Some(beginning) = beginning(calls, &shown) else {
-        return ("LIN", CONTRADICT.to_owned(), lines);
+fn diagnose_failed_search(
+    calls: &[ObservedCall<'_>],
+    minimised: &MinimisedCounterexample,
+    deepest: &[usize],
+) -> ViolationDiagnosis {
+    let shown: BTreeSet<usize> = minimised.set.union(&minimised.logins).copied().collect();
+    let mut lines = vec![describe_prefix(calls, deepest, &shown)];
+    // The counterexample alone says little about the state, so derive the expected result from an order of all calls.
+    let Some(prefix) = longest_prefix(calls, &shown) else {
+        return ("LIN", GENERIC_EXPLANATION.to_owned(), lines);
     };
-    let (next, state) = (&calls[beginning.next], beginning.state);
-    let (property, what) = blame(calls, &shown, next, &state);
-    let last = beginning.last.map_or(String::new(), |last| {
-        format!(", as far as call {}", calls[last].number)
+    let (next, state) = (&calls[prefix.next], prefix.state);
+    let (property, what) = classify_violation(calls, &shown, next, &state);
+    let last = prefix.last.map_or(String::new(), |last| {
+        format!(", up to call {}", calls[last].number)
     });
     lines.push(format!(
-        "the state after the longest order of all calls{last}:"
+        "state after the longest valid order of all calls{last}:"
     ));
     lines.extend(
-        about(next, &state)
+        describe_relevant_state(next, &state)
             .into_iter()
             .map(|text| format!("  {text}")),
     );
-    lines.push(format!("  no place for call {}: {what}", next.number));
+    lines.push(format!(
+        "  call {} cannot come next in the order: {what}",
+        next.number
+    ));
     (property, what, lines)
 }
 
-/// The longest beginning of an order of all calls.
-struct Beginning {
+/// The longest valid order of calls that the search found in a history that is not linearizable. Also holds the call
+/// that cannot be appended to that order.
+struct LongestPartialLinearization {
     last: Option<usize>,
-    /// The state behind it.
-    state: State,
-    /// Of the calls in question, the one that should come next.
+    /// Model state after the last call of the partial linearization.
+    state: SearchState,
+    /// Index of the call that cannot be appended to the partial linearization. Among the counterexample's calls that
+    /// are not in that linearization, it is the one that returned first.
     next: usize,
 }
 
-/// How far all calls can be put in order. `None` if all that are in question can stand in it, or if their answers
-/// contradict each other without a search.
-fn beginning(calls: &[Call<'_>], shown: &BTreeSet<usize>) -> Option<Beginning> {
-    let ground = Ground::new(calls, |_| true).ok()?;
-    let whole = Problem::new(&ground, Scope::Whole);
-    let best = match Search::new(&whole, &[], LOOK).run() {
-        Found::Order(_) => return None,
-        Found::Nothing(best) | Found::OverBudget(best) => best,
+/// Finds the longest valid order of calls that the search can reach in the whole history. `shown` holds the indices of
+/// the calls that the explanation lists.
+///
+/// Returns `None` if that order contains every call in `shown`. Also returns `None` if the responses contradict each
+/// other directly, because no search is run in that case.
+fn longest_prefix(
+    calls: &[ObservedCall<'_>],
+    shown: &BTreeSet<usize>,
+) -> Option<LongestPartialLinearization> {
+    let constraints = CallOrderConstraints::new(calls, |_| true).ok()?;
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    let best = match LinearizationSearch::new(&whole, &[], PREFIX_BUDGET).run() {
+        SingleSearchResult::Order(_) => return None,
+        SingleSearchResult::NoOrder(best) | SingleSearchResult::OverBudget(best) => best,
     };
-    let mut state = State::default();
+    let mut state = SearchState::default();
     for id in &best {
-        let step = if whole.is_required(*id) && !matches!(calls[*id].told, Told::Unknown) {
-            state.step(&calls[*id], Scope::Whole)
+        let step = if whole.is_required(*id) && !matches!(calls[*id].result, CallResult::Unknown) {
+            state.step(&calls[*id], SearchScope::Whole)
         } else {
-            state.step_unknown(&calls[*id], Scope::Whole)
+            state.step_unknown(&calls[*id], SearchScope::Whole)
         };
-        if let Step::New(next) = step {
+        if let CallExecutionResult::Changed(next) = step {
             state = next;
         }
     }
@@ -179,12 +217,12 @@ fn beginning(calls: &[Call<'_>], shown: &BTreeSet<usize>) -> Option<Beginning> {
     let waiting = shown.iter().filter(|id| !placed.contains(id));
     let next = *waiting.min_by_key(|id| calls[**id].ended)?;
     let last = best.last().copied();
-    Some(Beginning { last, state, next })
+    Some(LongestPartialLinearization { last, state, next })
 }
 
-fn how_far(calls: &[Call<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
+fn describe_prefix(calls: &[ObservedCall<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> String {
     if deepest.is_empty() {
-        return "none of them can come first".to_owned();
+        return "no valid order can start with any of these calls".to_owned();
     }
     let names: Vec<String> = deepest
         .iter()
@@ -197,73 +235,81 @@ fn how_far(calls: &[Call<'_>], deepest: &[usize], set: &BTreeSet<usize>) -> Stri
             format!("{}{lost}", calls[*id].number)
         })
         .collect();
-    format!("the longest order of them is: call {}", names.join(", "))
+    format!("longest valid order of these calls: {}", names.join(", "))
 }
 
-/// Which property the call breaks in this state, and how.
-fn blame(
-    calls: &[Call<'_>],
+/// Works out which correctness property is violated when the call `next` is executed in `state`. Returns the id of that
+/// property and a description of the violation. `kept` holds the indices of the counterexample's calls.
+fn classify_violation(
+    calls: &[ObservedCall<'_>],
     kept: &BTreeSet<usize>,
-    next: &Call<'_>,
-    state: &State,
+    next: &ObservedCall<'_>,
+    state: &SearchState,
 ) -> (&'static str, String) {
-    let told = told(next);
-    let right = state.verdict(next, Scope::Whole);
-    let name = call(next);
-    let should = match &right {
+    let response = describe_result(next);
+    let expected = state.expected_decision(next, SearchScope::Whole);
+    let name = describe_call(next);
+    let expected_text = match &expected {
         Ok(()) => "allowed".to_owned(),
         Err(refusal) => format!("refused (`{}`)", refusal.text()),
     };
-    let ended_before = |is_it: fn(&Op) -> bool| {
+    let ended_before = |predicate: fn(&Op) -> bool| {
         kept.iter().any(|id| {
             let call = &calls[*id];
-            call.ended < next.sent && matches!(call.told, Told::Done(_)) && is_it(call.op)
+            call.ended < next.sent
+                && matches!(call.result, CallResult::Done(_))
+                && predicate(call.op)
         })
     };
-    let property = match (next.op, next.told, right) {
+    let property = match (next.op, next.result, expected) {
         (Op::Login { .. }, ..) => "P5",
-        (_, Told::Done(_), Err(Refusal::InvalidToken)) => "P6",
-        (_, Told::Done(_), Err(Refusal::PermissionDenied | Refusal::UserEmpty))
-            if ended_before(takes) =>
+        (_, CallResult::Done(_), Err(Refusal::InvalidToken)) => "P6",
+        (_, CallResult::Done(_), Err(Refusal::PermissionDenied | Refusal::UserEmpty))
+            if ended_before(may_remove_access) =>
         {
             "P2"
         }
-        (_, Told::Refused(Refusal::PermissionDenied), Ok(())) if ended_before(gives) => "P3",
-        (_, Told::Refused(Refusal::InvalidToken), _) => "P7",
+        (_, CallResult::Refused(Refusal::PermissionDenied), Ok(()))
+            if ended_before(may_grant_access) =>
+        {
+            "P3"
+        }
+        (_, CallResult::Refused(Refusal::InvalidToken), _) => "P7",
         _ => "LIN",
     };
-    let what = match (next.told, right) {
-        (Told::Done(_), Ok(())) => {
+    let what = match (next.result, expected) {
+        (CallResult::Done(_), Ok(())) => {
             format!(
-                "{name} was answered with {told}, which is wrong at every place that the other calls leave for it"
+                "{name} returned {response}, which is wrong at every possible position in the order of calls"
             )
         }
-        _ => format!("{name} was answered with {told}, but should have been {should}"),
+        _ => format!("{name} returned {response}, but the call should have been {expected_text}"),
     };
     (property, what)
 }
 
-fn takes(op: &Op) -> bool {
+fn may_remove_access(op: &Op) -> bool {
     matches!(
         op,
         Op::RevokeRole { .. }
             | Op::RevokePermission { .. }
             | Op::RoleDelete { .. }
             | Op::UserDelete { .. }
-            | Op::GrantPermission { .. } // A lesser kind in place of a greater one.
+            | Op::GrantPermission { .. } // It may replace a permission with a weaker one.
             | Op::AuthEnable {}
     )
 }
 
-fn gives(op: &Op) -> bool {
+fn may_grant_access(op: &Op) -> bool {
     matches!(
         op,
         Op::GrantRole { .. } | Op::GrantPermission { .. } | Op::AuthDisable {}
     )
 }
 
-/// What the state holds that the call is about.
-fn about(next: &Call<'_>, state: &State) -> Vec<String> {
+/// Returns lines of text that describe the parts of `state` that are relevant to the call `next`, such as the caller's
+/// roles and permissions.
+fn describe_relevant_state(next: &ObservedCall<'_>, state: &SearchState) -> Vec<String> {
     let accounts = state.model.accounts();
     let flag = if accounts.is_enabled() { "on" } else { "off" };
     let auth = format!("auth is {flag} at auth revision {}", accounts.revision());
@@ -281,17 +327,17 @@ fn about(next: &Call<'_>, state: &State) -> Vec<String> {
         None => Some(format!("there is no user {name}")),
     };
     let roles = accounts.roles_of(name).into_iter();
-    let rights = roles.map(|role| role_gives(state, &role));
+    let permissions = roles.map(|role| describe_role(state, &role));
     let role = match next.op {
         Op::RoleGet { role }
         | Op::RoleDelete { role }
         | Op::GrantPermission { role, .. }
         | Op::RevokePermission { role, .. }
-            if !accounts.knows_role(role) =>
+            if !accounts.role_exists(role) =>
         {
             Some(format!("there is no role {role}"))
         }
-        Op::RoleGet { role } => Some(role_gives(state, role)),
+        Op::RoleGet { role } => Some(describe_role(state, role)),
         _ => None,
     };
     let key = match next.op {
@@ -300,18 +346,18 @@ fn about(next: &Call<'_>, state: &State) -> Vec<String> {
         }
         _ => None,
     };
-    let all = std::iter::once(auth).chain(user).chain(rights);
+    let all = std::iter::once(auth).chain(user).chain(permissions);
     all.chain(role).chain(key).collect()
 }
 
-fn role_gives(state: &State, role: &str) -> String {
+fn describe_role(state: &SearchState, role: &str) -> String {
     let grants = state.model.accounts().permissions_of(role);
     let grants: Vec<String> = grants.iter().map(words::grant).collect();
     format!("role {role} gives [{}]", grants.join(", "))
 }
 
-/// `call 41 (mallory put /app/x on n2 at 6.120 s)`.
-pub(super) fn call(call: &Call<'_>) -> String {
+/// Returns a description of a call for the user, such as `call 41 (mallory put /app/x on n2 at 6.120 s)`.
+pub(super) fn describe_call(call: &ObservedCall<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",
         call.number,
@@ -322,26 +368,30 @@ pub(super) fn call(call: &Call<'_>) -> String {
     )
 }
 
-fn line(of: &Call<'_>) -> String {
-    let with = match of.token {
+fn describe_call_with_result(observed: &ObservedCall<'_>) -> String {
+    let token = match observed.token {
         Some(login) => format!(", with the token of login {login}"),
         None => String::new(),
     };
-    let end = if of.ended == NEVER {
+    let end = if observed.ended == NEVER {
         "never ended".to_owned()
     } else {
-        format!("ended at {}", words::seconds(of.ended_us))
+        format!("ended at {}", words::seconds(observed.ended_us))
     };
-    format!("{}{with}: {end}, told {}", call(of), told(of))
+    format!(
+        "{}{token}: {end}, returned {}",
+        describe_call(observed),
+        describe_result(observed)
+    )
 }
 
-fn told(call: &Call<'_>) -> String {
-    match call.told {
-        Told::Done(reply) => match words::reply(reply).as_str() {
+fn describe_result(call: &ObservedCall<'_>) -> String {
+    match call.result {
+        CallResult::Done(reply) => match words::reply(reply).as_str() {
             "nothing" => "`ok`".to_owned(),
             reply => format!("`ok` ({reply})"),
         },
-        Told::Refused(refusal) => format!("`{}`", refusal.text()),
-        Told::Unknown | Told::Nothing => "nothing".to_owned(),
+        CallResult::Refused(refusal) => format!("`{}`", refusal.text()),
+        CallResult::Unknown | CallResult::NoEffect => "nothing".to_owned(),
     }
 }

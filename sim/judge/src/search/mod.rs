@@ -1,96 +1,112 @@
-//! Whether any order of a history's calls explains what clients were told, from what clients saw alone: neither the log
-//! nor any member's word is read. So it judges histories that have nothing else, and it is a second opinion on those that
-//! have.
+//! Searches for a linearization of a history: an order of its calls that explains all responses. Only the clients'
+//! observations are used.
 //!
-//! Stages: [`calls`] reads what clients saw; [`problem`] says which calls must have a place and between which events, with
-//! the help of [`facts`] about keys; [`mod@slice`] cuts out what concerns one user or one role, where a contradiction shows
-//! soonest, and [`forced`] finds there what must have happened; [`order`] searches, and [`mod@solve`] has it search again and
-//! again with the alternatives in another order; [`state`] says what is right where; [`local`] looks at reads that need not be up to date; [`shrink`]
-//! finds few calls that have no order already, and [`explain`] says in words why; [`opinion`] is what the judge asks.
+//! The search reads neither the raft log nor the events that members recorded. It is the only check for histories
+//! without such events, and a cross-check for all other histories.
+//!
+//! Stages:
+//! - [`calls`] extracts the calls and their responses.
+//! - [`problem`] determines which calls must be in the order and between which events, using [`facts`] about keys.
+//! - [`mod@slice`] splits off auth slices: the calls that concern one user or role. Contradictions show soonest there.
+//! - [`forced_calls`] uses those slices to find calls of unknown outcome that must have taken effect.
+//! - [`order`] runs one search, and [`mod@solve`] restarts it with the candidates in different orders.
+//! - [`state`] decides whether a response is correct in a given state.
+//! - [`local_reads`] checks serializable reads, which may be stale.
+//! - [`minimise`] minimises a counterexample, and [`explain`] describes it.
+//! - [`verdicts`] turns the result into a verdict.
 
 mod calls;
 mod explain;
 mod facts;
-mod forced;
-mod local;
-mod opinion;
+mod forced_calls;
+mod local_reads;
+mod minimise;
 mod order;
 mod problem;
-mod shrink;
 mod slice;
 mod solve;
 mod state;
+mod verdicts;
 
 #[cfg(test)]
 mod tests;
 
 pub mod workload;
 
-pub use explain::Explanation;
-pub(crate) use opinion::{is_bare, judge_alone, second};
+pub use explain::NoOrderExplanation;
+pub(crate) use verdicts::{check_client_only, cross_check, is_client_only};
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::settle;
 pub use crate::linearizability::Budget;
 
 use crate::record::History;
-use solve::{Solved, solve};
+use solve::{LinearizationResult, solve};
 
-/// What a search says of a history.
+pub use crate::deprecated::search_aliases::*;
+
+/// Result of searching for a linearization of a history: an order of its calls that explains all responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Settled {
-    /// An order explains every answer.
+pub enum SearchOutcome {
+    /// The search found an order of the calls that explains every response.
     Ordered,
-    /// An order explains every answer but that of a read of a member's own state, for which another might do.
+    /// The search found a linearization, but the response of one serializable read does not fit it. This does not prove
+    /// a violation, because a different linearization might explain the read.
     Misfit {
-        /// The read.
+        /// Call number of the serializable read whose response is not explained.
         call: u64,
-        /// What is wrong, in a sentence.
+        /// One sentence for the user that explains why the call is a problem for the search.
         sentence: String,
     },
-    /// No order does.
-    Impossible(Explanation),
-    /// The budget ran out first.
+    /// No order of the calls explains all responses, so the history is not linearizable.
+    Impossible(NoOrderExplanation),
+    /// The question of linearizability remains open, because the search reached its limit on steps or on stored states.
     Open {
-        /// Most calls that could be put in order.
+        /// Largest number of calls that the search managed to put in a valid order. A complete linearization needs the
+        /// number of calls given in `required`.
         ordered: usize,
-        /// How many had to be.
+        /// Number of calls that a complete linearization must contain.
         required: usize,
     },
-    /// An answer that no rule knows, or a call whose effect others than clients decide.
+    /// The search cannot interpret one of the calls in the history. There are two possible reasons. The call failed
+    /// with an error that the model does not know, or the call's result depends on something that clients cannot see,
+    /// such as the expiry of a lease.
     Unreadable {
-        /// The call.
+        /// Call number of the call that the search does not support.
         call: u64,
-        /// What is wrong, in a sentence.
+        /// One sentence for the user that explains why the call is a problem for the search.
         sentence: String,
     },
 }
 
-/// Settles a history that the judge has read without finding it defective.
-pub fn find_order(history: &History, budget: Budget) -> Settled {
+/// Searches for a linearization of `history`, which is an order of its calls that explains all responses. The caller
+/// must already have checked that the history is well formed.
+pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
     let mut calls = match calls::read(history) {
         Ok(calls) => calls,
-        Err(unreadable) => {
-            let (call, sentence) = (unreadable.call, unreadable.sentence);
-            return Settled::Unreadable { call, sentence };
+        Err(unsupported) => {
+            let (call, sentence) = (unsupported.call, unsupported.sentence);
+            return SearchOutcome::Unreadable { call, sentence };
         }
     };
     let order = match solve(&calls, |_| true, budget) {
-        Solved::Order(order) => order,
-        Solved::Nothing(proof) => {
+        LinearizationResult::Order(order) => order,
+        LinearizationResult::NoOrder(proof) => {
             let rules = history.header.tokens;
-            return Settled::Impossible(explain::explain(&calls, rules, &proof, budget));
+            return SearchOutcome::Impossible(explain::explain(&calls, rules, &proof, budget));
         }
-        Solved::OverBudget { ordered, required } => return Settled::Open { ordered, required },
+        LinearizationResult::OverBudget { ordered, required } => {
+            return SearchOutcome::Open { ordered, required };
+        }
     };
-    let Some(read) = local::unexplained(&mut calls, &order, budget) else {
-        return Settled::Ordered;
+    let Some(read) = local_reads::find_unexplained_read(&mut calls, &order, budget) else {
+        return SearchOutcome::Ordered;
     };
-    Settled::Misfit {
+    SearchOutcome::Misfit {
         call: calls[read].number,
         sentence: format!(
-            "an order of the calls explains every other answer, but {} shows no state that it passes through in time",
-            explain::call(&calls[read])
+            "{} matches no state that its member can have had, given the order found for the other calls",
+            explain::describe_call(&calls[read])
         ),
     }
 }

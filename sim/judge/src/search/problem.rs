@@ -1,147 +1,178 @@
-//! What is to be put in order: which calls must have a place, which may have one, and between which events.
+//! Defines the input of the linearization search. *Required* calls must be in the order, because they were answered or
+//! are known to have taken effect. *Optional* calls have an unknown outcome and may be left out. Each call must take
+//! effect between two events of the history.
 //!
-//! An answer's key-value revision says where its call stands among the others that have one. That moves the ends of the
-//! calls' intervals towards each other, and often shows without any search that there is no order.
+//! The key-value revision in a response orders its call relative to all other calls that report a revision. This
+//! narrows the time interval in which each call can take effect, and often proves without a search that no order
+//! exists.
 
-use super::calls::{Call, NEVER, Told};
-use super::facts::{At, Facts, Orphan};
-use super::state::Scope;
+use super::calls::{CallResult, NEVER, ObservedCall};
+use super::facts::{InferredKeyFacts, KeyValuePairWithoutWriter, RevisionOfCall};
+use super::state::SearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What is known before any search.
+/// Constraints on the order of a history's calls. They are derived from the responses before the linearization search
+/// starts.
 #[derive(Debug)]
-pub(super) struct Ground<'c, 'h> {
-    pub(super) calls: &'c [Call<'h>],
-    /// Calls that must have a place, in the order in which they were sent.
+pub(super) struct CallOrderConstraints<'c, 'h> {
+    pub(super) calls: &'c [ObservedCall<'h>],
+    /// Indices of the calls that the linearization must include, sorted by send time. A call must be included if it was
+    /// answered, or if it is otherwise known to have taken effect.
     required: Vec<usize>,
-    /// Calls that may have one, in the same order.
+    /// Indices of the calls of unknown outcome, sorted by send time. The linearization may include or omit each of
+    /// these calls.
     optional: Vec<usize>,
-    /// Event after which each call may stand.
+    /// For each call, the earliest point at which it can take effect, as the index of a history event. The call takes
+    /// effect after that event.
     sent: Vec<usize>,
-    /// Event before which it must stand.
+    /// For each call, its deadline: the index of the history event before which the call must take effect.
     ended: Vec<usize>,
-    /// Place of each required call among the revisions, where it is known.
-    at: Vec<Option<At>>,
-    facts: Facts<'h>,
-    /// Calls of unknown outcome that must have taken effect.
+    /// For each call, the key-value revision at which the call executed, and whether the call created the next
+    /// revision. The element is `None` if this is not known.
+    positions: Vec<Option<RevisionOfCall>>,
+    facts: InferredKeyFacts<'h>,
+    /// For each call, whether the call certainly took effect even though its client got no response. The responses to
+    /// other calls can prove this.
     certain: Vec<bool>,
-    /// For each read of a member's own state that has a place: the required calls behind which it stands.
-    behind: BTreeMap<usize, Vec<usize>>,
+    /// The calls that must precede each serializable read in the linearization, keyed by the index of the read. They
+    /// are the calls that the read's member had answered before the read was sent. Only reads that have been added to
+    /// the search have an entry.
+    predecessors: BTreeMap<usize, Vec<usize>>,
 }
 
-/// A part of a history to be ordered.
+/// Input of one linearization search: the calls of the whole history, or only those that concern one user or role.
 #[derive(Debug)]
-pub(super) struct Problem<'g, 'c, 'h> {
-    pub(super) ground: &'g Ground<'c, 'h>,
-    pub(super) scope: Scope<'g, 'h>,
-    /// Calls that must have a place, the one that may come first first.
+pub(super) struct LinearizationSearchInput<'g, 'c, 'h> {
+    pub(super) constraints: &'g CallOrderConstraints<'c, 'h>,
+    pub(super) scope: SearchScope<'g, 'h>,
+    /// Indices of the calls that the linearization must include. They are sorted by the earliest time at which each
+    /// call can take effect.
     pub(super) required: Vec<usize>,
-    /// Calls that may have one, in the order in which they were sent.
+    /// Indices of the calls of unknown outcome, sorted by send time. The linearization may include or omit each of
+    /// these calls.
     pub(super) optional: Vec<usize>,
-    /// The optional call, sent before this one, that is exactly like it.
-    pub(super) twin: Vec<Option<usize>>,
+    /// For each call of unknown outcome, the index of the previous identical call, if there is one. Two calls of
+    /// unknown outcome are identical if they have the same token and the same operation. Swapping identical calls makes
+    /// no difference, so the search tries only the order in which they were sent.
+    pub(super) previous_identical: Vec<Option<usize>>,
 }
 
-/// What is known of unknown auth changes.
+/// Conclusions about auth changes whose own responses are missing. The responses to other calls can prove that such a
+/// change took effect, or that it did not.
 #[derive(Debug, Default)]
-pub(super) struct Forced {
-    /// Calls that must have taken effect, and the event before which.
+pub(super) struct InferredCallOutcomes {
+    /// The calls that must have taken effect. Each entry maps the index of a call to its deadline, which is the index
+    /// of the history event by which the call took effect.
     pub(super) by: BTreeMap<usize, usize>,
-    /// Calls that cannot have.
+    /// Indices of the unanswered calls that cannot have taken effect.
     pub(super) never: BTreeSet<usize>,
-    /// Steps that it took.
+    /// Number of search steps that it took to work out which calls took effect.
     pub(super) steps: u64,
 }
 
-/// Why no order can exist, found without a search.
+/// A contradiction between responses that proves that the history is not linearizable. It is found by comparing the
+/// responses directly, without a search.
 #[derive(Clone, Debug)]
-pub(super) enum Contradiction {
-    /// Two calls made the same revision.
+pub(super) enum ResponseContradiction {
+    /// The responses of two different calls both claim to have created the same key-value revision.
     SameRevision { first: usize, second: usize },
-    /// The first call stands before the second by the revisions, but the second had ended before the first was sent.
+    /// The revisions in the responses show that the call `first` took effect before the call `second`. That is
+    /// impossible, because `second` returned before `first` was sent.
     Backwards { first: usize, second: usize },
-    /// A call saw a pair that nobody can have written.
-    Orphan {
+    /// A call returned a key-value pair that no call can have written.
+    UnwrittenPair {
         reader: usize,
         key: String,
         revision: i64,
     },
 }
 
-impl<'c, 'h> Ground<'c, 'h> {
-    /// Makes calls for which `is_kept` holds required; of the others, those that may have had an effect are optional.
+impl<'c, 'h> CallOrderConstraints<'c, 'h> {
+    /// Derives the constraints on the order of `calls`.
+    ///
+    /// The linearization must include each answered call for whose index `is_kept` returns true. The linearization may
+    /// include or omit any other call that could have had an effect. All remaining calls are ignored.
     ///
     /// # Errors
-    /// What contradicts itself.
+    /// Returns a contradiction if the responses alone show that no linearization exists.
     pub(super) fn new(
-        calls: &'c [Call<'h>],
+        calls: &'c [ObservedCall<'h>],
         is_kept: impl Fn(usize) -> bool,
-    ) -> Result<Ground<'c, 'h>, Contradiction> {
-        let mut ground = Ground {
+    ) -> Result<CallOrderConstraints<'c, 'h>, ResponseContradiction> {
+        let mut constraints = CallOrderConstraints {
             calls,
             required: Vec::new(),
             optional: Vec::new(),
-            sent: calls.iter().map(Call::earliest).collect(),
+            sent: calls.iter().map(ObservedCall::earliest).collect(),
             ended: calls.iter().map(|call| call.ended).collect(),
-            at: vec![None; calls.len()],
-            facts: Facts::default(),
+            positions: vec![None; calls.len()],
+            facts: InferredKeyFacts::default(),
             certain: vec![false; calls.len()],
-            behind: BTreeMap::new(),
+            predecessors: BTreeMap::new(),
         };
         for (id, call) in calls.iter().enumerate() {
-            match call.told {
+            match call.result {
                 _ if call.is_local() => {}
-                Told::Done(reply) if is_kept(id) => {
-                    ground.at[id] = at(call.op, reply);
-                    ground.required.push(id);
+                CallResult::Done(reply) if is_kept(id) => {
+                    constraints.positions[id] = position_from_reply(call.op, reply);
+                    constraints.required.push(id);
                 }
-                Told::Refused(_) if is_kept(id) => ground.required.push(id),
-                Told::Done(_) | Told::Unknown if can_matter(call) => {
-                    ground.ended[id] = NEVER;
-                    ground.optional.push(id);
+                CallResult::Refused(_) if is_kept(id) => constraints.required.push(id),
+                CallResult::Done(_) | CallResult::Unknown if can_matter(call) => {
+                    constraints.ended[id] = NEVER;
+                    constraints.optional.push(id);
                 }
                 _ => {}
             }
         }
-        for id in &ground.required {
-            if calls[*id].takes_place {
-                let earlier = ground.required.iter().copied();
+        for id in &constraints.required {
+            if calls[*id].is_read_in_search {
+                let earlier = constraints.required.iter().copied();
                 let earlier = earlier.filter(|other| calls[*id].comes_after(&calls[*other]));
-                ground.behind.insert(*id, earlier.collect());
+                constraints.predecessors.insert(*id, earlier.collect());
             }
         }
-        ground.facts = Facts::of(calls, &ground.required, &ground.optional, &ground.at);
-        ground.promote()?;
-        ground.narrow()?;
-        Ok(ground)
+        constraints.facts = InferredKeyFacts::of(
+            calls,
+            &constraints.required,
+            &constraints.optional,
+            &constraints.positions,
+        );
+        constraints.require_observed_writes()?;
+        constraints.narrow()?;
+        Ok(constraints)
     }
 
-    /// Makes required what must have happened, because somebody saw what only that call can have written.
-    fn promote(&mut self) -> Result<(), Contradiction> {
-        let pinned = self.facts.pin(self.calls, &self.optional);
-        let pinned = pinned.map_err(|orphan| Contradiction::Orphan {
+    /// Makes the linearization include each write that a read has observed, even though the write's own outcome is
+    /// unknown.
+    ///
+    /// A write counts as observed if a read returned a key-value pair that no other call can have written.
+    fn require_observed_writes(&mut self) -> Result<(), ResponseContradiction> {
+        let pinned = self.facts.infer_writers(self.calls, &self.optional);
+        let pinned = pinned.map_err(|orphan| ResponseContradiction::UnwrittenPair {
             reader: self.reader_of(&orphan),
             key: orphan.key,
             revision: orphan.revision,
         })?;
         for (id, revision) in &pinned {
-            self.at[*id] = Some(At {
+            self.positions[*id] = Some(RevisionOfCall {
                 revision: revision.saturating_sub(1),
                 writes: true,
             });
         }
-        self.facts.adopt(self.calls, &pinned);
+        self.facts.record_inferred_writers(self.calls, &pinned);
         for id in pinned.into_keys() {
             self.require(id);
         }
         Ok(())
     }
 
-    /// A required call whose answer shows the pair.
-    fn reader_of(&self, orphan: &Orphan) -> usize {
-        let shows = |id: &&usize| match self.calls[**id].told {
-            Told::Done(reply) => reply
+    /// Returns the index of a call that read `orphan`. `orphan` is a key-value pair that appeared in a response,
+    /// although no call can have written it.
+    fn reader_of(&self, orphan: &KeyValuePairWithoutWriter) -> usize {
+        let shows = |id: &&usize| match self.calls[**id].result {
+            CallResult::Done(reply) => reply
                 .kvs
                 .iter()
                 .any(|pair| pair.key == orphan.key && pair.mod_revision == orphan.revision),
@@ -158,8 +189,11 @@ impl<'c, 'h> Ground<'c, 'h> {
         self.required.sort_unstable();
     }
 
-    /// Makes required what must have happened, and by when; leaves out what cannot have.
-    pub(super) fn adopt(&mut self, forced: &Forced) {
+    /// Updates the constraints with the outcomes that were inferred for unanswered calls.
+    ///
+    /// If a call must have taken effect, the linearization must now include it, before the inferred deadline. If a call
+    /// cannot have taken effect, the search no longer considers it.
+    pub(super) fn apply_forced(&mut self, forced: &InferredCallOutcomes) {
         self.optional.retain(|id| !forced.never.contains(id));
         for (id, by) in &forced.by {
             self.ended[*id] = *by;
@@ -167,28 +201,31 @@ impl<'c, 'h> Ground<'c, 'h> {
         }
     }
 
-    /// Event before which a call must stand.
+    /// Returns the deadline of the call `id`: the index of the history event before which the call must take effect.
     pub(super) fn ended(&self, id: usize) -> usize {
         self.ended[id]
     }
 
-    /// Moves the ends of kept calls towards each other, as the revisions tell.
-    fn narrow(&mut self) -> Result<(), Contradiction> {
+    /// Narrows the time interval in which each call can take effect.
+    ///
+    /// Calls take effect in the order of their key-value revisions. So a call cannot take effect before a call with a
+    /// lower revision was sent, nor after a call with a higher revision returned.
+    fn narrow(&mut self) -> Result<(), ResponseContradiction> {
         let mut ranked: Vec<(i64, bool, usize)> = Vec::new();
-        for (id, at) in self.at.iter().enumerate() {
+        for (id, at) in self.positions.iter().enumerate() {
             if let Some(at) = at {
                 ranked.push((at.revision, at.writes, id));
             }
         }
         ranked.sort_unstable();
-        // At equal rank calls may stand in any order, unless they write.
+        // Reads of the same revision may be in any order, but only one call can write the next revision.
         let groups: Vec<&[(i64, bool, usize)]> = ranked
             .chunk_by(|one, other| (one.0, one.1) == (other.0, other.1))
             .collect();
         for group in &groups {
             if let [(_, true, first), (_, true, second), ..] = group {
                 let (first, second) = (*first, *second);
-                return Err(Contradiction::SameRevision { first, second });
+                return Err(ResponseContradiction::SameRevision { first, second });
             }
         }
         let mut latest: Option<usize> = None;
@@ -198,7 +235,7 @@ impl<'c, 'h> Ground<'c, 'h> {
                     let sent = self.calls[latest].earliest();
                     if self.ended[*id] < sent {
                         let (first, second) = (latest, *id);
-                        return Err(Contradiction::Backwards { first, second });
+                        return Err(ResponseContradiction::Backwards { first, second });
                     }
                     self.sent[*id] = self.sent[*id].max(sent);
                 }
@@ -221,33 +258,58 @@ impl<'c, 'h> Ground<'c, 'h> {
     }
 }
 
-impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
-    /// The part of the ground that the scope covers.
-    pub(super) fn new(ground: &'g Ground<'c, 'h>, scope: Scope<'g, 'h>) -> Problem<'g, 'c, 'h> {
+impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
+    /// Builds the search input from the calls that `scope` covers: all calls, or those of one user or role.
+    pub(super) fn new(
+        constraints: &'g CallOrderConstraints<'c, 'h>,
+        scope: SearchScope<'g, 'h>,
+    ) -> LinearizationSearchInput<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.concerns(&ground.calls[**id], ground.certain[**id]),
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => {
+                slice.includes(&constraints.calls[**id], constraints.certain[**id])
+            }
         };
-        let mut problem = Problem {
-            ground,
+        let mut problem = LinearizationSearchInput {
+            constraints,
             scope,
-            required: ground.required.iter().filter(is_within).copied().collect(),
-            optional: ground.optional.iter().filter(is_within).copied().collect(),
-            twin: vec![None; ground.calls.len()],
+            required: constraints
+                .required
+                .iter()
+                .filter(is_within)
+                .copied()
+                .collect(),
+            optional: constraints
+                .optional
+                .iter()
+                .filter(is_within)
+                .copied()
+                .collect(),
+            previous_identical: vec![None; constraints.calls.len()],
         };
-        problem.required.sort_by_key(|id| (ground.sent[*id], *id));
+        problem
+            .required
+            .sort_by_key(|id| (constraints.sent[*id], *id));
         problem.find_twins();
         problem
     }
 
-    /// Whether the call must have taken effect although its answer is lost.
+    /// Returns whether the call `id` certainly took effect even though its client got no response. The responses to
+    /// other calls can prove this.
     pub(super) fn is_certain(&self, id: usize) -> bool {
-        self.ground.certain[id]
+        self.constraints.certain[id]
     }
 
-    /// What is left of it after the calls that are placed, as far as the calls that end by an event. What ends later may
-    /// still come before, or not.
-    pub(super) fn rest(&self, placed: &[bool], until: usize) -> Problem<'g, 'c, 'h> {
+    /// Returns the input for a smaller search, over the calls that remain to be linearized.
+    ///
+    /// `placed[id]` is true if the call `id` is already in the linearization, and such calls are excluded. `until` is
+    /// the index of a history event. Calls that were sent after that event are excluded too. Calls that were sent
+    /// before that event but return after it become optional: the linearization may omit them.
+    pub(super) fn remainder(
+        &self,
+        placed: &[bool],
+        until: usize,
+    ) -> LinearizationSearchInput<'g, 'c, 'h> {
         let waiting = |ids: &[usize]| -> Vec<usize> {
             let ids = ids.iter().copied().filter(|id| !placed[*id]);
             ids.filter(|id| self.sent(*id) < until).collect()
@@ -258,48 +320,55 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
         let mut optional = waiting(&self.optional);
         optional.extend(late);
         optional.sort_by_key(|id| (self.sent(*id), *id));
-        Problem {
-            ground: self.ground,
+        LinearizationSearchInput {
+            constraints: self.constraints,
             scope: self.scope,
             required,
             optional,
-            twin: self.twin.clone(),
+            previous_identical: self.previous_identical.clone(),
         }
     }
 
-    /// Whether the call must have a place.
+    /// Returns whether the call must be in the linearization, because it was answered or is known to have taken effect.
     pub(super) fn is_required(&self, id: usize) -> bool {
         self.required.contains(&id)
     }
 
-    /// The call of this id.
-    pub(super) fn call(&self, id: usize) -> &'g Call<'h> {
-        &self.ground.calls[id]
+    /// Returns the call at index `id` in the list of all calls of the history.
+    pub(super) fn call(&self, id: usize) -> &'g ObservedCall<'h> {
+        &self.constraints.calls[id]
     }
 
-    /// Event after which a call may stand.
+    /// Returns the earliest point at which the call `id` can take effect, as the index of a history event. The call
+    /// takes effect after that event.
     pub(super) fn sent(&self, id: usize) -> usize {
-        self.ground.sent[id]
+        self.constraints.sent[id]
     }
 
-    /// Event before which it must stand.
+    /// Returns the deadline of the call `id`: the index of the history event before which the call must take effect.
     pub(super) fn ended(&self, id: usize) -> usize {
-        self.ground.ended[id]
+        self.constraints.ended[id]
     }
 
-    /// Calls behind which a read of a member's own state must stand.
-    pub(super) fn behind(&self, id: usize) -> &'g [usize] {
-        self.ground.behind.get(&id).map_or(&[], Vec::as_slice)
+    /// Returns the indices of the calls that must precede the serializable read `id` in the linearization. These are
+    /// the calls that the read's member had answered before the read was sent.
+    pub(super) fn predecessors(&self, id: usize) -> &'g [usize] {
+        self.constraints
+            .predecessors
+            .get(&id)
+            .map_or(&[], Vec::as_slice)
     }
 
-    /// Place of a call among the revisions, where it is known.
-    pub(super) fn at(&self, id: usize) -> Option<At> {
-        self.ground.at[id]
+    /// Returns the key-value revision at which the call `id` executed, and whether the call created the next revision.
+    /// Returns `None` if this is not known.
+    pub(super) fn position(&self, id: usize) -> Option<RevisionOfCall> {
+        self.constraints.positions[id]
     }
 
-    /// What is known of keys.
-    pub(super) fn facts(&self) -> &'g Facts<'h> {
-        &self.ground.facts
+    /// Returns what the responses reveal about the keys: which values each key had, and at which revisions it was
+    /// written.
+    pub(super) fn facts(&self) -> &'g InferredKeyFacts<'h> {
+        &self.constraints.facts
     }
 
     fn find_twins(&mut self) {
@@ -307,34 +376,36 @@ impl<'g, 'c, 'h> Problem<'g, 'c, 'h> {
         for id in &self.optional {
             let call = self.call(*id);
             if matches!(call.op, Op::Login { .. }) {
-                continue; // Each has a token of its own.
+                continue; // Logins are never interchangeable, because each issues its own token.
             }
-            let likeness = (call.token, format!("{:?}", call.op));
-            self.twin[*id] = last.insert(likeness, *id);
+            let signature = (call.token, format!("{:?}", call.op));
+            self.previous_identical[*id] = last.insert(signature, *id);
         }
     }
 }
 
-/// Whether an optional call could change anything for anybody.
-fn can_matter(call: &Call<'_>) -> bool {
+/// Returns whether a call of unknown outcome could have affected the response of any other call. A read cannot, and
+/// neither can a login whose token is never used.
+fn can_matter(call: &ObservedCall<'_>) -> bool {
     match call.op {
         Op::Login { .. } => call.token_is_used,
         _ => !call.only_reads(),
     }
 }
 
-/// Where an answer says that its call stands.
-fn at(op: &Op, reply: &Reply) -> Option<At> {
-    // A login is in two places, and the model does not say from which its answer's header is.
+/// Works out from the response `reply` at which key-value revision the call executed, and whether the call created the
+/// next revision. Returns `None` if the response does not show this.
+fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionOfCall> {
+    // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
     let writes = changed(op, reply);
     let revision = reply.revision.saturating_sub(i64::from(writes));
-    Some(At { revision, writes })
+    Some(RevisionOfCall { revision, writes })
 }
 
-/// Whether a data call with this answer changed anything.
+/// Returns whether the key-value operation `op` changed any key, judging by its response `reply`.
 fn changed(op: &Op, reply: &Reply) -> bool {
     match op {
         Op::Put { .. } => true,

@@ -1,118 +1,148 @@
-//! Searches for an order of some calls: a glance at the whole, then every user's part, then the whole again and again.
+//! Strategy of the linearization search. It starts with a short search of the whole history. If that is inconclusive,
+//! it searches the calls of each user and role separately, and then searches the whole history repeatedly.
 
-use super::calls::Call;
-use super::order::{Found, Search};
-use super::problem::{Contradiction, Forced, Ground, Problem};
-use super::slice::Slice;
-use super::state::Scope;
+use super::calls::ObservedCall;
+use super::order::{LinearizationSearch, SingleSearchResult};
+use super::problem::{
+    CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput, ResponseContradiction,
+};
+use super::slice::UserOrRoleHistorySlice;
+use super::state::SearchScope;
 use crate::linearizability::Budget;
 
-/// Steps of the first search, and of the shortest of those that follow.
-const FIRST: u64 = 2_000_000;
-const AGAIN: u64 = 500_000;
+/// Step limit of the first full-length linearization search of the whole history. If that search reaches the limit, it
+/// is restarted with its candidate calls in a different order.
+const FIRST_ATTEMPT_STEPS: u64 = 2_000_000;
+/// Smallest step limit that the linearization search gets when it is restarted. Some restarts get a higher limit, which
+/// is this number multiplied by a power of two.
+const RESTART_STEPS: u64 = 500_000;
 
-/// Budget for a first look at the whole.
-const GLANCE: Budget = Budget {
+/// Limits on the steps and the stored states of the first linearization search, which is a quick attempt on the whole
+/// history.
+const QUICK_BUDGET: Budget = Budget {
     steps: 20_000,
     states: 10_000,
 };
 
-/// Budget for a first look at each user's part: what has no order there mostly shows at once.
-const PART: Budget = Budget {
+/// Limits on the steps and the stored states of the first search of each slice. A slice is the subset of the calls that
+/// concern one user or one role. The limits can be low, because a search usually finds out quickly if a slice is not
+/// linearizable.
+const SLICE_BUDGET: Budget = Budget {
     steps: 200_000,
     states: 100_000,
 };
 
-/// What a search for an order of some calls came to.
+/// Result of the search for a linearization. There are three possibilities: the search found a linearization, it proved
+/// that none exists, or it ran out of steps before it could decide.
 #[derive(Debug)]
-pub(super) enum Solved<'h> {
+pub(super) enum LinearizationResult<'h> {
     Order(Vec<usize>),
-    Nothing(Proof<'h>),
+    NoOrder(NonLinearizabilityProof<'h>),
     OverBudget { ordered: usize, required: usize },
 }
 
-/// How it is known that there is no order.
+/// Proof that a history is not linearizable: no order of its calls explains all responses.
 #[derive(Clone, Debug)]
-pub(super) enum Proof<'h> {
-    /// Two answers, or one, contradict themselves.
-    Contradiction(Contradiction),
-    /// What concerns one user has no order.
-    Part(Slice<'h>),
-    /// The whole search found none.
+pub(super) enum NonLinearizabilityProof<'h> {
+    /// One response is impossible, or two responses contradict each other. This was found directly, without a search.
+    Contradiction(ResponseContradiction),
+    /// The calls that concern one user or role are not linearizable on their own, so the whole history is not
+    /// linearizable either. The field selects those calls.
+    Slice(UserOrRoleHistorySlice<'h>),
+    /// A search over the whole history tried every possible order of the calls, and none was valid.
     Whole,
 }
 
-/// Searches for an order of the calls for which `is_kept` holds; the others may have happened or not.
+/// Searches for a linearization of `calls`. `is_kept` receives the index of a call, and returns whether the call's
+/// response is to be checked. If it returns false, the call's outcome is treated as unknown.
 pub(super) fn solve<'h>(
-    calls: &[Call<'h>],
+    calls: &[ObservedCall<'h>],
     is_kept: impl Fn(usize) -> bool,
     budget: Budget,
-) -> Solved<'h> {
-    let ground = match Ground::new(calls, is_kept) {
-        Ok(ground) => ground,
-        Err(contradiction) => return Solved::Nothing(Proof::Contradiction(contradiction)),
+) -> LinearizationResult<'h> {
+    let constraints = match CallOrderConstraints::new(calls, is_kept) {
+        Ok(constraints) => constraints,
+        Err(contradiction) => {
+            return LinearizationResult::NoOrder(NonLinearizabilityProof::Contradiction(
+                contradiction,
+            ));
+        }
     };
-    // Most histories need no more than this.
-    let whole = Problem::new(&ground, Scope::Whole);
-    match Search::new(&whole, &[], GLANCE).run() {
-        Found::Order(order) => Solved::Order(order),
-        Found::Nothing(_) => Solved::Nothing(Proof::Whole),
-        Found::OverBudget(_) => solve_by_parts(calls, ground, budget),
+    // The short search decides most histories.
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    match LinearizationSearch::new(&whole, &[], QUICK_BUDGET).run() {
+        SingleSearchResult::Order(order) => LinearizationResult::Order(order),
+        SingleSearchResult::NoOrder(_) => {
+            LinearizationResult::NoOrder(NonLinearizabilityProof::Whole)
+        }
+        SingleSearchResult::OverBudget(_) => solve_with_slices(calls, constraints, budget),
     }
 }
 
-/// The same with the help of every user's part.
-pub(super) fn solve_by_parts<'h>(
-    calls: &[Call<'h>],
-    mut ground: Ground<'_, 'h>,
+/// Searches for a linearization of the calls, with the help of slices. A slice is the subset of the calls that concern
+/// one user or one role, so it is much quicker to search.
+///
+/// Searching the slices helps in three ways. It finds violations early, it shows which unanswered calls must have taken
+/// effect, and it reveals dead ends in the main search.
+pub(super) fn solve_with_slices<'h>(
+    calls: &[ObservedCall<'h>],
+    mut constraints: CallOrderConstraints<'_, 'h>,
     budget: Budget,
-) -> Solved<'h> {
-    let slices = Slice::all(calls);
+) -> LinearizationResult<'h> {
+    let slices = UserOrRoleHistorySlice::all(calls);
     for slice in &slices {
-        let part = Problem::new(&ground, Scope::Part(slice));
-        if let Found::Nothing(_) = Search::new(&part, &[], PART).run() {
-            return Solved::Nothing(Proof::Part(slice.clone()));
+        let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
+        if let SingleSearchResult::NoOrder(_) =
+            LinearizationSearch::new(&part, &[], SLICE_BUDGET).run()
+        {
+            return LinearizationResult::NoOrder(NonLinearizabilityProof::Slice(slice.clone()));
         }
     }
-    let forced = Forced::find(&ground, &slices);
-    ground.adopt(&forced);
-    let parts: Vec<Problem<'_, '_, '_>> = slices
+    let forced = InferredCallOutcomes::find(&constraints, &slices);
+    constraints.apply_forced(&forced);
+    let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| Problem::new(&ground, Scope::Part(slice)))
+        .map(|slice| LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice)))
         .collect();
-    let whole = Problem::new(&ground, Scope::Whole);
-    search_varied(&whole, &parts, budget)
+    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    search_with_restarts(&whole, &parts, budget)
 }
 
-/// Searches again and again, each time with the alternatives in another order. One search can be lost behind an early
-/// choice for longer than many take that choose otherwise; and what any of them proves is proved.
-fn search_varied<'h>(
-    whole: &Problem<'_, '_, 'h>,
-    parts: &[Problem<'_, '_, 'h>],
+/// Runs the linearization search with a step limit, and restarts it whenever it reaches the limit. Each restart tries
+/// the candidate calls in a different order.
+///
+/// Restarting helps because a search that makes a bad choice early can take more steps than many restarted searches
+/// take together. As soon as one search finishes within its limit, its result is final.
+fn search_with_restarts<'h>(
+    whole: &LinearizationSearchInput<'_, '_, 'h>,
+    parts: &[LinearizationSearchInput<'_, '_, 'h>],
     budget: Budget,
-) -> Solved<'h> {
-    let (mut left, mut ordered) = (budget.steps, 0);
+) -> LinearizationResult<'h> {
+    let (mut steps_left, mut ordered) = (budget.steps, 0);
     for attempt in 0_u64.. {
         let steps = match attempt {
-            0 => FIRST,
-            // Mostly short ones, and of twice the length half as many (Luby's sequence but for order).
-            _ => AGAIN << attempt.trailing_zeros(),
+            0 => FIRST_ATTEMPT_STEPS,
+            // Most restarts are short, and those of twice the length are half as frequent (a reordered Luby sequence).
+            _ => RESTART_STEPS << attempt.trailing_zeros(),
         };
-        let steps = steps.min(left);
-        let mut search = Search::new(whole, parts, Budget { steps, ..budget }).varied(attempt);
+        let steps = steps.min(steps_left);
+        let mut search =
+            LinearizationSearch::new(whole, parts, Budget { steps, ..budget }).randomised(attempt);
         match search.run() {
-            Found::Order(order) => return Solved::Order(order),
-            Found::Nothing(_) => return Solved::Nothing(Proof::Whole),
-            Found::OverBudget(best) => {
+            SingleSearchResult::Order(order) => return LinearizationResult::Order(order),
+            SingleSearchResult::NoOrder(_) => {
+                return LinearizationResult::NoOrder(NonLinearizabilityProof::Whole);
+            }
+            SingleSearchResult::OverBudget(best) => {
                 let required = best.iter().filter(|id| whole.is_required(**id)).count();
                 ordered = ordered.max(required);
             }
         }
-        left = left.saturating_sub(search.steps().max(1));
-        if left == 0 {
+        steps_left = steps_left.saturating_sub(search.steps().max(1));
+        if steps_left == 0 {
             break;
         }
     }
     let required = whole.required.len();
-    Solved::OverBudget { ordered, required }
+    LinearizationResult::OverBudget { ordered, required }
 }

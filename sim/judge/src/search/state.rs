@@ -1,147 +1,175 @@
-//! The state that a search carries along, and what each call may do in it: the model, with every token bound to the epoch
-//! of the place that its login was given.
+//! The state of the linearization search, and the effect of one call on it. The state consists of the reference model
+//! and the issued tokens. A token stays valid until its user is deleted, the password is changed or auth is disabled.
 
-use super::calls::{Call, Told};
-use super::slice::Slice;
-use crate::model::{Blend, Model, Refusal};
+use super::calls::{CallResult, ObservedCall};
+use super::slice::UserOrRoleHistorySlice;
+use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
-use crate::sameness::is_same;
+use crate::reply_comparison::replies_match;
 use imbl::OrdMap;
 use std::sync::Arc;
 
-/// What is searched: the whole history, or one user's part of it.
+/// Selects the calls that a linearization search checks: either all calls of the history, or only the calls that
+/// concern one user or one role.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Scope<'s, 'h> {
-    /// Every answer counts, to the last revision.
+pub(super) enum SearchScope<'s, 'h> {
+    /// The search covers the whole history. It checks every response in full, including the revisions in the response.
     Whole,
-    /// Only decisions that concern the user count.
-    Part(&'s Slice<'h>),
+    /// The search covers only the calls that concern one user or role, which the field selects. It checks only the auth
+    /// decisions on those calls.
+    Slice(&'s UserOrRoleHistorySlice<'h>),
 }
 
-impl Scope<'_, '_> {
-    fn knows_rights(self, op: &Op) -> bool {
+impl SearchScope<'_, '_> {
+    fn tracks_permissions(self, op: &Op) -> bool {
         match self {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.knows_rights(op),
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => slice.tracks_permissions(op),
         }
     }
 }
 
-/// A token, as its login's place made it.
+/// The auth state at the moment when a login issued a token. It holds the token's user, that user's epoch, and the auth
+/// revision.
+///
+/// A user's epoch is a number that changes when the user is deleted, when the user's password changes, and when auth is
+/// disabled. The token stays valid until the epoch changes.
 #[derive(Clone, Debug)]
-struct Bound {
+struct AuthStateAtLogin {
     user: Arc<str>,
     epoch: u64,
     auth_revision: u64,
 }
 
-/// State after some calls.
+/// Modelled state of the cluster after the calls that the search has linearized so far.
 #[derive(Clone, Debug, Default)]
-pub(super) struct State {
-    pub(super) model: Model,
-    tokens: OrdMap<u64, Bound>,
+pub(super) struct SearchState {
+    pub(super) model: ReferenceModel,
+    tokens: OrdMap<u64, AuthStateAtLogin>,
 }
 
-/// What comes of putting a call next.
+/// Result of executing a call as the next one in the linearization.
 #[derive(Debug)]
 #[expect(
     clippy::large_enum_variant,
-    reason = "it lives for a moment, and a box would cost an allocation for each of millions of steps"
+    reason = "the value is short-lived, and boxing would add an allocation to each of millions of steps"
 )]
-pub(super) enum Step {
-    /// It cannot have been answered like that here.
-    Wrong,
-    /// It can, and changes nothing.
-    Same,
-    /// It can, and leaves this state.
-    New(State),
+pub(super) enum CallExecutionResult {
+    /// The call cannot have produced its response in this state.
+    Invalid,
+    /// The call is valid and leaves the state unchanged.
+    Unchanged,
+    /// The call is valid and leads to this state.
+    Changed(SearchState),
 }
 
-impl State {
-    /// A number that two states share if the same calls of the scope are right in both, now and later.
-    pub(super) fn fingerprint(&self, scope: Scope<'_, '_>) -> u128 {
+impl SearchState {
+    /// Returns a hash of the state, by which the search recognises states that it has already visited.
+    ///
+    /// If two states have the same hash, they are equivalent for the calls that `scope` covers: any sequence of those
+    /// calls is valid in both states or in neither.
+    pub(super) fn fingerprint(&self, scope: SearchScope<'_, '_>) -> u128 {
         match scope {
-            Scope::Whole => {
+            SearchScope::Whole => {
                 let accounts = self.model.accounts().fingerprint();
                 accounts ^ self.model.keys().fingerprint() ^ self.fingerprint_of_tokens()
             }
-            Scope::Part(slice) => self.fingerprint_of(slice),
+            SearchScope::Slice(slice) => self.fingerprint_of_slice(slice),
         }
     }
 
-    /// Which tokens are alive, and what else their answers may tell. From which epoch each is makes no difference, because
-    /// an epoch never comes back.
+    /// Returns a hash of two facts about each token: whether the token is valid, and whether auth has been disabled
+    /// since the token was issued.
+    ///
+    /// The hash does not include the auth revision at which a token became invalid. That revision makes no difference,
+    /// because an invalid token never becomes valid again.
     fn fingerprint_of_tokens(&self) -> u128 {
         let accounts = self.model.accounts();
-        let mut blend = Blend::of("tokens");
-        for (login, bound) in &self.tokens {
-            let is_alive = accounts.epoch(&bound.user) == Some(bound.epoch);
-            let was_off_since = accounts.epoch_floor() > bound.auth_revision;
-            blend.number(*login);
-            blend.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
+        let mut hasher = FingerprintHasher::of("tokens");
+        for (login, binding) in &self.tokens {
+            let is_alive = accounts.epoch(&binding.user) == Some(binding.epoch);
+            let was_off_since = accounts.epoch_floor() > binding.auth_revision;
+            hasher.number(*login);
+            hasher.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
         }
-        blend.finish()
+        hasher.finish()
     }
 
-    /// A part never looks at auth revisions as such, only at which tokens are alive: so states that differ in the number
-    /// of changes alone are one.
-    fn fingerprint_of(&self, slice: &Slice<'_>) -> u128 {
+    /// Returns a hash of the part of the state that is relevant to the one user or role that `slice` selects.
+    ///
+    /// The hash covers which tokens are valid, but it does not cover the auth revision. Two states therefore have the
+    /// same hash if they differ only in the number of auth changes that led to them.
+    fn fingerprint_of_slice(&self, slice: &UserOrRoleHistorySlice<'_>) -> u128 {
         let accounts = self.model.accounts();
-        let mut blend = Blend::of("part");
-        blend.number(u64::from(accounts.is_enabled()));
+        let mut hasher = FingerprintHasher::of("part");
+        hasher.number(u64::from(accounts.is_enabled()));
         if let Some(user) = accounts.user(slice.user) {
-            blend.text(&user.password);
+            hasher.text(&user.password);
             for role in accounts.roles_of(slice.user) {
-                blend.text(&role);
+                hasher.text(&role);
             }
         }
         for role in slice.roles() {
-            blend.text(role);
-            let known = accounts.knows_role(role);
-            blend.number(u64::from(known));
+            hasher.text(role);
+            let known = accounts.role_exists(role);
+            hasher.number(u64::from(known));
             let mut grants = accounts.permissions_of(role);
             grants.sort();
             for grant in grants {
-                blend.number(grant.kind as u64);
-                blend.text(&grant.key);
-                blend.text(&grant.range_end);
+                hasher.number(grant.kind as u64);
+                hasher.text(&grant.key);
+                hasher.text(&grant.range_end);
             }
         }
         let epoch = accounts.epoch(slice.user);
-        for (login, bound) in &self.tokens {
-            if *bound.user == *slice.user {
-                let is_alive = epoch == Some(bound.epoch);
-                let was_off_since = accounts.epoch_floor() > bound.auth_revision;
-                blend.number(*login);
-                blend.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
+        for (login, binding) in &self.tokens {
+            if *binding.user == *slice.user {
+                let is_alive = epoch == Some(binding.epoch);
+                let was_off_since = accounts.epoch_floor() > binding.auth_revision;
+                hasher.number(*login);
+                hasher.number(u64::from(is_alive) + 2 * u64::from(was_off_since));
             }
         }
-        blend.finish()
+        hasher.finish()
     }
 
-    /// Puts the call next. Of a call that may have happened or not, no answer counts.
-    pub(super) fn step_unknown(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Step {
-        self.carry_out(call, None, scope)
+    /// Executes `call` on this state, as the next call in the linearization. The call's outcome is treated as unknown:
+    /// even if the call has a response, that response is not checked.
+    pub(super) fn step_unknown(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> CallExecutionResult {
+        self.execute(call, None, scope)
     }
 
-    /// Puts the call next.
-    pub(super) fn step(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Step {
-        match call.told {
-            Told::Nothing => Step::Same,
-            Told::Refused(refusal) => {
-                if self.explains(call, refusal, scope) {
-                    Step::Same
+    /// Executes a call as the next one in the linearization, and checks its response against this state.
+    pub(super) fn step(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> CallExecutionResult {
+        match call.result {
+            CallResult::NoEffect => CallExecutionResult::Unchanged,
+            CallResult::Refused(refusal) => {
+                if self.is_refusal_correct(call, refusal, scope) {
+                    CallExecutionResult::Unchanged
                 } else {
-                    Step::Wrong
+                    CallExecutionResult::Invalid
                 }
             }
-            Told::Done(reply) => self.carry_out(call, Some(reply), scope),
-            Told::Unknown => self.carry_out(call, None, scope),
+            CallResult::Done(reply) => self.execute(call, Some(reply), scope),
+            CallResult::Unknown => self.execute(call, None, scope),
         }
     }
 
-    /// Whether the refusal is right here.
-    fn explains(&self, call: &Call<'_>, refusal: Refusal, scope: Scope<'_, '_>) -> bool {
+    /// Returns whether `refusal` is a correct response to the call in this state.
+    fn is_refusal_correct(
+        &self,
+        call: &ObservedCall<'_>,
+        refusal: Refusal,
+        scope: SearchScope<'_, '_>,
+    ) -> bool {
         let accounts = self.model.accounts();
         if let Op::Login { user, password } = call.op {
             return match refusal {
@@ -150,62 +178,77 @@ impl State {
                 _ => false,
             };
         }
-        let bound = call.token.and_then(|login| self.tokens.get(&login));
-        let knows_caller = match scope {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.knows_caller(call),
+        let binding = call.token.and_then(|login| self.tokens.get(&login));
+        let tracks_caller = match scope {
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => slice.tracks_caller(call),
         };
         match refusal {
             Refusal::InvalidToken | Refusal::UserEmpty | Refusal::PermissionDenied
-                if !knows_caller =>
+                if !tracks_caller =>
             {
                 true
             }
-            // A token that died stays dead, and one that was never given was never good.
+            // An invalid token never becomes valid, and a token that was never issued is invalid.
             Refusal::InvalidToken => {
-                call.token.is_some() && (call.may_have_died || !self.is_alive(call))
+                call.token.is_some() && (call.token_may_have_expired || !self.has_valid_token(call))
             }
-            // Whether a simple token is good is the cluster's to know, so its age is nobody's excuse.
+            // The cluster tracks the validity of simple tokens itself, so an old auth revision is never a correct
+            // reason.
             Refusal::OldRevision => false,
-            // A token is ignored where auth is off, and the member may have been there still.
+            // A member ignores the token while auth is disabled, and it may have handled the call in such an earlier
+            // state.
             Refusal::UserEmpty if call.token.is_some() => {
                 let was_off_since =
-                    bound.is_none_or(|bound| accounts.epoch_floor() > bound.auth_revision);
+                    binding.is_none_or(|binding| accounts.epoch_floor() > binding.auth_revision);
                 accounts.is_enabled() && was_off_since
             }
-            Refusal::UserEmpty | Refusal::PermissionDenied => match self.admit(call, scope) {
-                // Where the scope does not know the rights, they may have been missing.
+            Refusal::UserEmpty | Refusal::PermissionDenied => match self.authorise(call, scope) {
+                // If the scope does not track the permissions, they may have been missing.
                 Ok(()) => {
                     refusal == Refusal::PermissionDenied
-                        && !scope.knows_rights(call.op)
+                        && !scope.tracks_permissions(call.op)
                         && accounts.is_enabled()
                 }
-                Err(found) => found == refusal,
+                Err(expected) => expected == refusal,
             },
-            // A condition of the call itself: whoever is told of it was allowed to ask.
+            // The call failed one of its own preconditions, which implies that the caller was authorised.
             refusal => {
-                let may_ask = !knows_caller || self.admit(call, scope).is_ok();
-                may_ask
+                let is_authorised = !tracks_caller || self.authorise(call, scope).is_ok();
+                is_authorised
                     && self
-                        .conditions(call, scope)
-                        .is_none_or(|found| found == Err(refusal))
+                        .check_preconditions(call, scope)
+                        .is_none_or(|expected| expected == Err(refusal))
             }
         }
     }
 
-    /// Whether the call can be done here, if its caller may ask; `None` where the scope cannot know.
-    fn conditions(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Option<Result<(), Refusal>> {
+    /// Checks the preconditions of the call, for example that the user whom it deletes exists. The caller is assumed to
+    /// be authorised.
+    ///
+    /// Returns `None` if the preconditions cannot be checked. This happens if `scope` limits the search to one user or
+    /// role, and the preconditions depend on other state.
+    fn check_preconditions(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> Option<Result<(), Refusal>> {
         match scope {
-            Scope::Whole => Some(self.model.check(call.op)),
-            Scope::Part(slice) if slice.knows_conditions(call.op) => {
+            SearchScope::Whole => Some(self.model.check(call.op)),
+            SearchScope::Slice(slice) if slice.tracks_preconditions(call.op) => {
                 Some(self.model.accounts().check(call.op))
             }
-            Scope::Part(_) => None,
+            SearchScope::Slice(_) => None,
         }
     }
 
-    /// The right decision here, as far as the scope knows.
-    pub(super) fn verdict(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Result<(), Refusal> {
+    /// Returns `Ok` if the call should succeed in this state. Otherwise returns the error that the call should get. If
+    /// `scope` limits the search to one user or role, checks that need any other state are skipped.
+    pub(super) fn expected_decision(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> Result<(), Refusal> {
         if let Op::Login { user, password } = call.op {
             return if !self.model.accounts().is_enabled() {
                 Err(Refusal::NotEnabled)
@@ -216,26 +259,32 @@ impl State {
             };
         }
         match scope {
-            Scope::Part(slice) if !slice.knows_caller(call) => {}
-            _ => self.admit(call, scope)?,
+            SearchScope::Slice(slice) if !slice.tracks_caller(call) => {}
+            _ => self.authorise(call, scope)?,
         }
-        self.conditions(call, scope).unwrap_or(Ok(()))
+        self.check_preconditions(call, scope).unwrap_or(Ok(()))
     }
 
-    /// Whether the call is allowed here and can be done, as far as the scope knows.
-    fn accepts(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> bool {
-        let may_ask = match scope {
-            Scope::Part(slice) if !slice.knows_caller(call) => true,
-            _ => self.admit(call, scope).is_ok(),
+    /// Returns whether the caller is authorised to make the call, and the call's preconditions hold. If `scope` limits
+    /// the search to one user or role, checks that need any other state are skipped.
+    fn accepts(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> bool {
+        let is_authorised = match scope {
+            SearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
+            _ => self.authorise(call, scope).is_ok(),
         };
-        may_ask
+        is_authorised
             && self
-                .conditions(call, scope)
-                .is_none_or(|found| found.is_ok())
+                .check_preconditions(call, scope)
+                .is_none_or(|result| result.is_ok())
     }
 
-    /// Whether the caller may ask at all, as far as the scope knows.
-    fn admit(&self, call: &Call<'_>, scope: Scope<'_, '_>) -> Result<(), Refusal> {
+    /// Checks the caller's token and permissions. A search that is limited to one user or role does not know all
+    /// permissions. If `scope` does not track a permission that the call needs, the caller is assumed to have it.
+    fn authorise(
+        &self,
+        call: &ObservedCall<'_>,
+        scope: SearchScope<'_, '_>,
+    ) -> Result<(), Refusal> {
         let accounts = self.model.accounts();
         if !accounts.is_enabled() || matches!(call.op, Op::AuthStatus {}) {
             return Ok(());
@@ -243,109 +292,126 @@ impl State {
         if call.token.is_none() {
             return Err(Refusal::UserEmpty);
         }
-        if !self.is_alive(call) {
+        if !self.has_valid_token(call) {
             return Err(Refusal::InvalidToken);
         }
-        if !scope.knows_rights(call.op) || accounts.may(call.user, call.op) {
+        if !scope.tracks_permissions(call.op) || accounts.may(call.user, call.op) {
             Ok(())
         } else {
             Err(Refusal::PermissionDenied)
         }
     }
 
-    /// Whether the call's token belongs to its user's epoch.
-    fn is_alive(&self, call: &Call<'_>) -> bool {
-        let bound = call.token.and_then(|login| self.tokens.get(&login));
-        bound.is_some_and(|bound| self.model.accounts().epoch(call.user) == Some(bound.epoch))
+    /// Returns whether the call's token is valid. A token is valid unless one of three things has happened since the
+    /// login that issued it: its user was deleted, the user's password was changed, or auth was disabled.
+    fn has_valid_token(&self, call: &ObservedCall<'_>) -> bool {
+        let binding = call.token.and_then(|login| self.tokens.get(&login));
+        binding.is_some_and(|binding| self.model.accounts().epoch(call.user) == Some(binding.epoch))
     }
 
-    fn carry_out(&self, call: &Call<'_>, told: Option<&Reply>, scope: Scope<'_, '_>) -> Step {
+    fn execute(
+        &self,
+        call: &ObservedCall<'_>,
+        response: Option<&Reply>,
+        scope: SearchScope<'_, '_>,
+    ) -> CallExecutionResult {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
-        // Cheap, and in a long history nearly always the answer.
+        // This check is cheap, and rejects nearly all candidates in a long history.
         let revision = self.model.kv_revision();
-        if let (Scope::Whole, Some(told)) = (scope, told)
-            && (told.revision != 0 || call.op.is_data())
-            && told.revision != revision
-            && told.revision != revision.saturating_add(1)
+        if let (SearchScope::Whole, Some(response)) = (scope, response)
+            && (response.revision != 0 || call.op.is_data())
+            && response.revision != revision
+            && response.revision != revision.saturating_add(1)
         {
-            return Step::Wrong;
+            return CallExecutionResult::Invalid;
         }
         if !self.accepts(call, scope) {
-            return Step::Wrong;
+            return CallExecutionResult::Invalid;
         }
-        if let Scope::Part(slice) = scope {
-            return self.carry_out_part(call, told, slice);
+        if let SearchScope::Slice(slice) = scope {
+            return self.execute_in_slice(call, response, slice);
         }
         let mut after = self.model.clone();
         let reply = after.perform(0, call.op);
-        if told.is_some_and(|told| !is_same(call.op, told, &reply)) {
-            return Step::Wrong;
+        if response.is_some_and(|response| !replies_match(call.op, response, &reply)) {
+            return CallExecutionResult::Invalid;
         }
-        self.moved_to(after)
+        self.transition_to(after)
     }
 
-    fn carry_out_part(&self, call: &Call<'_>, told: Option<&Reply>, slice: &Slice<'_>) -> Step {
-        if slice.changes_with(call.op) {
+    fn execute_in_slice(
+        &self,
+        call: &ObservedCall<'_>,
+        response: Option<&Reply>,
+        slice: &UserOrRoleHistorySlice<'_>,
+    ) -> CallExecutionResult {
+        if slice.is_affected_by(call.op) {
             let mut after = self.model.clone();
             after.perform(0, call.op);
-            return self.moved_to(after);
+            return self.transition_to(after);
         }
-        let Some(told) = told else { return Step::Same };
-        let is_right = match call.op {
-            Op::AuthStatus {} => told
+        let Some(response) = response else {
+            return CallExecutionResult::Unchanged;
+        };
+        let is_correct = match call.op {
+            Op::AuthStatus {} => response
                 .auth
                 .is_none_or(|auth| auth.enabled == self.model.accounts().is_enabled()),
             Op::UserList {} => {
-                let is_listed = told.names.iter().any(|name| name == slice.user);
+                let is_listed = response.names.iter().any(|name| name == slice.user);
                 is_listed == self.model.accounts().user(slice.user).is_some()
             }
             Op::RoleList {} => slice.roles().all(|role| {
-                let is_listed = told.names.iter().any(|name| name == role);
-                is_listed == self.model.accounts().knows_role(role)
+                let is_listed = response.names.iter().any(|name| name == role);
+                is_listed == self.model.accounts().role_exists(role)
             }),
-            op if slice.knows_conditions(op) => {
+            op if slice.tracks_preconditions(op) => {
                 let mut reply = self.model.clone().perform(0, op);
-                reply.revision = told.revision;
-                is_same(op, told, &reply)
+                reply.revision = response.revision;
+                replies_match(op, response, &reply)
             }
             _ => true,
         };
-        if is_right { Step::Same } else { Step::Wrong }
+        if is_correct {
+            CallExecutionResult::Unchanged
+        } else {
+            CallExecutionResult::Invalid
+        }
     }
 
-    fn moved_to(&self, after: Model) -> Step {
+    fn transition_to(&self, after: ReferenceModel) -> CallExecutionResult {
         let is_same = after.kv_revision() == self.model.kv_revision()
             && after.keys().compacted() == self.model.keys().compacted()
             && after.accounts().generation() == self.model.accounts().generation();
         if is_same {
-            return Step::Same;
+            return CallExecutionResult::Unchanged;
         }
-        Step::New(State {
+        CallExecutionResult::Changed(SearchState {
             model: after,
             ..self.clone()
         })
     }
 
-    fn log_in(&self, call: &Call<'_>, user: &str, password: &str) -> Step {
+    fn log_in(&self, call: &ObservedCall<'_>, user: &str, password: &str) -> CallExecutionResult {
         let accounts = self.model.accounts();
         let Some(epoch) = accounts.epoch(user) else {
-            return Step::Wrong;
+            return CallExecutionResult::Invalid;
         };
         if !accounts.is_enabled() || !self.model.accounts().is_password(user, password) {
-            return Step::Wrong;
+            return CallExecutionResult::Invalid;
         }
         if !call.token_is_used {
-            return Step::Same;
+            return CallExecutionResult::Unchanged;
         }
-        let bound = Bound {
+        let binding = AuthStateAtLogin {
             user: user.into(),
             epoch,
             auth_revision: accounts.revision(),
         };
         let mut after = self.clone();
-        after.tokens.insert(call.number, bound);
-        Step::New(after)
+        after.tokens.insert(call.number, binding);
+        CallExecutionResult::Changed(after)
     }
 }

@@ -1,208 +1,172 @@
-//! One client: sends a call, lets the cluster take it a step further at each turn, and ends it.
+//! Clients of the fake cluster. They choose their next call and keep the tokens that logins return.
 
-use super::cluster::Cluster;
-use super::record::{MEMBERS, Record};
-use super::workload;
-use crate::model::{Caller, Refusal};
-use crate::random::Random;
-use crate::record::{Op, Outcome, Reply, What};
+use super::operations::{ROOT, ROOT_PASSWORD, choose, index_below};
+use super::options::{ClientCredentialStrategy, HistoryGeneratorOptions};
+use crate::model::{ReferenceModel, Refusal};
+use crate::random::Rng;
+use crate::record::{Op, Reply};
 use crate::text::Text;
 
-/// How many answers get lost.
-const LOST_OF_1000: u64 = 5;
+/// Number of recent tokens that clients share. A client that uses a shared token picks one of this many most recently
+/// issued tokens, because older tokens are unlikely to be valid.
+const RECENT_TOKENS: usize = 6;
 
-pub(super) struct Client {
-    name: Text,
-    /// The user as which it logs in.
-    pub(super) user: Text,
-    /// Its token.
-    pub(super) token: Option<u64>,
-    stage: Stage,
-}
-
-/// A call on its way.
-struct Sent {
-    call: u64,
-    member: u64,
+struct FakeClient {
+    /// Index of the client's user in the workload's list of users, or `None` for root.
+    user: Option<usize>,
+    password: Text,
+    /// The token that the client holds, if any. It is identified by the call number of the login that issued it.
     token: Option<u64>,
-    op: Op,
 }
 
-/// How far the client's call is.
-enum Stage {
-    Idle,
-    Sent(Sent),
-    /// A write whose token was looked up under an auth revision, or a login whose password was right in an epoch.
-    Proposed {
-        sent: Sent,
-        request_id: u64,
-        stamp: u64,
-    },
-    /// In the log at an index, but not yet applied by the member that took it.
-    Committed {
-        sent: Sent,
-        index: u64,
-        answer: Result<Reply, Refusal>,
-    },
+/// All clients of a generated history.
+pub(super) struct FakeClients<'a> {
+    options: &'a HistoryGeneratorOptions,
+    clients: Vec<FakeClient>,
+    /// Call numbers of the successful logins.
+    logins: Vec<u64>,
+    /// Number of key-value operations generated so far.
+    data_ops: u64,
 }
 
-impl Client {
-    pub(super) fn new(number: u64) -> Client {
-        Client {
-            name: format!("c{number}").into(),
-            user: workload::user(number),
-            token: None,
-            stage: Stage::Idle,
+impl<'a> FakeClients<'a> {
+    /// Creates an empty set of clients. The method `start` adds the clients later, after the setup operations have been
+    /// executed.
+    pub(super) fn new(options: &'a HistoryGeneratorOptions) -> FakeClients<'a> {
+        FakeClients {
+            options,
+            clients: Vec::new(),
+            logins: Vec::new(),
+            data_ops: 0,
         }
     }
 
-    pub(super) fn is_busy(&self) -> bool {
-        !matches!(self.stage, Stage::Idle)
+    /// Returns the operations that must be executed before the clients start.
+    pub(super) fn setup_ops(&self) -> Vec<Op> {
+        let mut ops = self.options.workload.setup_ops();
+        if self.options.credentials == ClientCredentialStrategy::SharedTokens {
+            ops.push(login(ROOT.into(), ROOT_PASSWORD.into()));
+        }
+        ops
     }
 
-    /// Sends a call.
-    pub(super) fn send(
+    /// Creates the clients, and returns how many there are.
+    pub(super) fn start(&mut self, rng: &mut Rng) -> usize {
+        let workload = &self.options.workload;
+        for _ in 0..self.options.clients {
+            let number = self.clients.len();
+            let user = match self.options.credentials {
+                ClientCredentialStrategy::UserPerClient => number.checked_sub(1),
+                ClientCredentialStrategy::GuessedPasswords if !number.is_multiple_of(4) => {
+                    Some(index_below(rng, workload.users.len()))
+                }
+                ClientCredentialStrategy::GuessedPasswords
+                | ClientCredentialStrategy::SharedTokens => None,
+            };
+            self.clients.push(FakeClient {
+                user,
+                password: user
+                    .map_or(ROOT_PASSWORD, |_| &workload.passwords[0])
+                    .into(),
+                token: None,
+            });
+        }
+        self.clients.len()
+    }
+
+    /// Chooses the next call of `client`. Returns the token that the call presents, if any, and the call's operation.
+    pub(super) fn next_call(
         &mut self,
-        op: Op,
-        token: Option<u64>,
-        record: &mut Record,
-        rng: &mut Random,
+        client: usize,
+        model: &ReferenceModel,
+        rng: &mut Rng,
+    ) -> (Option<u64>, Op) {
+        let options = self.options;
+        let FakeClient { user, token, .. } = self.clients[client];
+        let logs_in = match options.credentials {
+            ClientCredentialStrategy::UserPerClient => token.is_none() || rng.chance_per_mille(15),
+            ClientCredentialStrategy::GuessedPasswords => token.is_none() || rng.chance(2),
+            ClientCredentialStrategy::SharedTokens => rng.chance(20),
+        };
+        if logs_in {
+            return (None, self.login_op(client, model, rng));
+        }
+        let token = if options.credentials == ClientCredentialStrategy::SharedTokens {
+            rng.chance(90).then(|| self.recent_token(rng)).flatten()
+        } else {
+            token
+        };
+        if rng.chance(options.status_percent) {
+            return (token, Op::AuthStatus {});
+        }
+        if user.is_none()
+            && rng.chance(options.admin_percent)
+            && let Some(op) = options.workload.admin_op(rng)
+        {
+            return (token, op);
+        }
+        self.data_ops += 1;
+        (token, options.workload.data_op(user, self.data_ops, rng))
+    }
+
+    fn login_op(&mut self, client: usize, model: &ReferenceModel, rng: &mut Rng) -> Op {
+        let workload = &self.options.workload;
+        let client = &mut self.clients[client];
+        let mut user: Text = client
+            .user
+            .map_or(ROOT, |user| &workload.users[user])
+            .into();
+        match self.options.credentials {
+            ClientCredentialStrategy::UserPerClient => {
+                let known = model.accounts().user(&user).filter(|_| rng.chance(90));
+                client.password = known.map_or("wrong", |user| user.password.as_str()).into();
+            }
+            ClientCredentialStrategy::GuessedPasswords => {
+                if client.token.is_none() && user != ROOT && rng.chance(30) {
+                    client.password = choose(rng, &workload.passwords);
+                }
+            }
+            ClientCredentialStrategy::SharedTokens => {
+                user = choose(rng, &workload.users);
+                client.password = if user == ROOT {
+                    ROOT_PASSWORD.into()
+                } else {
+                    choose(rng, &workload.passwords)
+                };
+            }
+        }
+        login(user, client.password.clone())
+    }
+
+    /// Picks one of the most recently issued tokens at random, and returns the call number of the login that issued it.
+    /// Returns `None` if no login has succeeded yet.
+    pub(super) fn recent_token(&self, rng: &mut Rng) -> Option<u64> {
+        let recent = &self.logins[self.logins.len().saturating_sub(RECENT_TOKENS)..];
+        (!recent.is_empty()).then(|| choose(rng, recent))
+    }
+
+    /// Updates the token that `client` holds, given the response to one of its calls. A successful login gives the
+    /// client a new token. An invalid-token error makes the client discard its token.
+    pub(super) fn receive(
+        &mut self,
+        client: usize,
+        call: u64,
+        op: &Op,
+        response: &Result<Reply, Refusal>,
     ) {
-        record.calls += 1;
-        let (call, member) = (record.calls, rng.between(1, MEMBERS));
-        record.push(What::Invoke {
-            call,
-            client: self.name.clone(),
-            member,
-            token,
-            op: Box::new(op.clone()),
-        });
-        self.stage = Stage::Sent(Sent {
-            call,
-            member,
-            token,
-            op,
-        });
-    }
-
-    /// Takes the next step.
-    pub(super) fn advance(&mut self, cluster: &mut Cluster, record: &mut Record, rng: &mut Random) {
-        match std::mem::replace(&mut self.stage, Stage::Idle) {
-            Stage::Idle => {
-                let (op, token) = workload::next(&self.user, self.token, cluster, record, rng);
-                self.send(op, token, record, rng);
-            }
-            Stage::Sent(sent) => self.take(sent, cluster, record),
-            Stage::Proposed {
-                sent,
-                request_id,
-                stamp,
-            } => self.commit(sent, request_id, stamp, cluster),
-            Stage::Committed {
-                sent,
-                index,
-                answer,
-            } => {
-                if rng.rarely(LOST_OF_1000) {
-                    self.lose(&sent, record);
-                    return;
-                }
-                cluster.catch_up(sent.member, index, record);
-                self.end(&sent, answer, record);
-            }
+        let token = match (op, response) {
+            (Op::Login { .. }, Ok(_)) => Some(call),
+            (_, Err(Refusal::InvalidToken)) => None,
+            _ => return,
+        };
+        self.logins.extend(token);
+        // No client exists yet during the setup.
+        if let Some(client) = self.clients.get_mut(client) {
+            client.token = token;
         }
     }
+}
 
-    /// The member takes the call: it answers a read, and proposes what writes.
-    fn take(&mut self, sent: Sent, cluster: &mut Cluster, record: &mut Record) {
-        let accounts = cluster.model.accounts();
-        let (stamp, refusal) = match &sent.op {
-            Op::Login { user, password } => {
-                let is_right = accounts.is_password(user, password);
-                let epoch = accounts.epoch(user).unwrap_or(0);
-                (epoch, (!is_right).then_some(Refusal::AuthFailed))
-            }
-            op if workload::is_read(op) => return self.read(&sent, cluster, record),
-            _ => {
-                let is_good = sent.token.is_none_or(|login| cluster.model.is_alive(login));
-                let refusal = (!is_good).then_some(Refusal::InvalidToken);
-                (accounts.revision(), refusal)
-            }
-        };
-        // The barrier in front of either look-up.
-        cluster.catch_up(sent.member, cluster.index, record);
-        if let Some(refusal) = refusal {
-            self.serve(&sent, cluster, record);
-            self.end(&sent, Err(refusal), record);
-            return;
-        }
-        let request_id = cluster.propose(sent.member, sent.call, record);
-        self.stage = Stage::Proposed {
-            sent,
-            request_id,
-            stamp,
-        };
-    }
-
-    fn read(&mut self, sent: &Sent, cluster: &mut Cluster, record: &mut Record) {
-        cluster.catch_up(sent.member, cluster.index, record);
-        let caller = sent
-            .token
-            .map_or(Caller::Anonymous, |login| Caller::Bearer { login });
-        self.serve(sent, cluster, record);
-        let answer = cluster.model.read(caller, &sent.op);
-        self.end(sent, answer, record);
-    }
-
-    fn serve(&self, sent: &Sent, cluster: &Cluster, record: &mut Record) {
-        record.push(What::Served {
-            member: sent.member,
-            call: sent.call,
-            index: cluster.index,
-        });
-    }
-
-    fn commit(&mut self, sent: Sent, request_id: u64, stamp: u64, cluster: &mut Cluster) {
-        let answer = match &sent.op {
-            Op::Login { user, password } => {
-                if !cluster.commit_login(request_id, sent.call, (user, password), stamp) {
-                    self.stage = Stage::Sent(sent); // It starts over.
-                    return;
-                }
-                Ok(Reply::default())
-            }
-            op => cluster.commit(request_id, sent.token, stamp, op),
-        };
-        self.stage = Stage::Committed {
-            sent,
-            index: cluster.index,
-            answer,
-        };
-    }
-
-    fn end(&mut self, sent: &Sent, answer: Result<Reply, Refusal>, record: &mut Record) {
-        if matches!(sent.op, Op::Login { .. }) {
-            self.token = answer.is_ok().then_some(sent.call);
-        } else if answer == Err(Refusal::InvalidToken) {
-            self.token = None;
-        }
-        let outcome = match answer {
-            Ok(reply) => Outcome::Ok(Box::new(reply)),
-            Err(refusal) => Outcome::Refused {
-                code: "FailedPrecondition".into(),
-                message: format!("etcdserver: {}", refusal.text()).into(),
-            },
-        };
-        let call = sent.call;
-        record.push(What::Return { call, outcome });
-    }
-
-    fn lose(&mut self, sent: &Sent, record: &mut Record) {
-        let outcome = Outcome::Unknown {
-            code: "DeadlineExceeded".into(),
-            message: "the call's deadline passed".into(),
-        };
-        let call = sent.call;
-        record.push(What::Return { call, outcome });
-    }
+fn login(user: Text, password: Text) -> Op {
+    Op::Login { user, password }
 }

@@ -1,58 +1,90 @@
-//! The make-believe cluster: one log, the state after its last entry, and how far each member has applied it.
+//! The fake cluster: a single log, the model's state after each recent entry, and members that apply the log with a
+//! lag, pause and restart.
 
-use super::record::{MEMBERS, Record};
-use crate::model::{Caller, Model, Refusal};
-use crate::random::Random;
-use crate::record::{Applied, Op, Reply, What};
-use std::collections::VecDeque;
+use super::options::HistoryGeneratorOptions;
+use super::recorder::{MEMBERS, SyntheticHistoryRecorder};
+use crate::model::ReferenceModel;
+use crate::random::Rng;
+use crate::record::{Applied, TokenNote, What};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Most entries that a member lags behind.
-const LAG_MAX: u64 = 40;
+/// Maximum number of entries that a member applies again after a restart.
+const REAPPLIED_MAX: u64 = 2;
 
-pub(super) struct Cluster {
-    /// State after the last entry.
-    pub(super) model: Model,
-    /// The newest entries: those that some member may not have applied.
-    log: VecDeque<Applied>,
-    /// Index of the last entry.
+pub(super) struct FakeCluster<'a> {
+    pub(super) options: &'a HistoryGeneratorOptions,
+    pub(super) recorder: SyntheticHistoryRecorder,
+    /// Random number generator for events inside the cluster. It is separate from the clients' generator, so that those
+    /// events do not change the clients' random choices.
+    pub(super) rng: Rng,
+    /// State of the reference model after the last log entry.
+    pub(super) model: ReferenceModel,
+    /// Index of the last log entry.
     pub(super) index: u64,
-    /// Last index that each member has applied.
-    applied: Vec<u64>,
-    /// The last request id of each member.
-    request_ids: Vec<u64>,
+    /// Whether the fake cluster will wrongly accept the next put that it should reject. This deliberately adds a
+    /// violation to the history. A put whose response is lost is never chosen for this.
+    pub(super) accepts_next_put: bool,
+    /// The most recent log entries, starting with the oldest entry that a member may still need. Each entry is paired
+    /// with the model's state after that entry.
+    log: VecDeque<(Applied, ReferenceModel)>,
+    /// The applied index of each member, keyed by member number.
+    applied: BTreeMap<u64, u64>,
+    /// Paused members, which apply no new log entries.
+    paused: BTreeSet<u64>,
+    /// The request id that each member used most recently, keyed by member number.
+    request_ids: BTreeMap<u64, u64>,
+    /// The time at which each token was last refreshed, in microseconds. The map's key is the call number of the login
+    /// that issued the token.
+    ///
+    /// A refresh counts from the moment when the first member applied its log entry. A token has no entry in the map if
+    /// that moment is unknown.
+    refreshed_us: BTreeMap<u64, u64>,
     digest: u64,
 }
 
-impl Cluster {
-    /// Three empty members, and the leader's empty entry.
-    pub(super) fn start(record: &mut Record, rng: &mut Random) -> Cluster {
-        let mut cluster = Cluster {
-            model: Model::new(),
-            log: VecDeque::new(),
+impl<'a> FakeCluster<'a> {
+    /// Starts a fake cluster of three members with no data. Each member then applies the first log entry, which is the
+    /// empty entry that a new raft leader appends.
+    pub(super) fn start(options: &'a HistoryGeneratorOptions, mut rng: Rng) -> FakeCluster<'a> {
+        let mut cluster = FakeCluster {
+            options,
+            recorder: SyntheticHistoryRecorder::new(options.is_client_only),
+            model: options
+                .token_rules
+                .map_or_else(ReferenceModel::new, ReferenceModel::with_rules),
             index: 0,
-            applied: vec![0; usize::try_from(MEMBERS).expect("a few")],
-            // As the server does it: from a nonce of the boot on.
-            request_ids: (0..MEMBERS).map(|_| rng.draw() >> 1).collect(),
+            accepts_next_put: false,
+            log: VecDeque::new(),
+            applied: (1..=MEMBERS).map(|member| (member, 0)).collect(),
+            paused: BTreeSet::new(),
+            // As in the server, request ids start at a random number chosen at boot.
+            request_ids: (1..=MEMBERS).map(|id| (id, rng.next_u64() >> 1)).collect(),
+            refreshed_us: BTreeMap::new(),
             digest: 0,
+            rng,
         };
         for member in 1..=MEMBERS {
-            record.push(What::Started { member, index: 0 });
+            cluster.recorder.push(What::Started { member, index: 0 });
         }
-        record.push(What::Role {
+        cluster.recorder.push(What::Role {
             member: 1,
             term: 1,
             leader: true,
         });
-        cluster.append(0, "", "", 0, "ok");
+        cluster.append(cluster.entry(0, "", "ok"));
+        cluster.resume_all();
         cluster
     }
 
-    /// The members' states at the end.
-    pub(super) fn stop(mut self, record: &mut Record) {
-        record.push(What::Healed);
+    /// Ends the run. Makes every member apply the whole log, records each member's final state, and returns the
+    /// recorder.
+    pub(super) fn stop(mut self) -> SyntheticHistoryRecorder {
+        if !self.options.leaves_calls_open {
+            self.recorder.push(What::Healed);
+        }
+        self.resume_all();
         for member in 1..=MEMBERS {
-            self.catch_up(member, self.index, record);
-            record.push(What::Probe {
+            self.recorder.push(What::Probe {
                 member,
                 index: self.index,
                 kv_hash: 1,
@@ -60,138 +92,150 @@ impl Cluster {
                 digest: self.digest,
             });
         }
+        self.recorder
     }
 
-    /// A request id for a call that this member proposes.
-    pub(super) fn propose(&mut self, member: u64, call: u64, record: &mut Record) -> u64 {
-        let last = &mut self.request_ids[place(member)];
+    pub(super) fn next_request_id(&mut self, member: u64) -> u64 {
+        let last = self.request_ids.entry(member).or_default();
         *last += 1;
-        let request_id = *last;
-        record.push(What::Proposed {
-            member,
-            call,
-            request_id,
-        });
-        request_id
+        *last
     }
 
-    /// Decides a proposal as the next entry of the log. The token was looked up under auth revision `stamp`.
-    pub(super) fn commit(
-        &mut self,
-        request_id: u64,
-        token: Option<u64>,
-        stamp: u64,
-        op: &Op,
-    ) -> Result<Reply, Refusal> {
-        let caller = token.map_or(Caller::Anonymous, |login| Caller::Bearer { login });
-        let answer = self.model.apply(self.index + 1, caller, op);
-        let decision = answer
-            .as_ref()
-            .map_or_else(|refusal| refusal.text(), |_| "ok");
-        let issued = token.and_then(|login| self.model.token(login));
-        let user = issued.map(|token| token.user.clone()).unwrap_or_default();
-        let stamp = if token.is_some() { stamp } else { 0 };
-        self.append(request_id, kind(op), &user, stamp, decision);
-        answer
-    }
-
-    /// Makes the token of a login whose password was right in `epoch`; gives whether that epoch has lasted.
-    pub(super) fn commit_login(
-        &mut self,
-        request_id: u64,
-        call: u64,
-        (user, password): (&str, &str),
-        epoch: u64,
-    ) -> bool {
-        let accounts = self.model.accounts();
-        let has_lasted = accounts.is_enabled() && accounts.epoch(user) == Some(epoch);
-        if has_lasted {
-            let index = self.index + 1;
-            self.model.issue(index, call, user, password, index);
-        }
-        let decision = if has_lasted { "ok" } else { "again" };
-        self.append(request_id, "login", "", 0, decision);
-        has_lasted
-    }
-
-    fn append(&mut self, request_id: u64, kind: &str, user: &str, stamp: u64, decision: &str) {
-        self.index += 1;
-        self.digest = (self.digest ^ request_id ^ self.index).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let accounts = self.model.accounts();
-        self.log.push_back(Applied {
+    /// Builds the `Applied` record for the next log entry. The record's `user` field is left empty.
+    ///
+    /// The caller must first execute the entry on `self.model`, because the record copies the auth revision and the
+    /// key-value revision from that model.
+    pub(super) fn entry(&self, request_id: u64, kind: &str, decision: &str) -> Applied {
+        let index = self.index + 1;
+        Applied {
             member: 0,
-            index: self.index,
+            index,
             term: 1,
             request_id,
             kind: kind.into(),
-            user: user.into(),
-            header_auth_revision: stamp,
+            user: "".into(),
+            header_auth_revision: 0,
             decision: decision.into(),
-            auth_revision: accounts.revision(),
-            auth_enabled: accounts.is_enabled(),
+            auth_revision: self.model.accounts().revision(),
+            auth_enabled: self.model.accounts().is_enabled(),
             compacted: 0,
             kv_revision: self.model.kv_revision(),
-            digest: self.digest,
+            digest: (self.digest ^ request_id ^ index).wrapping_mul(0x9e37_79b9_7f4a_7c15),
             tokens: Box::default(),
             lease: None,
-        });
-    }
-
-    /// Lets a member apply what it has not applied, up to `index`.
-    pub(super) fn catch_up(&mut self, member: u64, index: u64, record: &mut Record) {
-        let first = self.index + 1 - self.log.len() as u64;
-        let applied = &mut self.applied[place(member)];
-        while *applied < index {
-            *applied += 1;
-            let at = usize::try_from(*applied - first).expect("an index into a log in memory");
-            record.push(What::Applied(Box::new(Applied {
-                member,
-                ..self.log[at].clone()
-            })));
         }
     }
 
-    /// Lets some member apply what it has not applied, and each that lags far behind.
-    pub(super) fn drift(&mut self, record: &mut Record, rng: &mut Random) {
-        if rng.chance(20) {
-            self.catch_up(rng.between(1, MEMBERS), self.index, record);
-        }
+    /// Appends `entry` to the log and commits it. Each member that now lags by more than `lag_max` entries applies the
+    /// excess entries. Old entries that no member needs any more are then removed from the log.
+    pub(super) fn append(&mut self, entry: Applied) {
+        (self.index, self.digest) = (entry.index, entry.digest);
+        self.log.push_back((entry, self.model.clone()));
         for member in 1..=MEMBERS {
-            let least = self.index.saturating_sub(LAG_MAX);
-            self.catch_up(member, least, record);
+            self.catch_up(member, self.index.saturating_sub(self.options.lag_max));
         }
-        let everywhere = self.applied.iter().min().copied().unwrap_or(0);
-        while self
-            .log
-            .front()
-            .is_some_and(|entry| entry.index <= everywhere)
-        {
+        let slowest = self.applied.values().min().copied().unwrap_or(0);
+        while self.log[0].0.index + REAPPLIED_MAX < slowest {
             self.log.pop_front();
         }
     }
-}
 
-/// A member's place in lists of members.
-fn place(member: u64) -> usize {
-    usize::try_from(member - 1).expect("members are few")
-}
+    fn log_at(&self, index: u64) -> &(Applied, ReferenceModel) {
+        let offset = usize::try_from(index - self.log[0].0.index);
+        &self.log[offset.expect("an offset into the in-memory log fits in usize")]
+    }
 
-/// The operation's tag, as it stands in the file format.
-fn kind(op: &Op) -> &'static str {
-    match op {
-        Op::Put { .. } => "put",
-        Op::Delete { .. } => "delete",
-        Op::Txn { .. } => "txn",
-        Op::AuthEnable {} => "auth-enable",
-        Op::UserAdd { .. } => "user-add",
-        Op::UserDelete { .. } => "user-delete",
-        Op::ChangePassword { .. } => "change-password",
-        Op::GrantRole { .. } => "grant-role",
-        Op::RevokeRole { .. } => "revoke-role",
-        Op::RoleAdd { .. } => "role-add",
-        Op::RoleDelete { .. } => "role-delete",
-        Op::GrantPermission { .. } => "grant-permission",
-        Op::RevokePermission { .. } => "revoke-permission",
-        _ => unreachable!("the workload proposes nothing else"),
+    /// Returns a member's applied index, and its state at that index.
+    pub(super) fn applied_state(&self, member: u64) -> (u64, &ReferenceModel) {
+        let index = self.applied[&member];
+        (index, &self.log_at(index).1)
+    }
+
+    /// Makes `member` apply all log entries up to `index`. A paused member applies nothing. Returns whether the
+    /// member's applied index is now at least `index`.
+    pub(super) fn catch_up(&mut self, member: u64, index: u64) -> bool {
+        if !self.paused.contains(&member) {
+            self.apply_until(member, index);
+        }
+        self.applied[&member] >= index
+    }
+
+    fn apply_until(&mut self, member: u64, index: u64) {
+        for next in self.applied[&member] + 1..=index {
+            let entry = self.log_at(next).0.clone();
+            let applied = Box::new(Applied { member, ..entry });
+            self.recorder.push(What::Applied(applied));
+            self.applied.insert(member, next);
+        }
+    }
+
+    /// Pauses a running member, or resumes a paused one.
+    pub(super) fn toggle_pause(&mut self, member: u64) {
+        if self.paused.remove(&member) {
+            self.apply_until(member, self.index);
+        } else {
+            self.paused.insert(member);
+        }
+    }
+
+    /// Resumes all paused members, and makes every member apply the whole log.
+    pub(super) fn resume_all(&mut self) {
+        self.paused.clear();
+        for member in 1..=MEMBERS {
+            self.apply_until(member, self.index);
+        }
+    }
+
+    /// Restarts a member. As after a crash, the member may lose the last few entries that it had applied. The member
+    /// then applies all entries from that point to the end of the log.
+    pub(super) fn restart(&mut self, member: u64) {
+        let reapplied = self.rng.between(0, REAPPLIED_MAX);
+        let index = self.applied[&member].saturating_sub(reapplied);
+        self.recorder.push(What::Started { member, index });
+        self.applied.insert(member, index);
+        self.apply_until(member, self.index);
+    }
+
+    /// Commits a log entry for the token that the call `login` issued. A random choice decides whether it is a refresh
+    /// entry or an expiry entry.
+    ///
+    /// An expiry entry never expires the token too early. Either the token's lifetime is really over, or the entry
+    /// carries an outdated refresh count and therefore has no effect.
+    pub(super) fn commit_token_entry(&mut self, login: u64) {
+        let token = self.model.token(login).expect("the login issued a token");
+        let (login_index, refreshes) = (token.index, token.refreshes);
+        let now_us = self.recorder.now_us;
+        let due_after_us = self.options.token_rules.unwrap_or_default().ttl_ms * 1000 * 5 / 4;
+        let refreshed_us = self.refreshed_us.get(&login);
+        let is_due = refreshed_us.is_some_and(|at| now_us > at + due_after_us);
+        let expiry_count = match self.rng.below(10) {
+            0..3 if refreshes > 0 => Some(refreshes - 1),
+            3..9 if is_due => Some(refreshes),
+            _ => None,
+        };
+        let notes = [TokenNote {
+            login_index,
+            refresh_count: expiry_count.unwrap_or(0),
+        }];
+        let kind = if expiry_count.is_some() {
+            self.model.expire(self.index + 1, &notes);
+            "token-expire"
+        } else {
+            self.model.refresh(self.index + 1, &notes);
+            "token-refresh"
+        };
+        let request_id = self.next_request_id(1);
+        self.append(Applied {
+            tokens: notes.into(),
+            ..self.entry(request_id, kind, "ok")
+        });
+        if expiry_count.is_none() {
+            // The time of a refresh is known only if some member applies the entry at once.
+            if self.applied.values().any(|index| *index == self.index) {
+                self.refreshed_us.insert(login, now_us);
+            } else {
+                self.refreshed_us.remove(&login);
+            }
+        }
     }
 }

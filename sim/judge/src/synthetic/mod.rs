@@ -1,145 +1,39 @@
-//! Right histories of any size, made without a server: a make-believe cluster of three members that decides as the
-//! model does, and clients whose calls overlap. They show how many calls the judge can take, and that it objects to
-//! none of them.
+//! Generates correct histories of any size without a server. A fake three-member cluster executes the calls of
+//! concurrent clients on the reference model. The histories are used to measure how large a history the checker and the
+//! linearization search can handle, and to test both for false positives.
 //!
-//! Most calls touch keys, some are denied, a few log in, and about one in a hundred changes users, roles or rights.
-//! Members lag behind each other by a few entries, tokens die with their user's password, and some answers are lost.
+//! In the histories of [`generate`], most calls access keys, some are denied, a few log in, and about one in a hundred
+//! changes users, roles or permissions. Members lag each other by a few entries, a password change invalidates the
+//! user's tokens, and some responses are lost.
+//!
+//! [`crate::search::workload`] and the checker's tests run the same generator with other options:
+//! - [`options`] defines the options, and one preset for each use.
+//! - [`operations`] chooses operations, and [`client`] the credentials that they are sent with.
+//! - [`scheduler`] interleaves calls and faults in virtual time.
+//! - [`cluster`] holds the log and the members, and [`call`] takes a call through them.
+//! - [`recorder`] writes the history.
 
+mod call;
 mod client;
 mod cluster;
-mod record;
-mod workload;
+mod operations;
+mod options;
+mod recorder;
+mod scheduler;
+
+#[cfg(test)]
+mod tests;
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::synthetic_history as history;
 
-use crate::history_file::FORMAT;
-use crate::random::Random;
-use crate::record::{FORMAT_VERSION, Header, History};
-use client::Client;
-use cluster::Cluster;
-use record::{MEMBERS, Record};
-use workload::CLIENTS;
+pub(crate) use options::HistoryGeneratorOptions;
+pub(crate) use scheduler::generate_with;
 
-/// A right history of `calls` calls at least (the last ones come to their end), the same for the same seed.
+use crate::record::History;
+
+/// Generates a history without violations that has at least `calls` calls. Every call in it returns to its client. The
+/// same seed always gives the same history.
 pub fn generate(calls: u64, seed: u64) -> History {
-    let mut record = Record::default();
-    let mut rng = Random(seed);
-    let mut cluster = Cluster::start(&mut record, &mut rng);
-    let mut clients: Vec<Client> = (0..CLIENTS).map(Client::new).collect();
-    for op in workload::set_up() {
-        let root = &mut clients[0];
-        root.send(op, None, &mut record, &mut rng);
-        while root.is_busy() {
-            record.pause(&mut rng);
-            root.advance(&mut cluster, &mut record, &mut rng);
-        }
-    }
-    while record.calls < calls {
-        let choice = rng.between(0, CLIENTS - 1);
-        let client = usize::try_from(choice).expect("fewer clients than an index can count");
-        record.pause(&mut rng);
-        clients[client].advance(&mut cluster, &mut record, &mut rng);
-        cluster.drift(&mut record, &mut rng);
-    }
-    for client in &mut clients {
-        while client.is_busy() {
-            record.pause(&mut rng);
-            client.advance(&mut cluster, &mut record, &mut rng);
-        }
-    }
-    cluster.stop(&mut record);
-    let header = Header {
-        format: FORMAT.into(),
-        version: FORMAT_VERSION,
-        scenario: "synthetic".into(),
-        seed,
-        members: MEMBERS,
-        ..Header::default()
-    };
-    let events = record.events;
-    History { header, events }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::checker::count;
-    use crate::judgement::verdict_of;
-    use crate::record::{Event, Outcome, What};
-    use crate::verdict::{Verdict, VerdictKind};
-
-    #[test]
-    fn the_judge_objects_to_nothing() {
-        let history = generate(20_000, 1);
-        assert_eq!(verdict_of(&history), Verdict::ok());
-        let counts = count(&history);
-        assert!(counts.calls >= 20_000, "{counts:?}");
-        let least = [
-            counts.logins_ok,
-            counts.logins_refused,
-            counts.allowed / 10,
-            counts.denied,
-            counts.unknown,
-        ];
-        assert!(least.iter().all(|count| *count > 50), "{counts:?}");
-    }
-
-    #[test]
-    fn one_flipped_decision_among_thousands_is_found() {
-        let right = generate(20_000, 2);
-        for (from, to) in [("ok", "permission denied"), ("permission denied", "ok")] {
-            let mut history = right.clone();
-            // The last entry of this decision that was told to its client.
-            let is_one = |event: &Event| {
-                matches!(&event.what, What::Applied(applied)
-                if applied.kind == "put" && applied.decision == from)
-            };
-            let at = history.events.iter().rposition(is_one).unwrap();
-            let What::Applied(chosen) = history.events[at].what.clone() else {
-                unreachable!("as chosen");
-            };
-            for event in &mut history.events {
-                if let What::Applied(applied) = &mut event.what
-                    && applied.index == chosen.index
-                {
-                    applied.decision = to.into();
-                }
-            }
-            let verdict = verdict_of(&history);
-            assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
-            assert!(
-                verdict
-                    .sentence
-                    .contains(&format!("index {}", chosen.index))
-            );
-        }
-    }
-
-    #[test]
-    fn one_flipped_answer_of_a_read_among_thousands_is_found() {
-        let mut history = generate(20_000, 3);
-        let is_read = |event: &Event| {
-            matches!(&event.what, What::Return { outcome: Outcome::Ok(reply), .. }
-            if !reply.kvs.is_empty())
-        };
-        let at = history.events.iter().rposition(is_read).unwrap();
-        let What::Return { call, outcome } = &mut history.events[at].what else {
-            unreachable!("as chosen");
-        };
-        *outcome = Outcome::Refused {
-            code: "PermissionDenied".into(),
-            message: "etcdserver: permission denied".into(),
-        };
-        let call = *call;
-        let verdict = verdict_of(&history);
-        assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
-        assert_eq!(verdict.calls[0], call);
-    }
-
-    #[test]
-    fn the_same_seed_gives_the_same_history() {
-        assert_eq!(generate(500, 4), generate(500, 4));
-        assert_ne!(generate(500, 4), generate(500, 5));
-    }
+    generate_with(seed, &HistoryGeneratorOptions::large(calls)).0
 }

@@ -1,39 +1,45 @@
-//! What clients ask, and what they are told.
+//! Calls and responses of the v2 model.
 
 use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::BTreeSet;
 
-/// A request with who makes it.
+/// A v2 request with its credentials.
 #[derive(PartialEq)]
-pub(super) struct Call {
+pub(super) struct V2Call {
     pub(super) user: Text,
     pub(super) password: Text,
-    pub(super) ask: V2Ask,
-    /// What counts only where something is forgiven.
-    pub(super) seen: Option<Seen>,
+    pub(super) request: V2Ask,
+    /// The auth changes that had completed before this call was sent. This is set only while the checker looks for the
+    /// cause of a violation.
+    pub(super) context: Option<CompletedAuthChanges>,
 }
 
-/// What must have been known when a call began.
+/// The changes to the v2 API's users and roles that had already completed at the moment when one particular call was
+/// sent.
 #[derive(PartialEq)]
-pub(super) struct Seen {
-    /// The call's number.
+pub(super) struct CompletedAuthChanges {
+    /// Number of the call to which this record belongs. The listed auth changes had completed before that call was
+    /// sent.
     pub(super) call: u64,
-    /// The changes of users and roles that had been answered by the member that is asked: it knows of them.
-    pub(super) here: BTreeSet<u64>,
-    /// Those that had been answered anywhere.
+    /// Call numbers of the completed auth changes that were acknowledged by one particular member: the member that
+    /// serves `call`. That member must already have applied these changes.
+    pub(super) on_member: BTreeSet<u64>,
+    /// Call numbers of the auth changes that had completed when `call` was sent, regardless of which member
+    /// acknowledged them.
     pub(super) anywhere: BTreeSet<u64>,
 }
 
-/// What a client was told.
+/// A response of the v2 API.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Answer {
-    /// That it is done.
+pub(super) enum V2Response {
+    /// The request succeeded without returning a value.
     Done,
-    /// A value.
+    /// The request returned this value.
     Value(Text),
-    /// That it may not.
+    /// Permission was denied.
     Denied,
-    /// That it makes no sense: something is there that should not be, or the other way round.
+    /// The request was refused because it is invalid in the current state. For example, it creates a role that already
+    /// exists, or deletes a user that does not exist.
     Refused,
 }

@@ -1,14 +1,14 @@
-//! Judges what clients were told over etcd's v2 API: whether every answer, and every refusal, is right at some moment between the
-//! question and the answer. So something that was taken away is gone for every request that begins later, wherever it is asked.
+//! Checks the responses of etcd's v2 API. Every response, including every rejection, must be correct at some point
+//! between the request and the response. Revoked access is therefore denied to every later request, on any member.
 //!
-//! The members' records are not read: where they decide on what they happen to know, it is what clients see that is wrong.
+//! The check uses only the clients' events, because clients can see the error whenever a member decides on stale data.
 
 mod anomaly;
 mod auth;
+mod auth_history;
 mod call;
+mod diagnosis;
 mod model;
-mod naming;
-mod past;
 mod state;
 
 #[cfg(test)]
@@ -17,26 +17,27 @@ mod tests;
 use crate::linearizability::{History as Calls, Pending, check};
 use crate::record::{Event, History, Op, Outcome, V2Ask, What};
 use crate::verdict::{Verdict, VerdictKind};
-use call::{Answer, Call, Seen};
-use model::Rules;
+use call::{CompletedAuthChanges, V2Call, V2Response};
+use model::V2Model;
 use std::collections::BTreeMap;
 
-/// The property that a wrong answer breaks.
+/// Id of the correctness property that a wrong response of the v2 API violates. The checker's verdict reports this id.
 const PROPERTY: &str = "P20";
 
-/// A history with what was asked over v2 taken out.
-pub(crate) struct Apart {
-    calls: Calls<Rules>,
-    /// The same with what each member must have known.
-    seen: Calls<Rules>,
-    /// The member that each call was sent to.
+/// A history that has been split into two parts: the calls to etcd's v2 API, and all other events.
+pub(crate) struct HistorySplitByApiVersion {
+    calls: Calls<V2Model>,
+    /// The v2 calls of the history. Each call also lists the changes to users and roles that had completed before the
+    /// call was sent.
+    calls_with_context: Calls<V2Model>,
+    /// The number of the member to which each v2 call was sent, keyed by call number.
     members: BTreeMap<u64, u64>,
-    /// What is left, if anything was asked of it.
+    /// The history without the v2 calls, or `None` if it has no other calls.
     pub(crate) rest: Option<History>,
 }
 
-/// Takes the calls over v2 out of a history; `None` if it has none.
-pub(crate) fn apart(history: &History) -> Option<Apart> {
+/// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
+pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
     let is_v2 = |event: &&Event| match &event.what {
         What::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
         _ => false,
@@ -46,14 +47,14 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
     let mut others = 0;
     let mut rest = Vec::with_capacity(history.events.len());
     for event in &history.events {
-        let is_own = match &event.what {
+        let is_v2_event = match &event.what {
             What::Invoke {
                 call, op, member, ..
             } if matches!(**op, Op::V2 { .. }) => members.insert(*call, *member).is_none(),
             What::Return { call, .. } => members.contains_key(call),
             _ => false,
         };
-        if !is_own {
+        if !is_v2_event {
             others += usize::from(matches!(event.what, What::Invoke { .. }));
             rest.push(event.clone());
         }
@@ -63,19 +64,22 @@ pub(crate) fn apart(history: &History) -> Option<Apart> {
         header,
         events: rest,
     };
-    Some(Apart {
+    Some(HistorySplitByApiVersion {
         calls: read(history, false),
-        seen: read(history, true),
+        calls_with_context: read(history, true),
         members,
         rest: (others > 0).then_some(rest),
     })
 }
 
-/// What clients saw, in the judge's own terms. Calls are named by their numbers.
-fn read(history: &History, sees: bool) -> Calls<Rules> {
+/// Extracts the v2 calls from `history`, and converts them to the input format of the linearizability checker. The
+/// checker's messages identify these calls by their call numbers.
+///
+/// If `with_context` is true, each call also lists the auth changes that had completed before the call was sent.
+fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     let mut calls = Calls::counted_in("call");
-    let mut pending: BTreeMap<u64, Open> = BTreeMap::new();
-    // Answered changes of users and roles, with the member that answered.
+    let mut pending: BTreeMap<u64, PendingV2Call> = BTreeMap::new();
+    // Completed changes of users and roles, each with the member that answered it.
     let mut changes: Vec<(u64, u64)> = Vec::new();
     for event in &history.events {
         match &event.what {
@@ -96,41 +100,43 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
                         let known = changes.iter().filter(|(_, at)| !here || at == member);
                         known.map(|(change, _)| *change).collect()
                     };
-                    let seen = sees.then(|| Seen {
+                    let context = with_context.then(|| CompletedAuthChanges {
                         call: *call,
-                        here: known(true),
+                        on_member: known(true),
                         anywhere: known(false),
                     });
-                    let asked = Call {
+                    let request = V2Call {
                         user: user.clone(),
                         password: password.clone(),
-                        ask: ask.clone(),
-                        seen,
+                        request: ask.clone(),
+                        context,
                     };
                     calls.at(*call);
-                    let open = Open {
-                        pending: calls.invoke(client.clone(), asked),
+                    let pending_call = PendingV2Call {
+                        pending: calls.invoke(client.clone(), request),
                         member: *member,
                         is_read: ask.is_read(),
                         is_put: matches!(ask, V2Ask::Put { .. }),
                     };
-                    pending.insert(*call, open);
+                    pending.insert(*call, pending_call);
                 }
             }
             What::Return { call, outcome } => {
-                let Some(open) = pending.remove(call) else {
+                let Some(pending_call) = pending.remove(call) else {
                     continue;
                 };
                 calls.at(*call);
                 let answer = answer(outcome);
-                if answer == Some(Answer::Done) && !open.is_put {
-                    changes.push((*call, open.member));
+                if answer == Some(V2Response::Done) && !pending_call.is_put {
+                    changes.push((*call, pending_call.member));
                 }
                 match answer {
-                    Some(answer) => calls.answer(open.pending, answer),
-                    // A read that was told nothing has done nothing, nor has a request that was never sent.
-                    None if open.is_read || is_unsent(outcome) => calls.withdraw(open.pending),
-                    // It may have taken effect, or may yet.
+                    Some(answer) => calls.answer(pending_call.pending, answer),
+                    // A read without a response has no effect, and neither has a request that was never sent.
+                    None if pending_call.is_read || is_unsent(outcome) => {
+                        calls.withdraw(pending_call.pending)
+                    }
+                    // The call may have taken effect, or may do so later.
                     None => {}
                 }
             }
@@ -140,8 +146,8 @@ fn read(history: &History, sees: bool) -> Calls<Rules> {
     calls
 }
 
-/// A call that has no answer yet.
-struct Open {
+/// A v2 call that has not returned yet.
+struct PendingV2Call {
     pending: Pending,
     member: u64,
     is_read: bool,
@@ -152,47 +158,51 @@ fn is_unsent(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused { message, .. } if message.starts_with("not sent: "))
 }
 
-/// What the answer says; `None` if it says nothing.
-fn answer(outcome: &Outcome) -> Option<Answer> {
+/// Converts a call's outcome to a v2 response. Returns `None` if the outcome is unknown or the member was unavailable.
+fn answer(outcome: &Outcome) -> Option<V2Response> {
     match outcome {
         Outcome::Ok(reply) => match reply.kvs.first() {
-            Some(pair) => Some(Answer::Value(pair.value.clone())),
-            None => Some(Answer::Done),
+            Some(pair) => Some(V2Response::Value(pair.value.clone())),
+            None => Some(V2Response::Done),
         },
-        Outcome::Refused { code, .. } if code == "PermissionDenied" => Some(Answer::Denied),
+        Outcome::Refused { code, .. } if code == "PermissionDenied" => Some(V2Response::Denied),
         Outcome::Refused { code, .. } if code == "Unavailable" => None,
-        Outcome::Refused { .. } => Some(Answer::Refused),
+        Outcome::Refused { .. } => Some(V2Response::Refused),
         Outcome::Unknown { .. } => None,
     }
 }
 
-impl Apart {
-    /// Whether the answers over v2 fit together.
-    pub(crate) fn judge(&self) -> Verdict {
-        let verdict = check(&Rules::default(), &self.calls);
+impl HistorySplitByApiVersion {
+    /// Checks that the v2 calls are linearizable. If they are not, the verdict also names any known causes of the
+    /// violation, for example that a member used an outdated password.
+    pub(crate) fn check_v2(&self) -> Verdict {
+        let verdict = check(&V2Model::default(), &self.calls);
         match verdict.kind {
             VerdictKind::Violation => {
-                let mut says = naming::named(&self.seen).join(", and ");
-                if !says.is_empty() {
-                    says += ": ";
+                let mut causes = diagnosis::diagnose(&self.calls_with_context).join(", and ");
+                if !causes.is_empty() {
+                    causes += ": ";
                 }
-                // The sentence names one call: the one that has no place.
+                // The sentence names exactly one call: the one that cannot be placed.
                 let is_named = |(call, _): &(&u64, &u64)| {
                     verdict
                         .sentence
                         .contains(&format!("(call {call}) has no place"))
                 };
                 let member = self.members.iter().find(is_named);
-                let who = member.map_or_else(String::new, |(_, member)| {
+                let member_prefix = member.map_or_else(String::new, |(_, member)| {
                     format!("n{member} gave a wrong answer: ")
                 });
                 Verdict {
                     property: Some(PROPERTY.to_owned()),
-                    sentence: format!("{who}over the v2 API, {says}{}", verdict.sentence),
+                    sentence: format!(
+                        "{member_prefix}over the v2 API, {causes}{}",
+                        verdict.sentence
+                    ),
                     ..verdict
                 }
             }
-            // Nobody was told anything, which is no fault of anybody's.
+            // No v2 call got a response, which is not a violation.
             VerdictKind::Undecided if verdict.property.as_deref() == Some("history") => {
                 Verdict::ok()
             }

@@ -1,26 +1,30 @@
-//! Everything that the v2 API keeps, and what a permitted call makes of it.
+//! State of the v2 model, and the effect of an authorised call on it.
 
-use super::auth::{Auth, Role};
-use super::call::{Answer, Call};
-use super::past::Past;
+use super::auth::{V2Auth, V2Role};
+use super::auth_history::V2AuthHistory;
+use super::call::{V2Call, V2Response};
 use crate::record::V2Ask;
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Everything, between two calls.
+/// Complete state of the v2 API between two calls.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
-pub(super) struct State {
-    pub(super) auth: Auth,
-    /// Every value that a key has had, the newest last. Whoever watches is told of older ones, too.
+pub(super) struct V2State {
+    pub(super) auth: V2Auth,
+    /// All values that each key has had, newest last. Older values are kept because a watch may return them.
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
-    /// What some members may still believe; empty as long as nothing is forgiven.
-    pub(super) past: Past,
+    /// Earlier states of the users and roles, which a lagging member may still be using. This is filled in only while
+    /// the checker looks for the cause of a violation, and is empty otherwise.
+    pub(super) auth_history: V2AuthHistory,
 }
 
-impl State {
-    /// Does what is asked; `None` if it makes no sense, and then nothing counts that was done.
-    pub(super) fn carry_out(&mut self, ask: &V2Ask) -> Option<Answer> {
-        match ask {
+impl V2State {
+    /// Executes a request on this state and returns the response.
+    ///
+    /// Returns `None` if the request is invalid in this state. The state may then be partly changed, so the caller must
+    /// discard it.
+    pub(super) fn execute(&mut self, request: &V2Ask) -> Option<V2Response> {
+        match request {
             V2Ask::Put { key, value } => {
                 self.keys
                     .entry(key.clone())
@@ -29,16 +33,16 @@ impl State {
             }
             V2Ask::Get { key, .. } => {
                 let newest = self.keys.get(key)?.last()?;
-                return Some(Answer::Value(newest.clone()));
+                return Some(V2Response::Value(newest.clone()));
             }
             V2Ask::Watch { .. } => {}
             V2Ask::Enable {} => {
                 let auth = &mut self.auth;
-                let can = !auth.enabled && auth.users.contains_key("root");
-                can.then_some(())?;
+                let is_valid = !auth.enabled && auth.users.contains_key("root");
+                is_valid.then_some(())?;
                 auth.enabled = true;
                 let all = || BTreeSet::from(["/*".into()]);
-                let everything = Role {
+                let everything = V2Role {
                     read: all(),
                     write: all(),
                 };
@@ -51,21 +55,22 @@ impl State {
             V2Ask::User { .. }
             | V2Ask::UserDelete { .. }
             | V2Ask::Grant { .. }
-            | V2Ask::Revoke { .. } => self.auth.change_user(ask)?,
+            | V2Ask::Revoke { .. } => self.auth.change_user(request)?,
             V2Ask::Role { .. }
             | V2Ask::RoleDelete { .. }
             | V2Ask::Allow { .. }
-            | V2Ask::Forbid { .. } => self.auth.change_role(ask)?,
+            | V2Ask::Forbid { .. } => self.auth.change_role(request)?,
         }
-        Some(Answer::Done)
+        Some(V2Response::Done)
     }
 
-    /// Keeps how users and roles were before a call, if it has changed them.
-    pub(super) fn remember(&mut self, before: &State, call: &Call) {
-        if let Some(seen) = &call.seen
+    /// Remembers the auth state from before `call`, if the call changed the auth state. `before` is the state before
+    /// the call, and `self` is the state after it. The old auth state is added to `auth_history`.
+    pub(super) fn record_auth_change(&mut self, before: &V2State, call: &V2Call) {
+        if let Some(context) = &call.context
             && self.auth != before.auth
         {
-            self.past.add(&before.auth, &self.auth, seen);
+            self.auth_history.add(&before.auth, &self.auth, context);
         }
     }
 }

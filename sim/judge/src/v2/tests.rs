@@ -1,29 +1,37 @@
-//! Stories that are right, and the same with one wrong answer.
+//! Tests of the v2 checker with correct histories, and with variants that have one wrong response.
 
-use super::apart;
+use super::split;
 use crate::record::{
     Event, FORMAT_VERSION, Header, History, Op, Outcome, Pair, Reply, V2Ask, What,
 };
 use crate::verdict::VerdictKind;
 
-/// A call, who makes it, and what it is told: a value, nothing, or `denied`, `refused`, `lost`.
-type Told = (&'static str, V2Ask, &'static str);
+/// One call in a test, as a tuple of the credentials, the request and the response. The credentials have the form
+/// `user:password`. The response is one of these strings:
+/// - the empty string, for success without a value;
+/// - `denied`, if permission was denied;
+/// - `refused`, if the request was invalid;
+/// - any other text, which is the returned value.
+type TestCall = (&'static str, V2Ask, &'static str);
 
-fn history(calls: Vec<Told>) -> History {
-    let calls = calls.into_iter().map(|told| (1, told));
+fn history(calls: Vec<TestCall>) -> History {
+    let calls = calls.into_iter().map(|response| (1, response));
     history_of(calls.collect(), (0, 0))
 }
 
-/// The same with the member that each is for. One call, `late`, is answered only after another one.
-fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
+/// Builds a history from `calls`. Each call is paired with the number of the member that receives it.
+///
+/// The calls are numbered from 1 and run one after another, with one exception. The call with the number `late` does
+/// not return until the call with the number `after` has returned.
+fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History {
     let mut events = Vec::new();
     let mut last = None;
-    for (call, (member, (who, ask, told))) in (1..).zip(calls) {
-        let (user, password) = who.split_once(':').unwrap_or_default();
+    for (call, (member, (credentials, request, response))) in (1..).zip(calls) {
+        let (user, password) = credentials.split_once(':').unwrap_or_default();
         let op = Box::new(Op::V2 {
             user: user.into(),
             password: password.into(),
-            ask,
+            ask: request,
         });
         let token = None;
         events.push(What::Invoke {
@@ -37,7 +45,7 @@ fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
             code: code.into(),
             message: "".into(),
         };
-        let outcome = match told {
+        let outcome = match response {
             "denied" => refused("PermissionDenied"),
             "refused" => refused("FailedPrecondition"),
             "" => Outcome::Ok(Box::default()),
@@ -73,7 +81,7 @@ fn history_of(calls: Vec<(u64, Told)>, (late, after): (u64, u64)) -> History {
     }
 }
 
-fn guarded() -> Vec<Told> {
+fn auth_setup() -> Vec<TestCall> {
     let user = |name: &str, roles: &[&str]| V2Ask::User {
         name: name.into(),
         password: "p1".into(),
@@ -108,44 +116,44 @@ fn get() -> V2Ask {
 }
 
 #[track_caller]
-fn check(more: Vec<Told>, kind: VerdictKind) {
-    let mut calls = guarded();
+fn assert_verdict(more: Vec<TestCall>, kind: VerdictKind) {
+    let mut calls = auth_setup();
     calls.extend(more);
-    let apart = apart(&history(calls)).unwrap();
-    assert!(apart.rest.is_none());
-    let verdict = apart.judge();
+    let parts = split(&history(calls)).unwrap();
+    assert!(parts.rest.is_none());
+    let verdict = parts.check_v2();
     assert_eq!(verdict.kind, kind, "{verdict}");
 }
 
 #[test]
-fn every_answer_is_right_or_names_itself() {
+fn v2_checker_accepts_correct_responses_and_rejects_wrong_ones() {
     let watch = || V2Ask::Watch { key: "/s".into() };
     let (right, wrong) = (VerdictKind::Ok, VerdictKind::Violation);
-    check(vec![("bob:p1", get(), "one"), ("", get(), "denied")], right);
-    check(vec![("bob:p1", get(), "two")], wrong);
-    check(vec![("bob:p2", get(), "one")], wrong);
-    check(vec![("", get(), "one")], wrong);
-    check(vec![("bob:p1", get(), "denied")], wrong);
-    check(vec![("bob:p1", revoke(), "denied")], right);
-    check(
+    assert_verdict(vec![("bob:p1", get(), "one"), ("", get(), "denied")], right);
+    assert_verdict(vec![("bob:p1", get(), "two")], wrong);
+    assert_verdict(vec![("bob:p2", get(), "one")], wrong);
+    assert_verdict(vec![("", get(), "one")], wrong);
+    assert_verdict(vec![("bob:p1", get(), "denied")], wrong);
+    assert_verdict(vec![("bob:p1", revoke(), "denied")], right);
+    assert_verdict(
         vec![("root:p1", revoke(), ""), ("bob:p1", get(), "denied")],
         right,
     );
-    check(
+    assert_verdict(
         vec![("root:p1", revoke(), ""), ("bob:p1", get(), "one")],
         wrong,
     );
-    check(
+    assert_verdict(
         vec![("root:p1", revoke(), ""), ("root:p1", revoke(), "refused")],
         right,
     );
-    check(
+    assert_verdict(
         vec![("root:p1", put("two"), ""), ("bob:p1", watch(), "one")],
         right,
     );
-    check(vec![("bob:p1", watch(), "two")], wrong);
-    check(vec![("bob:p1", put("two"), "")], wrong);
-    check(
+    assert_verdict(vec![("bob:p1", watch(), "two")], wrong);
+    assert_verdict(vec![("bob:p1", put("two"), "")], wrong);
+    assert_verdict(
         vec![(
             "root:p1",
             V2Ask::UserDelete {
@@ -157,11 +165,16 @@ fn every_answer_is_right_or_names_itself() {
     );
 }
 
-/// After a beginning that every member has heard of: what is asked of which member, how many calls are answered before the first of
-/// them is, and the name of what went wrong.
+/// Asserts that the calls in `more` cause a violation, and that the verdict names the anomaly `name`.
+///
+/// The calls in `more` follow a fixed list of setup calls, which every member has applied. `before` is the number of
+/// later calls that complete before the first call in `more` returns.
 #[track_caller]
-fn check_name(more: Vec<(u64, Told)>, before: u64, name: &str) {
-    let mut calls: Vec<(u64, Told)> = guarded().into_iter().map(|told| (1, told)).collect();
+fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
+    let mut calls: Vec<(u64, TestCall)> = auth_setup()
+        .into_iter()
+        .map(|response| (1, response))
+        .collect();
     let other = V2Ask::Put {
         key: "/u".into(),
         value: "three".into(),
@@ -182,10 +195,10 @@ fn check_name(more: Vec<(u64, Told)>, before: u64, name: &str) {
     } else {
         (first, first + before)
     };
-    let verdict = apart(&history_of(calls, late)).unwrap().judge();
+    let verdict = split(&history_of(calls, late)).unwrap().check_v2();
     assert_eq!(verdict.kind, VerdictKind::Violation, "{name}: {verdict}");
-    let said = format!(" gave a wrong answer: over the v2 API, {name}: ");
-    assert!(verdict.sentence.contains(&said), "{name}: {verdict}");
+    let expected = format!(" gave a wrong answer: over the v2 API, {name}: ");
+    assert!(verdict.sentence.contains(&expected), "{name}: {verdict}");
 }
 
 fn put(value: &str) -> V2Ask {
@@ -195,7 +208,8 @@ fn put(value: &str) -> V2Ask {
     }
 }
 
-/// Gives `bob`'s role a pattern, or takes it away.
+/// Returns a request that changes the role of the user `bob`. If `allows` is true, the request grants the role access
+/// to the keys that match `pattern`. Otherwise it revokes that access.
 fn pattern(pattern: &str, allows: bool) -> V2Ask {
     let (role, pattern) = ("r".into(), pattern.into());
     match allows {
@@ -211,20 +225,20 @@ fn revoke() -> V2Ask {
     }
 }
 
-fn root(member: u64, ask: V2Ask) -> (u64, Told) {
-    (member, ("root:p1", ask, ""))
+fn root(member: u64, request: V2Ask) -> (u64, TestCall) {
+    (member, ("root:p1", request, ""))
 }
 
 #[test]
-fn a_member_that_had_not_heard_of_something_is_named() {
+fn verdict_names_the_stale_data_that_caused_a_wrong_response() {
     let watch = V2Ask::Watch { key: "/s".into() };
     let password = || V2Ask::User {
         name: "bob".into(),
         password: "p2".into(),
         roles: vec![],
     };
-    let old_password = "a member had not heard that the password was changed";
-    for (before, asked, name) in [
+    let old_password = "a member used an outdated password";
+    for (before, call, name) in [
         (
             vec![root(1, revoke())],
             ("bob:p1", get(), "one"),
@@ -242,7 +256,7 @@ fn a_member_that_had_not_heard_of_something_is_named() {
         (
             vec![root(1, revoke())],
             ("bob:p1", watch, "one"),
-            "a watch went on after its permission was revoked",
+            "a watch continued after its permission was revoked",
         ),
         (
             vec![root(1, password())],
@@ -262,17 +276,17 @@ fn a_member_that_had_not_heard_of_something_is_named() {
         (
             vec![root(1, pattern("/t", true))],
             ("root:p1", pattern("/t", false), "refused"),
-            "a change was refused by a member that had not heard of an earlier one",
+            "a member refused a change because it had not applied an earlier one",
         ),
     ] {
         let mut calls = before;
-        calls.push((3, asked));
-        check_name(calls, 0, name);
+        calls.push((3, call));
+        assert_anomaly(calls, 0, name);
     }
 }
 
 #[test]
-fn what_else_went_wrong_is_named() {
+fn verdict_names_auth_toggle_and_race_anomalies_as_causes() {
     let no_guests = V2Ask::RoleDelete {
         role: "guest".into(),
     };
@@ -286,30 +300,31 @@ fn what_else_went_wrong_is_named() {
         root(2, no_guests),
         (3, ("", put("two"), "")),
     ];
-    let unknown = "a member had not heard that authentication is on, or what guests may do";
-    check_name(switched, 0, unknown);
+    let unknown = "a member used an outdated auth setting or guest role";
+    assert_anomaly(switched, 0, unknown);
     let lost = vec![
         root(1, pattern("/t", true)),
         root(2, pattern("/s*", false)),
         (2, ("bob:p1", get(), "one")),
     ];
     let name = "a change of a user or a role was overwritten by a concurrent one";
-    check_name(lost, 1, name);
+    assert_anomaly(lost, 1, name);
     let torn = vec![
         (3, ("bob:p1", other, "three")),
         root(1, revoke()),
         root(1, pattern("/u", true)),
     ];
-    let name = "a check combined a user's roles and their permissions from different moments";
-    check_name(torn, 2, name);
+    let name = "a check combined a user's roles and their permissions from different states";
+    assert_anomaly(torn, 2, name);
 }
 
-/// A member that has answered a revocation knows of it.
+/// In this history, the member that gives the wrong response had itself acknowledged the revocation. Stale data on that
+/// member therefore cannot be the cause.
 #[test]
-fn what_nothing_explains_has_no_name() {
-    let mut calls = guarded();
+fn verdict_names_no_cause_for_a_violation_of_unknown_kind() {
+    let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
-    let verdict = apart(&history(calls)).unwrap().judge();
+    let verdict = split(&history(calls)).unwrap().check_v2();
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert!(
         verdict

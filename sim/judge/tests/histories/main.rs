@@ -1,14 +1,19 @@
-//! Histories in every form that the judge reads, with the verdicts that they must get.
+//! Checks histories in every supported Jepsen format against their expected verdicts.
 //!
-//! `examples/` has small ones. Where the variable `GATEHOUSE_HISTORIES` names a folder with others and a `verdicts.tsv` (file,
-//! tab, whether it is linearizable), those are judged too.
+//! `examples/` holds small histories. The environment variable `GATEHOUSE_HISTORIES` may name a folder with further
+//! histories, which are then checked too. That folder needs a `verdicts.tsv`, in which each line has a file name, a
+//! tab, and whether the history is linearizable.
 
 use gatehouse_judge::jepsen::{Format, Object, Recording};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-/// File, form, what it is taken for, and what its verdict says: nothing if all is right.
+/// The example histories and their expected verdicts. Each tuple has four elements:
+/// - the file name;
+/// - the file format that must be detected;
+/// - the kind of object, such as a register, that must be detected;
+/// - text that the verdict must contain, which is empty if the history is linearizable.
 const EXAMPLES: [(&str, Format, Object, &str); 13] = [
     (
         "stale-read.edn",
@@ -28,7 +33,7 @@ const EXAMPLES: [(&str, Format, Object, &str); 13] = [
         "mixed-up-registers.edn",
         Format::Edn,
         Object::Register,
-        "calls to 2 explains what clients were told: process 1: read \"a\"",
+        "calls to 2 explains the responses: process 1: read \"a\"",
     ),
     ("one-winner.log", Format::Log, Object::CasRegister, ""),
     (
@@ -64,7 +69,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories/examples")
 }
 
-fn judge(name: &str, text: &[u8]) -> (Recording, Verdict) {
+fn check_history(name: &str, text: &[u8]) -> (Recording, Verdict) {
     let recording = Recording::read(Path::new(name), text, None);
     let recording = recording.unwrap_or_else(|error| panic!("{error}"));
     let verdict = recording.judge();
@@ -72,37 +77,39 @@ fn judge(name: &str, text: &[u8]) -> (Recording, Verdict) {
 }
 
 #[test]
-fn each_example_gets_its_verdict() {
-    for (name, format, object, said) in EXAMPLES {
+fn each_example_history_gets_its_expected_verdict() {
+    for (name, format, object, fragment) in EXAMPLES {
         let text = std::fs::read(folder().join(name)).unwrap();
-        let (recording, verdict) = judge(name, &text);
+        let (recording, verdict) = check_history(name, &text);
         assert_eq!(
             (recording.format, recording.object),
             (format, object),
             "{name}"
         );
-        let is_right = verdict.kind == VerdictKind::Ok;
-        assert_eq!(is_right, said.is_empty(), "{name}: {}", verdict.sentence);
+        let is_ok = verdict.kind == VerdictKind::Ok;
+        assert_eq!(is_ok, fragment.is_empty(), "{name}: {}", verdict.sentence);
         assert!(
-            verdict.sentence.contains(said),
+            verdict.sentence.contains(fragment),
             "{name}: {}",
             verdict.sentence
         );
     }
     let files = std::fs::read_dir(folder()).unwrap().count();
-    assert_eq!(files, EXAMPLES.len(), "a file that nobody judges");
+    assert_eq!(
+        files,
+        EXAMPLES.len(),
+        "examples/ has a file that EXAMPLES does not list"
+    );
 }
 
-/// A way in which somebody's editor or shell saves a text.
-type Saved = fn(&str) -> String;
+/// A change that an editor or a shell may make when it saves a text file, such as converting the line endings.
+type TextTransform = fn(&str) -> String;
 
 #[test]
-fn a_file_that_was_saved_in_an_odd_way_says_the_same() {
-    let ways: [(&str, Saved); 7] = [
+fn verdict_does_not_depend_on_whitespace_or_byte_order_mark() {
+    let transforms: [(&str, TextTransform); 7] = [
         ("CRLF", |text| text.replace('\n', "\r\n")),
-        ("a mark before the first letter", |text| {
-            format!("\u{feff}{text}")
-        }),
+        ("a byte order mark", |text| format!("\u{feff}{text}")),
         ("no newline at the end", |text| text.trim_end().to_owned()),
         ("spaces at the ends of lines", |text| {
             text.replace('\n', "  \t\n")
@@ -115,44 +122,47 @@ fn a_file_that_was_saved_in_an_odd_way_says_the_same() {
     ];
     for (name, ..) in EXAMPLES {
         let text = std::fs::read_to_string(folder().join(name)).unwrap();
-        let (_, right) = judge(name, text.as_bytes());
-        for (way, saved) in ways {
-            let (_, verdict) = judge(name, saved(&text).as_bytes());
-            assert_eq!(verdict.kind, right.kind, "{name} with {way}");
-            assert_eq!(verdict.calls.len(), right.calls.len(), "{name} with {way}");
+        let (_, original) = check_history(name, text.as_bytes());
+        for (description, transform) in transforms {
+            let (_, verdict) = check_history(name, transform(&text).as_bytes());
+            assert_eq!(verdict.kind, original.kind, "{name} with {description}");
+            assert_eq!(
+                verdict.calls.len(),
+                original.calls.len(),
+                "{name} with {description}"
+            );
         }
     }
 }
 
 #[test]
-fn histories_of_other_checkers_get_their_known_verdicts() {
+fn verdicts_match_those_of_other_linearizability_checkers() {
     let Some(folder) = std::env::var_os("GATEHOUSE_HISTORIES").map(PathBuf::from) else {
-        // Past the test's capture, so that everybody reads it.
-        let said =
-            "left out: GATEHOUSE_HISTORIES names no folder with histories of other checkers\n";
-        std::io::stderr().write_all(said.as_bytes()).unwrap();
+        // Write directly to stderr, bypassing the test harness's capture, so that the skip is visible.
+        let notice = "skipped: GATEHOUSE_HISTORIES is not set to a folder with histories of other checkers\n";
+        std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return;
     };
     let verdicts = std::fs::read_to_string(folder.join("verdicts.tsv")).unwrap();
-    let (mut wrong, mut judged) = (Vec::new(), 0);
+    let (mut wrong, mut checked) = (Vec::new(), 0);
     for line in verdicts.lines() {
-        let Some((name, right)) = line.split_once('\t') else {
+        let Some((name, is_linearizable)) = line.split_once('\t') else {
             panic!("verdicts.tsv: {line}: no tab");
         };
-        let Ok(right) = right.trim().parse::<bool>() else {
-            continue; // The heading.
+        let Ok(is_linearizable) = is_linearizable.trim().parse::<bool>() else {
+            continue; // Skip the heading row.
         };
-        let (_, verdict) = judge(name, &std::fs::read(folder.join(name)).unwrap());
-        let expected = if right {
+        let (_, verdict) = check_history(name, &std::fs::read(folder.join(name)).unwrap());
+        let expected = if is_linearizable {
             VerdictKind::Ok
         } else {
             VerdictKind::Violation
         };
-        judged += 1;
+        checked += 1;
         if verdict.kind != expected {
             wrong.push(format!("{name}: {}", verdict.sentence));
         }
     }
-    assert!(judged > 0, "verdicts.tsv names no history");
+    assert!(checked > 0, "verdicts.tsv lists no history");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

@@ -1,14 +1,14 @@
-//! One file for each command, and what they share: how a command ends.
+//! The commands of the simulator, one module each, and their shared exit status and error types.
 
 pub(crate) mod bugs;
 pub(crate) mod check;
-mod finds;
 pub(crate) mod fuzz;
 pub(crate) mod replay;
 pub(crate) mod report;
+mod result_handler;
 pub(crate) mod run;
 pub(crate) mod scenarios;
-mod selected;
+mod selection;
 pub(crate) mod shrink;
 pub(crate) mod twice;
 
@@ -17,47 +17,52 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::ScenarioError;
 use std::io;
 
-/// How a command ended; the number is the exit code, which scripts depend on.
+/// Exit status of a command. The discriminant is the process exit code, which scripts depend on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Exit {
-    /// As expected; with a planted bug: found.
+pub(crate) enum ExitStatus {
+    /// The command succeeded. Without `--bug`, this means that every run passed. With `--bug`, it means that the
+    /// planted bug was detected.
     #[default]
-    Expected = 0,
-    /// A safety violation; with a planted bug: not found.
+    Success = 0,
+    /// The command failed. Without `--bug`, this means that a safety violation was found. With `--bug`, it means that
+    /// the planted bug was not detected.
     Violation = 1,
-    /// Bad input, or an output that is gone.
+    /// The input was invalid, or the output could not be written.
     Usage = 2,
-    /// No progress.
+    /// The simulated cluster stopped making progress in a run.
     Stuck = 3,
-    /// The same run came out differently.
+    /// The same plan and seed produced different runs.
     Nondeterminism = 4,
-    /// The judge cannot say.
+    /// The checker could not reach a verdict.
     Undecided = 5,
 }
 
-impl Exit {
-    /// The exit code that a verdict asks for.
-    pub(crate) fn of(kind: VerdictKind) -> Exit {
+impl ExitStatus {
+    /// Returns the exit status for a verdict.
+    pub(crate) fn of(kind: VerdictKind) -> ExitStatus {
         match kind {
-            VerdictKind::Ok => Exit::Expected,
-            VerdictKind::Violation => Exit::Violation,
-            VerdictKind::Stuck => Exit::Stuck,
-            VerdictKind::Nondeterminism => Exit::Nondeterminism,
-            VerdictKind::Undecided => Exit::Undecided,
+            VerdictKind::Ok => ExitStatus::Success,
+            VerdictKind::Violation => ExitStatus::Violation,
+            VerdictKind::Stuck => ExitStatus::Stuck,
+            VerdictKind::Nondeterminism => ExitStatus::Nondeterminism,
+            VerdictKind::Undecided => ExitStatus::Undecided,
         }
     }
 
-    /// The graver of two: what makes all other results doubtful comes first, "cannot say" last.
-    pub(crate) fn worse(self, other: Exit) -> Exit {
-        let grave = |exit: Exit| match exit {
-            Exit::Expected => 0,
-            Exit::Undecided => 1,
-            Exit::Stuck => 2,
-            Exit::Violation => 3,
-            Exit::Nondeterminism => 4,
-            Exit::Usage => 5,
+    /// Returns the more severe of two exit statuses.
+    ///
+    /// From least to most severe, the order is `Success`, `Undecided`, `Stuck`, `Violation`, `Nondeterminism`,
+    /// `Usage`. The last two rank highest because they make all other results unreliable.
+    pub(crate) fn worse(self, other: ExitStatus) -> ExitStatus {
+        let severity = |exit: ExitStatus| match exit {
+            ExitStatus::Success => 0,
+            ExitStatus::Undecided => 1,
+            ExitStatus::Stuck => 2,
+            ExitStatus::Violation => 3,
+            ExitStatus::Nondeterminism => 4,
+            ExitStatus::Usage => 5,
         };
-        if grave(other) > grave(self) {
+        if severity(other) > severity(self) {
             other
         } else {
             self
@@ -65,19 +70,19 @@ impl Exit {
     }
 }
 
-/// Why a command could not do its work.
+/// Error that prevents a command from producing a result.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
-    /// The arguments make no sense.
+pub(crate) enum CommandError {
+    /// The arguments are invalid.
     #[error("{0}")]
     Usage(String),
-    /// No scenario to run.
+    /// A scenario cannot be found or loaded.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
     /// A history cannot be read or written.
     #[error(transparent)]
     History(#[from] HistoryError),
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -87,17 +92,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_graver_verdict_decides() {
-        let worst = |exits: &[Exit]| exits.iter().copied().fold(Exit::Expected, Exit::worse);
+    fn most_severe_exit_status_wins() {
+        let worst = |exits: &[ExitStatus]| {
+            exits
+                .iter()
+                .copied()
+                .fold(ExitStatus::Success, ExitStatus::worse)
+        };
         assert_eq!(
-            worst(&[Exit::Undecided, Exit::Violation, Exit::Stuck]),
-            Exit::Violation
+            worst(&[
+                ExitStatus::Undecided,
+                ExitStatus::Violation,
+                ExitStatus::Stuck
+            ]),
+            ExitStatus::Violation
         );
         assert_eq!(
-            worst(&[Exit::Violation, Exit::Nondeterminism]),
-            Exit::Nondeterminism
+            worst(&[ExitStatus::Violation, ExitStatus::Nondeterminism]),
+            ExitStatus::Nondeterminism
         );
-        assert_eq!(worst(&[Exit::Expected, Exit::Undecided]), Exit::Undecided);
-        assert_eq!(worst(&[]), Exit::Expected);
+        assert_eq!(
+            worst(&[ExitStatus::Success, ExitStatus::Undecided]),
+            ExitStatus::Undecided
+        );
+        assert_eq!(worst(&[]), ExitStatus::Success);
     }
 }

@@ -1,15 +1,17 @@
-//! `report`: the page of a run; or what a whole session of fuzzing comes to, with a page for each kind of failure; or what the
-//! histories that other commands left in a directory come to, with a page for each.
+//! The `report` command. For a history file, it writes an HTML page. For the results of a fuzz session, it prints a
+//! summary and writes a page for each kind of failure. For any other directory of histories, it prints a summary and
+//! writes a page for each history.
 
-use super::{Exit, Failure};
-use crate::cli::checked_args::CheckedArgs;
-use crate::cli::file_error::at;
-use crate::cli::options::Format;
-use crate::cli::output::{Table, json_line};
-use crate::cli::results_file::{PastRun, ResultsFile, each_once};
+use super::{CommandError, ExitStatus};
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::file_error::with_path;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{ResultsTable, json_line};
+use crate::cli::results_file::{FuzzResultsFile, StoredRunResult, deduplicate};
 use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::report;
@@ -18,12 +20,12 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// What the names of session results end with.
-const RESULTS: &str = ".runs.jsonl";
+/// File name suffix of fuzz results files.
+const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
-/// A page, as programs read it.
+/// JSON output line for one HTML page.
 #[derive(Serialize)]
-struct PageLine<'p> {
+struct HtmlReportJsonLine<'p> {
     scenario: &'p str,
     seed: u64,
     verdict: VerdictKind,
@@ -34,38 +36,39 @@ struct PageLine<'p> {
     page: &'p Path,
 }
 
-/// Builds the page for the history in `what`, or all of those that a session left in the directory `what`.
+/// Writes the HTML page for the history file at `path`. If `path` is a directory, summarises the results in it instead.
 ///
 /// # Errors
-/// Neither a history nor a session, or an output that cannot be written.
+/// Returns an error if the path holds neither a history nor fuzz results, or if the output cannot be written.
 pub(crate) fn execute(
-    what: &Path,
-    args: &CheckedArgs,
+    path: &Path,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    if what.is_dir() {
-        return session(what, args, out);
+) -> Result<ExitStatus, CommandError> {
+    if path.is_dir() {
+        return summarise_directory(path, args, out);
     }
-    let history = load_history(what)?;
+    let history = load_history(path)?;
     let verdict = assess(&history).verdict;
-    build(what, &history, &verdict, args, out)?;
-    Ok(Exit::Expected)
+    report_history(path, &history, &verdict, args, out)?;
+    Ok(ExitStatus::Success)
 }
 
-/// Writes the page beside its history, and says where.
-fn build(
+/// Writes the HTML report for a history, next to the history file. Then prints the verdict, the run's most important
+/// events and the path of the report.
+fn report_history(
     file: &Path,
     history: &History,
     verdict: &Verdict,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let page = write_page(file, history, verdict, args)?;
     let (header, story) = (&history.header, report::story(history, verdict));
     match args.format {
-        Format::Json => json_line(
+        OutputFormat::Json => json_line(
             out,
-            &PageLine {
+            &HtmlReportJsonLine {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
@@ -76,8 +79,9 @@ fn build(
                 page: &page,
             },
         )?,
-        Format::Text => {
-            writeln!(out, "{} seed {}: {}", header.scenario, header.seed, verdict)?;
+        OutputFormat::Text => {
+            let summary = Summary::new(verdict, history);
+            writeln!(out, "{} seed {}: {summary}", header.scenario, header.seed)?;
             for line in story {
                 writeln!(out, "    {line}")?;
             }
@@ -91,129 +95,148 @@ fn write_page(
     file: &Path,
     history: &History,
     verdict: &Verdict,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
 ) -> io::Result<PathBuf> {
     let page = file.with_extension("html");
-    // `shrink` and `fuzz` keep the plan beside the history, or among the scenarios.
+    // `shrink` and `fuzz` save the plan next to the history or among the scenarios.
     let plan = std::fs::read_to_string(file.with_extension("toml")).ok();
     let plan = plan.or_else(|| scenarios::text_of(&history.header.scenario));
-    let text = report::page_with_plan(history, verdict, &again(history, args), plan.as_deref());
-    std::fs::write(&page, text).map_err(at(&page))?;
+    let text = report::page_with_plan(
+        history,
+        verdict,
+        &replay_commands(history, args),
+        plan.as_deref(),
+    );
+    std::fs::write(&page, text).map_err(with_path(&page))?;
     Ok(page)
 }
 
-/// The commands that make the run again, and that make it smaller.
-fn again(history: &History, args: &CheckedArgs) -> Vec<String> {
+/// Returns the `replay` and `shrink` command lines for the run in `history`.
+fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
     let header = &history.header;
     let bug = header.bug.as_ref().map(|slug| format!(" --bug {slug}"));
     let bug = bug.unwrap_or_default();
-    let what = match header.scenario.strip_prefix("fuzz-") {
-        Some(profile) if gatehouse_sim::fuzz::Profile::named(profile).is_some() => {
+    let plan_args = match header.scenario.strip_prefix("fuzz-") {
+        Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
             format!("{} --profile {profile}", header.seed)
         }
         _ if scenarios::named(&header.scenario).is_ok() => {
             format!("{} --scenario {}", header.seed, header.scenario)
         }
-        // Of a plan that stands elsewhere, a history knows the name alone.
+        // The history records only the plan's name, so the path of any other plan is unknown.
         _ => format!("PLAN.toml --seed {}", header.seed),
     };
     ["replay", "shrink"]
-        .map(|command| format!("{} {command} {what}{bug}", args.program))
+        .map(|command| format!("{} {command} {plan_args}{bug}", args.program))
         .into()
 }
 
-/// Sums up the histories in a directory without results of fuzzing, and makes the page of each.
-fn histories(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<Exit, Failure> {
-    let files = named(directory, ".jsonl")?;
+/// Summarises the histories in a directory that has no fuzz results, and writes a page for each.
+fn summarise_histories(
+    directory: &Path,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    let files = files_with_suffix(directory, ".jsonl")?;
     if files.is_empty() {
         let problem = format!(
-            "{}: neither results of `fuzz` nor histories in it",
+            "{}: the directory contains neither `fuzz` results nor history files",
             directory.display()
         );
-        return Err(Failure::Usage(problem));
+        return Err(CommandError::Usage(problem));
     }
-    let mut table = Table::of_many();
-    let mut exit = Exit::Expected;
+    let mut table = ResultsTable::with_cpu_time();
+    let mut exit = ExitStatus::Success;
     for file in files {
         let history = load_history(&file)?;
         let verdict = assess(&history).verdict;
-        if verdict.kind == VerdictKind::Ok && args.format == Format::Text {
-            // What happened there is for whoever opens the page.
+        if verdict.kind == VerdictKind::Ok && args.format == OutputFormat::Text {
+            // The details of a passing run are only shown on its page.
             let page = write_page(&file, &history, &verdict, args)?;
             writeln!(out, "page: {}", page.display())?;
         } else {
-            build(&file, &history, &verdict, args, out)?;
+            report_history(&file, &history, &verdict, args, out)?;
         }
-        // With a planted bug, a violation is what was looked for.
+        // With a planted bug, a violation is the expected result.
         if history.header.bug.is_none() {
-            exit = exit.worse(Exit::of(verdict.kind));
+            exit = exit.worse(ExitStatus::of(verdict.kind));
         }
-        table.add(&PastRun::count(&history, verdict, file).outline(), 1);
+        table.add(
+            &StoredRunResult::from_history(&history, verdict, file).summary(),
+            1,
+        );
     }
-    if args.format == Format::Text {
+    if args.format == OutputFormat::Text {
         table.print(out, false)?;
     }
     Ok(exit)
 }
 
-/// Sums up what all shares of a session have done.
-fn session(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<Exit, Failure> {
+/// Summarises the fuzz results of all shards in `directory`, or its histories if it has no fuzz results.
+fn summarise_directory(
+    directory: &Path,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
     let mut runs = Vec::new();
-    for file in named(directory, RESULTS)? {
-        runs.extend(ResultsFile::read(&file)?);
+    for file in files_with_suffix(directory, RESULTS_SUFFIX)? {
+        runs.extend(FuzzResultsFile::read(&file)?);
     }
     if runs.is_empty() {
-        return histories(directory, args, out);
+        return summarise_histories(directory, args, out);
     }
-    // The same seeds may have been run whole and in shares.
-    each_once(&mut runs);
-    let mut table = Table::of_many();
-    let mut exit = Exit::Expected;
-    let mut alike: BTreeMap<String, Vec<&PastRun>> = BTreeMap::new();
+    // The same seeds may have been run both with and without sharding.
+    deduplicate(&mut runs);
+    let mut table = ResultsTable::with_cpu_time();
+    let mut exit = ExitStatus::Success;
+    let mut failures_by_kind: BTreeMap<String, Vec<&StoredRunResult>> = BTreeMap::new();
     for run in &runs {
-        table.add(&run.outline(), 1);
-        exit = exit.worse(Exit::of(run.verdict));
+        table.add(&run.summary(), 1);
+        exit = exit.worse(ExitStatus::of(run.verdict));
         if run.verdict != VerdictKind::Ok {
             let verdict = run.verdict();
             let kind = verdict.property.as_deref().unwrap_or_default();
             let kind = format!("{} {kind}", verdict.kind.word());
-            alike.entry(kind).or_default().push(run);
+            failures_by_kind.entry(kind).or_default().push(run);
         }
     }
-    for (kind, runs) in &alike {
-        if args.format == Format::Text {
+    for (kind, runs) in &failures_by_kind {
+        if args.format == OutputFormat::Text {
             writeln!(out, "{kind}: {} run(s), the first:", runs.len())?;
         }
-        page_of_first(directory, runs, args, out)?;
+        report_first_stored(directory, runs, args, out)?;
     }
     let missed = table.missed();
     match args.format {
-        Format::Text => table.print(out, true)?,
-        Format::Json => json_line(
+        OutputFormat::Text => table.print(out, true)?,
+        OutputFormat::Json => json_line(
             out,
             &serde_json::json!({ "runs": runs.len(), "never_seen": missed }),
         )?,
     }
-    // Marks that nobody hit say nothing of the server, but of how little was tried.
-    if !missed.is_empty() && args.format == Format::Text {
-        writeln!(out, "undecided: no run reached the marks above")?;
+    // Unreached coverage points do not indicate a server bug, only that too little was tested.
+    if !missed.is_empty() && args.format == OutputFormat::Text {
+        writeln!(
+            out,
+            "undecided: testing was incomplete, because no run reached the situations (coverage points) listed above"
+        )?;
     }
     Ok(if missed.is_empty() {
         exit
     } else {
-        exit.worse(Exit::Undecided)
+        exit.worse(ExitStatus::Undecided)
     })
 }
 
-/// The page of the first of these runs whose history is there.
-fn page_of_first(
+/// Finds the first run in `runs` whose history file exists in `directory`, and writes the HTML report for that run.
+fn report_first_stored(
     directory: &Path,
-    runs: &[&PastRun],
-    args: &CheckedArgs,
+    runs: &[&StoredRunResult],
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     for run in runs {
-        // Results may have been moved since.
+        // Use only the file name, because the results may have been moved.
         let name = run.history.as_deref().and_then(Path::file_name);
         let Some(file) = name
             .map(|name| directory.join(name))
@@ -221,17 +244,17 @@ fn page_of_first(
         else {
             continue;
         };
-        return build(&file, &load_history(&file)?, &run.verdict(), args, out);
+        return report_history(&file, &load_history(&file)?, &run.verdict(), args, out);
     }
     Ok(())
 }
 
-/// The files in a directory whose names end like this, by name.
-fn named(directory: &Path, end: &str) -> io::Result<Vec<PathBuf>> {
+/// Returns the files in `directory` whose names end with `suffix`, sorted by name.
+fn files_with_suffix(directory: &Path, suffix: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory)? {
         let file = entry?.path();
-        if file.to_string_lossy().ends_with(end) {
+        if file.to_string_lossy().ends_with(suffix) {
             files.push(file);
         }
     }

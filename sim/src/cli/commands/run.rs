@@ -1,23 +1,24 @@
-//! `run`: scenarios on their pinned or the given seeds.
+//! The `run` command: runs scenarios on the seeds that their files list, or on the given seeds.
 
-use super::{Exit, Failure};
-use crate::cli::args::Seeds;
-use crate::cli::checked_args::CheckedArgs;
-use crate::cli::options::Format;
-use crate::cli::output::{Outline, Table, explain, hash, json_run};
-use crate::cli::progress::{Progress, say};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::SeedArgs;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
+use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
-use gatehouse_sim::run::{COMMIT, Run, Work, run_all};
+use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run_all};
 use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The scenarios in `files`, or all of them.
-pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, Failure> {
+/// Loads the scenarios in `files`, or all scenarios if `files` is empty.
+pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, CommandError> {
     Ok(if files.is_empty() {
         scenarios::all()?
     } else {
@@ -25,73 +26,79 @@ pub(crate) fn scenarios(files: &[PathBuf]) -> Result<Vec<Scenario>, Failure> {
     })
 }
 
-/// The seeds for a scenario: those asked for, else those it pins, else 1.
-pub(crate) fn seeds(asked: &Seeds, scenario: &Scenario) -> Vec<u64> {
-    match asked.given() {
+/// Returns the seeds with which to run `scenario`. Seeds on the command line take precedence. Without them, the seeds
+/// listed in the scenario's file are used. If the file lists none, seed 1 is used.
+pub(crate) fn seeds(seed_args: &SeedArgs, scenario: &Scenario) -> Vec<u64> {
+    match seed_args.given() {
         Some(range) => range.collect(),
         None if scenario.plan.seeds.is_empty() => vec![1],
         None => scenario.plan.seeds.clone(),
     }
 }
 
-/// Every run that was asked for, with the file of its scenario.
-fn work(scenarios: &[Scenario], asked: &Seeds, args: &CheckedArgs) -> Vec<(PathBuf, Work)> {
+/// Returns the runs to execute: one for each combination of scenario, seed and selected planted bug, if any. Each run
+/// is paired with the path of its scenario file.
+fn run_specs(
+    scenarios: &[Scenario],
+    seed_args: &SeedArgs,
+    args: &ValidatedArgs,
+) -> Vec<(PathBuf, RunSpec)> {
     let mut work = Vec::new();
     for bug in args.bug_runs() {
         let options = args.options(bug);
         for scenario in scenarios {
-            for seed in seeds(asked, scenario) {
-                let one = Work {
+            for seed in seeds(seed_args, scenario) {
+                let spec = RunSpec {
                     plan: Arc::clone(&scenario.plan),
                     seed,
                     options: options.clone(),
                 };
-                work.push((scenario.file.clone(), one));
+                work.push((scenario.file.clone(), spec));
             }
         }
     }
     work
 }
 
-/// Runs scenarios.
+/// Loads and runs the scenarios in `files`, or all scenarios if `files` is empty.
 ///
 /// # Errors
-/// Bad input, or a stdout that is gone.
+/// Returns an error if a scenario cannot be loaded or the output cannot be written.
 pub(crate) fn execute(
     files: &[PathBuf],
-    asked: &Seeds,
-    args: &CheckedArgs,
+    seed_args: &SeedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    execute_on(&scenarios(files)?, asked, args, out)
+) -> Result<ExitStatus, CommandError> {
+    execute_on(&scenarios(files)?, seed_args, args, out)
 }
 
-/// Runs these scenarios.
+/// Runs scenarios that are already loaded.
 ///
 /// # Errors
-/// A stdout or a report directory that cannot be written.
+/// Returns an error if stdout or the report directory cannot be written.
 pub(crate) fn execute_on(
     scenarios: &[Scenario],
-    asked: &Seeds,
-    args: &CheckedArgs,
+    seed_args: &SeedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let mut work = work(scenarios, asked, args);
+) -> Result<ExitStatus, CommandError> {
+    let mut work = run_specs(scenarios, seed_args, args);
     if args.backwards {
         work.reverse();
     }
-    let (files, work): (Vec<PathBuf>, Vec<Work>) = work.into_iter().unzip();
-    let mut report = Report::new(args, work.len(), None, out)?;
-    // One scenario cannot see everything.
-    report.wide = scenarios.len() > 1;
+    let (files, work): (Vec<PathBuf>, Vec<RunSpec>) = work.into_iter().unzip();
+    let mut report = RunReporter::new(args, work.len(), None, out)?;
+    // A single scenario is not expected to reach every coverage point.
+    report.expects_full_coverage = scenarios.len() > 1;
     let mut files = files.iter();
     let mut failure = None;
     run_all(&work, args.jobs, |run| {
         let file = files
             .next()
-            .expect("one result for each piece of work, in order");
-        let again = format!("{} --seed {}", file.display(), run.seed);
-        match report.take(&run, &again) {
+            .expect("`run_all` yields one result per requested run, in order");
+        let replay_args = format!("{} --seed {}", file.display(), run.seed);
+        match report.add_run(&run, &replay_args) {
             Ok(_) => ControlFlow::Continue(()),
             Err(error) => {
                 failure = Some(error);
@@ -105,94 +112,107 @@ pub(crate) fn execute_on(
     }
 }
 
-/// Prints results as they come, and sums them up.
-pub(crate) struct Report<'r, W: Write> {
-    args: &'r CheckedArgs,
+/// Prints and stores run results as they arrive, and summarises them at the end.
+pub(crate) struct RunReporter<'r, W: Write> {
+    args: &'r ValidatedArgs,
     out: &'r mut W,
     directory: ReportDirectory,
-    table: Table,
-    progress: Progress,
+    table: ResultsTable,
+    progress: ProgressDisplay,
     jobs: u32,
-    exit: Exit,
-    found: Vec<&'static str>,
+    exit: ExitStatus,
+    found_bugs: Vec<&'static str>,
     with_bug: bool,
-    /// Whether the runs together should have seen every window and mark.
-    pub(crate) wide: bool,
+    /// Whether this batch of runs is expected to exercise everything that the simulator counts. That means every
+    /// coverage point (a rare situation), and every point in the server where a delay can be injected.
+    pub(crate) expects_full_coverage: bool,
 }
 
-impl<'r, W: Write> Report<'r, W> {
-    /// For so many runs, or as many as `longest` lets through.
+impl<'r, W: Write> RunReporter<'r, W> {
+    /// Creates a reporter for at most `runs` runs, with the optional time limit `time_limit`.
     ///
     /// # Errors
-    /// A report directory that cannot be written.
+    /// Returns an error if the report directory cannot be written.
     pub(crate) fn new(
-        args: &'r CheckedArgs,
+        args: &'r ValidatedArgs,
         runs: usize,
-        longest: Option<Duration>,
+        time_limit: Option<Duration>,
         out: &'r mut W,
-    ) -> Result<Report<'r, W>, Failure> {
+    ) -> Result<RunReporter<'r, W>, CommandError> {
         let directory = ReportDirectory::new(args.report.clone())?;
         let jobs = u32::try_from(args.jobs.min(runs).max(1)).unwrap_or(1);
-        Ok(Report {
+        Ok(RunReporter {
             args,
             out,
             directory,
-            table: Table::default(),
-            progress: Progress::new(runs, longest, jobs, args.log.is_some()),
+            table: ResultsTable::default(),
+            progress: ProgressDisplay::new(runs, time_limit, jobs, args.log.is_some()),
             jobs,
-            exit: Exit::Expected,
-            found: Vec::new(),
+            exit: ExitStatus::Success,
+            found_bugs: Vec::new(),
             with_bug: false,
-            wide: false,
+            expects_full_coverage: false,
         })
     }
 
-    /// Takes the next result; `again` is what `replay` must be told to make the run again. Gives the file of the history
-    /// if it was kept.
+    /// Adds a finished run to the results, and prints it if the output settings require that. `replay_args` holds the
+    /// arguments that a user can pass to the `replay` command to repeat the run. Returns the path of the run's history
+    /// file, if one was written.
     ///
     /// # Errors
-    /// A stdout or a report directory that cannot be written.
-    pub(crate) fn take(&mut self, run: &Run, again: &str) -> Result<Option<PathBuf>, Failure> {
-        let history = self.directory.offer(run)?;
+    /// Returns an error if stdout or the report directory cannot be written.
+    pub(crate) fn add_run(
+        &mut self,
+        run: &FinishedRun,
+        replay_args: &str,
+    ) -> Result<Option<PathBuf>, CommandError> {
+        let history = self.directory.store_if_needed(run)?;
         if run.bug.is_some() {
             self.with_bug = true;
             if run.found_bug() {
-                self.found.extend(run.bug);
+                self.found_bugs.extend(run.bug);
             }
         } else {
-            self.exit = self.exit.worse(Exit::of(run.verdict.kind));
+            self.exit = self.exit.worse(ExitStatus::of(run.verdict.kind));
         }
-        self.table.add(&Outline::of(run), self.jobs);
+        self.table.add(&RunSummary::of(run), self.jobs);
         match self.args.format {
-            Format::Json => json_run(self.out, run, history.as_deref())?,
-            Format::Text if self.args.details || run.verdict.kind != VerdictKind::Ok => {
-                self.progress.aside(|| {
-                    describe_run(self.out, run, again, history.as_deref(), self.args)?;
-                    // Shown now, and not in the middle of the next bar.
+            OutputFormat::Json => json_run(self.out, run, history.as_deref())?,
+            OutputFormat::Text if self.args.details || run.verdict.kind != VerdictKind::Ok => {
+                self.progress.suspend(|| {
+                    describe_run(self.out, run, replay_args, history.as_deref(), self.args)?;
+                    // Flush now, so that the text does not appear in the middle of the redrawn progress bar.
                     self.out.flush()
                 })?;
             }
-            Format::Text => {}
+            OutputFormat::Text => {}
         }
-        let (wide, table) = (self.wide, &self.table);
-        let note = || if wide { table.summary() } else { String::new() };
+        let (show_summary, table) = (self.expects_full_coverage, &self.table);
+        let note = || {
+            if show_summary {
+                table.summary()
+            } else {
+                String::new()
+            }
+        };
         self.progress.advance(note);
         Ok(history)
     }
 
-    /// Counts a run that was made before.
-    pub(crate) fn recall(&mut self, run: &Outline<'_>) {
-        self.exit = self.exit.worse(Exit::of(run.verdict));
+    /// Adds a run that an earlier `fuzz` command executed, and that `--resume` has read from the results file. The run
+    /// appears in the results table, and its verdict affects the exit status.
+    pub(crate) fn add_recorded_run(&mut self, run: &RunSummary<'_>) {
+        self.exit = self.exit.worse(ExitStatus::of(run.verdict));
         self.table.add(run, self.jobs);
     }
 
-    /// Prints something that belongs to the last run, for people.
+    /// Prints a note about the last run to stdout. Does nothing in JSON format.
     ///
     /// # Errors
-    /// A stdout that is gone.
-    pub(crate) fn tell(&mut self, text: &str) -> io::Result<()> {
-        if self.args.format == Format::Text {
-            self.progress.aside(|| {
+    /// Returns an error if stdout cannot be written.
+    pub(crate) fn print_text(&mut self, text: &str) -> io::Result<()> {
+        if self.args.format == OutputFormat::Text {
+            self.progress.suspend(|| {
                 writeln!(self.out, "{text}")?;
                 self.out.flush()
             })?;
@@ -200,20 +220,21 @@ impl<'r, W: Write> Report<'r, W> {
         Ok(())
     }
 
-    /// Says on stderr what else there is to know, and ends the command with `exit` unless there is worse.
-    pub(crate) fn warn(&mut self, text: &str, exit: Exit) {
+    /// Prints the warning `text` to stderr. Also raises the command's exit status to `exit`, unless the status is
+    /// already more severe.
+    pub(crate) fn warn(&mut self, text: &str, exit: ExitStatus) {
         self.exit = self.exit.worse(exit);
-        self.progress.aside(|| say(text));
+        self.progress.suspend(|| print_stderr(text));
     }
 
-    /// Sums up.
+    /// Prints the summary and returns the command's exit status.
     ///
     /// # Errors
-    /// A stdout that is gone.
-    pub(crate) fn finish(self) -> Result<Exit, Failure> {
+    /// Returns an error if stdout cannot be written.
+    pub(crate) fn finish(self) -> Result<ExitStatus, CommandError> {
         self.progress.clear();
-        if self.args.format == Format::Text {
-            self.table.print(self.out, self.wide)?;
+        if self.args.format == OutputFormat::Text {
+            self.table.print(self.out, self.expects_full_coverage)?;
             writeln!(self.out, "histories: {}", self.args.report.display())?;
             if let Some(commit) = COMMIT {
                 writeln!(self.out, "commit: {commit}")?;
@@ -222,46 +243,49 @@ impl<'r, W: Write> Report<'r, W> {
         if !self.with_bug {
             return Ok(self.exit);
         }
-        // A name that selects several switches is found when each of them is.
-        let all = self
+        // A slug that selects several variants counts as found only if every variant was found.
+        let all_found = self
             .args
             .bugs
             .iter()
-            .all(|bug| self.found.contains(&bug.slug()));
-        if all && !self.found.is_empty() {
-            return Ok(Exit::Expected);
+            .all(|bug| self.found_bugs.contains(&bug.slug()));
+        if all_found && !self.found_bugs.is_empty() {
+            return Ok(ExitStatus::Success);
         }
-        if self.args.format == Format::Text {
+        if self.args.format == OutputFormat::Text {
             let missed = self.args.bugs.iter().map(|bug| bug.slug());
-            let missed: Vec<&str> = missed.filter(|slug| !self.found.contains(slug)).collect();
-            // The plan may have named it.
-            let which = if missed.is_empty() {
+            let missed: Vec<&str> = missed
+                .filter(|slug| !self.found_bugs.contains(slug))
+                .collect();
+            // The list is empty if the bug came from the plan instead of `--bug`.
+            let suffix = if missed.is_empty() {
                 String::new()
             } else {
                 format!(": {}", missed.join(", "))
             };
-            writeln!(self.out, "no run found the planted bug{which}")?;
+            writeln!(self.out, "no run found the planted bug{suffix}")?;
         }
-        Ok(Exit::Violation)
+        Ok(ExitStatus::Violation)
     }
 }
 
-/// Describes a run and how to see it again.
+/// Prints a run's verdict and the command that replays it.
 fn describe_run(
     out: &mut impl Write,
-    run: &Run,
-    again: &str,
+    run: &FinishedRun,
+    replay_args: &str,
     history: Option<&Path>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
 ) -> io::Result<()> {
-    writeln!(out, "{} seed {}: {}", run.scenario, run.seed, run.verdict)?;
-    explain(out, &run.verdict)?;
+    let summary = Summary::new(&run.verdict, &run.history);
+    writeln!(out, "{} seed {}: {summary}", run.scenario, run.seed)?;
+    print_explanation(out, &run.verdict)?;
     if args.details {
         let seconds = run.virtual_time.as_secs_f64();
         writeln!(
             out,
             "    trace hash {}, {} calls, {seconds:.3} s of virtual time",
-            hash(run.trace_hash),
+            format_hash(run.trace_hash),
             run.ops
         )?;
     }
@@ -272,7 +296,7 @@ fn describe_run(
     let general = if args.general { " --general" } else { "" };
     writeln!(
         out,
-        "    again: {} replay {again}{bug}{general} --verbose",
+        "    again: {} replay {replay_args}{bug}{general} --verbose",
         args.program
     )?;
     if let Some(history) = history {

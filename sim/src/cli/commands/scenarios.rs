@@ -1,9 +1,9 @@
-//! `scenarios`: what there is, or the files of all of it, to change and to run.
+//! The `scenarios` command: lists the scenarios, or exports them as files to edit and run.
 
-use super::{Exit, Failure};
-use crate::cli::checked_args::CheckedArgs;
-use crate::cli::file_error::at;
-use crate::cli::options::Format;
+use super::{CommandError, ExitStatus};
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::file_error::with_path;
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse_sim::plan::scenarios;
 use serde::Serialize;
@@ -11,9 +11,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-/// A scenario, as programs read it.
+/// JSON output line for one scenario.
 #[derive(Serialize)]
-struct ScenarioLine<'s> {
+struct ScenarioJsonLine<'s> {
     scenario: &'s str,
     why: &'s str,
     seeds: &'s [u64],
@@ -23,30 +23,30 @@ struct ScenarioLine<'s> {
 /// Lists the scenarios, or writes them into the directory `export`.
 ///
 /// # Errors
-/// Scenarios that cannot be read, or an output that cannot be written.
+/// Returns an error if a scenario cannot be read or the output cannot be written.
 pub(crate) fn execute(
     export: Option<&Path>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
+) -> Result<ExitStatus, CommandError> {
     match export {
-        Some(directory) => write(directory, args, out)?,
+        Some(directory) => export_to(directory, args, out)?,
         None => list(args, out)?,
     }
-    Ok(Exit::Expected)
+    Ok(ExitStatus::Success)
 }
 
-fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
+fn list(args: &ValidatedArgs, out: &mut impl Write) -> Result<(), CommandError> {
     let scenarios = scenarios::all()?;
     let names = scenarios.iter().map(|scenario| scenario.plan.name.len());
     let width = names.max().unwrap_or_default();
     for scenario in &scenarios {
         let plan = &scenario.plan;
         match args.format {
-            Format::Text => writeln!(out, "{:width$}  {}", plan.name, plan.why)?,
-            Format::Json => json_line(
+            OutputFormat::Text => writeln!(out, "{:width$}  {}", plan.name, plan.why)?,
+            OutputFormat::Json => json_line(
                 out,
-                &ScenarioLine {
+                &ScenarioJsonLine {
                     scenario: &plan.name,
                     why: &plan.why,
                     seeds: &plan.seeds,
@@ -58,26 +58,36 @@ fn list(args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes each into a file of its name. One that is there already stays as it is: somebody may have changed it.
-fn write(directory: &Path, args: &CheckedArgs, out: &mut impl Write) -> Result<(), Failure> {
+/// Writes each scenario to `<name>.toml` in `directory`. An existing file is never overwritten, because the user may
+/// have edited it.
+fn export_to(
+    directory: &Path,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<(), CommandError> {
     let texts = scenarios::texts()?;
-    fs::create_dir_all(directory).map_err(at(directory))?;
+    fs::create_dir_all(directory).map_err(with_path(directory))?;
     for (name, text) in texts {
         let file = directory.join(format!("{name}.toml"));
         match File::create_new(&file) {
-            Ok(mut new) => new.write_all(text.as_bytes()).map_err(at(&file))?,
+            Ok(mut new) => new.write_all(text.as_bytes()).map_err(with_path(&file))?,
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(at(&file)(error).into());
+                return Err(with_path(&file)(error).into());
             }
-            Err(_) if fs::read(&file).is_ok_and(|there| there == text.as_bytes()) => {}
+            Err(_) if fs::read(&file).is_ok_and(|existing| existing == text.as_bytes()) => {}
             Err(error) => {
-                let problem = format!("{}, and says something else", at(&file)(error));
-                return Err(Failure::Usage(problem));
+                let problem = format!(
+                    "{}; it differs from the scenario to export and was not overwritten",
+                    with_path(&file)(error)
+                );
+                return Err(CommandError::Usage(problem));
             }
         }
         match args.format {
-            Format::Text => writeln!(out, "{}", file.display())?,
-            Format::Json => json_line(out, &serde_json::json!({ "scenario": name, "file": file }))?,
+            OutputFormat::Text => writeln!(out, "{}", file.display())?,
+            OutputFormat::Json => {
+                json_line(out, &serde_json::json!({ "scenario": name, "file": file }))?
+            }
         }
     }
     Ok(())

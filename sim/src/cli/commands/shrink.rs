@@ -1,35 +1,37 @@
-//! `shrink`: the smallest plan that still fails, stored as a scenario.
+//! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
-use super::selected::{Selected, selected};
-use super::{Exit, Failure};
-use crate::cli::args::Selection;
-use crate::cli::checked_args::CheckedArgs;
-use crate::cli::found_plans::{self, Place};
-use crate::cli::interrupt::Interrupt;
-use crate::cli::options::Format;
+use super::selection::{SelectedPlan, select_plan};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::PlanSelectionArgs;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::found_plans::{self, PlanFileDestination};
+use crate::cli::interrupt::InterruptFlag;
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
-use crate::cli::progress::say;
+use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz;
 use gatehouse_sim::plan::{Plan, scenarios};
-use gatehouse_sim::run::{Run, run};
-use gatehouse_sim::shrink::{LONGEST, Shrunk, after, can_shrink, shrink};
+use gatehouse_sim::run::{FinishedRun, run};
+use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use serde::Serialize;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A plan that was made smaller, as programs read it.
+/// Summary of a minimised plan that was saved to a file. The `shrink` command prints it as text or as a JSON line.
 #[derive(Serialize)]
-pub(crate) struct Stored {
+pub(crate) struct MinimisationSummary {
     scenario: String,
     seed: u64,
     verdict: VerdictKind,
     property: Option<String>,
     bug: Option<&'static str>,
-    /// Steps of clients, repetitions counted, before and after; and faults.
+    /// Number of client steps in the plan before minimisation. A repeated step counts once per repetition.
+    ///
+    /// For the minimised plan, `shrunk_ops` is the number of steps and `shrunk_faults` is the number of faults.
     steps: u64,
     pub(crate) shrunk_ops: u64,
     shrunk_faults: usize,
@@ -39,98 +41,103 @@ pub(crate) struct Stored {
     sentence: String,
 }
 
-/// What came of a failing plan.
-pub(crate) enum Outcome {
-    /// A smaller one.
-    Stored(Stored),
-    /// Nothing, because it did not fail again; the file has the plan as it was.
-    NotRepeated(PathBuf),
+/// Outcome of an attempt to minimise a failing plan.
+pub(crate) enum MinimisationOutcome {
+    /// The plan was minimised and saved.
+    Stored(MinimisationSummary),
+    /// The failure did not occur again when the plan was rerun. The plan was saved without minimisation, at this path.
+    NotReproduced(PathBuf),
 }
 
-/// Makes what `what` selects smaller.
+/// Minimises the plan that `plan_args` selects.
 ///
 /// # Errors
-/// Bad input, a run that does not fail, or an output that cannot be written.
+/// Returns an error if the arguments are invalid, the run does not fail, or the output cannot be written.
 pub(crate) fn execute(
-    what: &Selection,
-    longest: Option<Duration>,
-    args: &CheckedArgs,
+    plan_args: &PlanSelectionArgs,
+    time_limit: Option<Duration>,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let (plan, seed) = match selected(what)? {
-        Selected::Scenarios(scenarios, seed) => {
-            let scenario = scenarios.first().expect("one file gives one plan");
+) -> Result<ExitStatus, CommandError> {
+    let (plan, seed) = match select_plan(plan_args)? {
+        SelectedPlan::Scenarios(scenarios, seed) => {
+            let scenario = scenarios
+                .first()
+                .expect("a plan file contains exactly one plan");
             (Arc::clone(&scenario.plan), seed.unwrap_or(1))
         }
-        Selected::Drawn(profile, seed) => (Arc::new(fuzz::plan(profile, seed)), seed),
+        SelectedPlan::Generated(profile, seed) => (Arc::new(fuzz::plan(profile, seed)), seed),
     };
     let bug = match args.bugs[..] {
         [] => None,
         [bug] => Some(bug),
         _ => {
-            let problem =
-                "that name selects several switches, and one plan is made smaller for one of them";
-            return Err(Failure::Usage(problem.to_owned()));
+            let problem = "--bug selects several variants of a planted bug, but `shrink` needs exactly one: name it as --bug SLUG/VARIANT";
+            return Err(CommandError::Usage(problem.to_owned()));
         }
     };
     let run = run(&plan, seed, &args.options(bug));
     if !can_shrink(&run) {
         let verdict = &run.verdict;
         let problem = format!(
-            "{} seed {seed} does not fail, so there is nothing to reduce: {verdict}",
+            "{} seed {seed} does not fail, so there is nothing to minimise: {verdict}",
             plan.name
         );
-        return Err(Failure::Usage(problem));
+        return Err(CommandError::Usage(problem));
     }
-    let interrupt = Interrupt::watch()?;
-    let is_late = after(longest.unwrap_or(LONGEST));
-    let stored = match store(&plan, &run, args, &|| is_late() || interrupt.came())? {
-        Outcome::Stored(stored) => stored,
-        Outcome::NotRepeated(whole) => {
-            say(&not_repeated(&run, &whole));
-            return Ok(Exit::Nondeterminism);
+    let interrupt = InterruptFlag::install()?;
+    let is_timed_out = after(time_limit.unwrap_or(LONGEST));
+    let saved = match shrink_and_save(&plan, &run, args, &|| is_timed_out() || interrupt.is_set())?
+    {
+        MinimisationOutcome::Stored(saved) => saved,
+        MinimisationOutcome::NotReproduced(plan_file) => {
+            print_stderr(&not_reproduced_message(&run, &plan_file));
+            return Ok(ExitStatus::Nondeterminism);
         }
     };
     match args.format {
-        Format::Json => json_line(out, &stored)?,
-        Format::Text => writeln!(out, "{}", stored.text(args))?,
+        OutputFormat::Json => json_line(out, &saved)?,
+        OutputFormat::Text => writeln!(out, "{}", saved.text(args))?,
     }
-    Ok(Exit::Expected)
+    Ok(ExitStatus::Success)
 }
 
-/// Makes `plan` smaller, of which `failed` is a failing run, until `is_over` says so. Keeps it among the scenarios of real
-/// finds, or in the report directory if a planted bug was on or the source tree does not take it.
+/// Minimises a failing `plan` and saves the result. `failed` is the run in which the plan failed. Minimisation ends
+/// early if `should_stop` returns true.
+///
+/// The result is saved in `scenarios/found`. If a planted bug was enabled or the source tree is not writable, it is
+/// saved in the report directory instead.
 ///
 /// # Errors
-/// An output that cannot be written.
-pub(crate) fn store(
+/// Returns an error if the plan or its history cannot be written.
+pub(crate) fn shrink_and_save(
     plan: &Plan,
-    failed: &Run,
-    args: &CheckedArgs,
-    is_over: &dyn Fn() -> bool,
-) -> Result<Outcome, Failure> {
+    failed: &FinishedRun,
+    args: &ValidatedArgs,
+    should_stop: &dyn Fn() -> bool,
+) -> Result<MinimisationOutcome, CommandError> {
     let start = Instant::now();
     let mut directory = ReportDirectory::new(args.report.clone())?;
     let mut bugs = args.bugs.iter().copied();
     let bug = bugs.find(|planted| Some(planted.slug()) == failed.bug);
     let options = args.options(bug);
-    let Some(shrunk) = shrink(plan, failed.clone(), &options, args.jobs, is_over) else {
-        let whole = directory.offer_with_plan(failed, plan)?;
-        return Ok(Outcome::NotRepeated(whole));
+    let Some(shrunk) = shrink(plan, failed.clone(), &options, args.jobs, should_stop) else {
+        let plan_file = directory.store_with_plan(failed, plan)?;
+        return Ok(MinimisationOutcome::NotReproduced(plan_file));
     };
-    let Shrunk {
+    let MinimisedPlan {
         plan: mut smaller,
         mut run,
         runs,
     } = shrunk;
     smaller.why = run.verdict.to_string();
     let origin = format!("Found with seed {} of \"{}\"", failed.seed, plan.name);
-    let file = found_plans::keep(&mut smaller, &origin, &places(plan, failed, args))?;
-    // A history names the plan that makes it again.
+    let file = found_plans::save(&mut smaller, &origin, &destinations(plan, failed, args))?;
+    // The history must name the minimised plan, since that is the plan that reproduces it.
     run.scenario.clone_from(&smaller.name);
     run.history.header.scenario.clone_from(&smaller.name);
-    directory.offer(&run)?;
-    Ok(Outcome::Stored(Stored {
+    directory.store_if_needed(&run)?;
+    Ok(MinimisationOutcome::Stored(MinimisationSummary {
         scenario: run.scenario,
         seed: run.seed,
         verdict: run.verdict.kind,
@@ -146,13 +153,17 @@ pub(crate) fn store(
     }))
 }
 
-/// Where the smaller plan may go, the best place first.
-fn places(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<Place> {
+/// Returns the directories and file names under which the minimised plan may be saved, in order of preference.
+fn destinations(
+    plan: &Plan,
+    failed: &FinishedRun,
+    args: &ValidatedArgs,
+) -> Vec<PlanFileDestination> {
     let name = format!("{}-{}", plan.name, failed.seed);
     let bug = failed
         .bug
         .map(|slug| format!("-{}", slug.replace('/', "-")));
-    let beside_history = Place {
+    let beside_history = PlanFileDestination {
         directory: args.report.clone(),
         name: format!("{name}{}-shrunk", bug.unwrap_or_default()),
     };
@@ -160,26 +171,27 @@ fn places(plan: &Plan, failed: &Run, args: &CheckedArgs) -> Vec<Place> {
         return vec![beside_history];
     }
     let directory = scenarios::directory().join("found");
-    vec![Place { directory, name }, beside_history]
+    vec![PlanFileDestination { directory, name }, beside_history]
 }
 
-/// Says that a failure came once and not again, which puts all other results in doubt.
-pub(crate) fn not_repeated(failed: &Run, whole: &Path) -> String {
+/// Returns the message for a failure that did not recur with the same plan and seed. This means that the simulator is
+/// nondeterministic, so its other results cannot be trusted either.
+pub(crate) fn not_reproduced_message(failed: &FinishedRun, plan_file: &Path) -> String {
     format!(
-        "{} seed {}: the failure did not repeat with the same plan and seed, which is nondeterminism; the plan stays as it \
-         is: {}",
+        "{} seed {}: the failure did not repeat with the same plan and seed, so the run is nondeterministic; the \
+         original plan is saved as {}",
         failed.scenario,
         failed.seed,
-        whole.display()
+        plan_file.display()
     )
 }
 
-impl Stored {
-    /// For people.
-    pub(crate) fn text(&self, args: &CheckedArgs) -> String {
+impl MinimisationSummary {
+    /// Formats the result for text output.
+    pub(crate) fn text(&self, args: &ValidatedArgs) -> String {
         let bug = self.bug.map(|slug| format!(" --bug {slug}"));
         format!(
-            "{}: {} steps made {} and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
+            "{}: {} steps reduced to {} steps and {} fault(s), in {} runs and {:.1} s\n    {}\n    again: {} replay {}{}",
             self.scenario,
             self.steps,
             self.shrunk_ops,

@@ -1,46 +1,52 @@
-//! `twice`: determinism. The same runs in two processes, one without a log and one run at a time, the other with the full
-//! log, two at a time and from the last run to the first, compared hash by hash.
+//! The `twice` command: checks determinism by executing the same runs in two processes and comparing their trace hashes
+//! (a hash of all events of a run). One process has logging disabled and executes one run at a time. The other logs
+//! everything and executes two runs at a time, in reverse order.
 
-use super::{Exit, Failure};
-use crate::cli::args::Seeds;
-use crate::cli::checked_args::CheckedArgs;
-use crate::cli::options::Format;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::SeedArgs;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
-use gatehouse_sim::fuzz::Profile;
+use gatehouse_sim::fuzz::FuzzProfile;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// What one of the two processes is told beyond the common arguments. Everything that must not matter differs.
-struct Side {
+/// Settings of one child process of the `twice` command. That command checks determinism by executing the same runs in
+/// two child processes. The two get different settings on purpose, for example for logging, to show that these settings
+/// do not affect a run.
+struct ChildProcessConfig {
     name: &'static str,
     jobs: &'static str,
-    /// Every crate's log: formatting it all is the harshest test that the log changes nothing. It is thrown away.
+    /// Log filter of the child process. One of the two child processes enables the log of every crate. This is the
+    /// strictest test that logging has no effect on a run. The log output itself is discarded.
     log: &'static str,
-    /// From the last run to the first: what a run leaves behind in its process must not matter to the next.
+    /// Whether the child process executes the runs in reverse order. Reversing the order tests that a run leaves no
+    /// state in the process that affects the next run.
     backwards: bool,
 }
 
-const SIDES: [Side; 2] = [
-    Side {
-        name: "one job, no log",
+const CHILD_CONFIGS: [ChildProcessConfig; 2] = [
+    ChildProcessConfig {
+        name: "one run at a time, no logging",
         jobs: "1",
         log: "off",
         backwards: false,
     },
-    Side {
-        name: "two jobs, full log, backwards",
+    ChildProcessConfig {
+        name: "two runs at a time, full logging, reverse order",
         jobs: "2",
         log: "gatehouse=trace,trace",
         backwards: true,
     },
 ];
 
-/// What is compared, of one run's JSON line.
+/// Result of one run, as a child process of the `twice` command prints it in JSON. It holds only the fields that are
+/// needed to compare the results of the two child processes.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-struct Line {
+struct ChildProcessRunResult {
     scenario: String,
     seed: u64,
     bug: Option<String>,
@@ -50,60 +56,63 @@ struct Line {
     virtual_ms: u64,
 }
 
-/// Runs everything twice and compares.
+/// Runs the `twice` command, which checks determinism. It executes each run once in each of two child processes, and
+/// compares the two results.
 ///
 /// # Errors
-/// Bad input, a process that cannot be started, or a stdout that is gone.
+/// Returns an error if the arguments are invalid, a child process cannot be started or fails, or stdout cannot be
+/// written.
 pub(crate) fn execute(
     files: &[PathBuf],
-    profile: Option<Profile>,
-    asked: &Seeds,
-    args: &CheckedArgs,
+    profile: Option<FuzzProfile>,
+    seed_args: &SeedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let what: Vec<OsString> = if let Some(profile) = profile {
+) -> Result<ExitStatus, CommandError> {
+    let command_args: Vec<OsString> = if let Some(profile) = profile {
         ["fuzz", "--no-shrink", "--profile", profile.name()]
             .map(OsString::from)
             .into()
     } else {
-        // Read here as well, so that bad input is reported once and in full.
+        // Load the scenarios here too, so that invalid input is reported once and in full.
         super::run::scenarios(files)?;
         let files = files.iter().map(|file| file.clone().into_os_string());
         [OsString::from("run")].into_iter().chain(files).collect()
     };
-    let scratch = Scratch::new()?;
-    let seeds = seed_arguments(asked);
-    let [first, second] = both(&what, &seeds, args, &scratch)?;
+    let scratch = ScratchDirectory::new()?;
+    let seeds = seed_arguments(seed_args);
+    let [first, second] = run_children(&command_args, &seeds, args, &scratch)?;
     for (one, other) in first.iter().zip(&second) {
         if one != other {
-            differing(one, other, args, out)?;
-            if args.format == Format::Text {
-                explain(one, &what, args, &scratch, out)?;
+            print_mismatch(one, other, args, out)?;
+            if args.format == OutputFormat::Text {
+                print_first_difference(one, &command_args, args, &scratch, out)?;
             }
-            return Ok(Exit::Nondeterminism);
+            return Ok(ExitStatus::Nondeterminism);
         }
-        if args.format == Format::Json {
+        if args.format == OutputFormat::Json {
             json_line(out, one)?;
         }
     }
     if first.len() != second.len() || first.is_empty() {
         let (one, other) = (first.len(), second.len());
-        return Err(Failure::Usage(format!(
-            "one process made {one} runs and the other {other}; see `run`"
+        return Err(CommandError::Usage(format!(
+            "cannot compare the two child processes: one reported {one} runs and the other {other}; use the `run` \
+             command to investigate"
         )));
     }
-    if args.format == Format::Text {
+    if args.format == OutputFormat::Text {
         writeln!(
             out,
             "{} runs, each with the same trace hash in both processes",
             first.len()
         )?;
     }
-    Ok(Exit::Expected)
+    Ok(ExitStatus::Success)
 }
 
-fn seed_arguments(asked: &Seeds) -> Vec<String> {
-    match asked.given() {
+fn seed_arguments(seed_args: &SeedArgs) -> Vec<String> {
+    match seed_args.given() {
         Some(range) => vec![
             "--seeds".to_owned(),
             format!("{}..{}", range.start(), range.end()),
@@ -112,77 +121,79 @@ fn seed_arguments(asked: &Seeds) -> Vec<String> {
     }
 }
 
-/// Both processes at once; they share nothing but the processors.
-fn both(
-    what: &[OsString],
+/// Runs both child processes concurrently and returns their results. The processes share no state.
+fn run_children(
+    command_args: &[OsString],
     seeds: &[String],
-    args: &CheckedArgs,
-    scratch: &Scratch,
-) -> Result<[Vec<Line>; 2], Failure> {
+    args: &ValidatedArgs,
+    scratch: &ScratchDirectory,
+) -> Result<[Vec<ChildProcessRunResult>; 2], CommandError> {
     let program = std::env::current_exe()?;
     let mut running = Vec::new();
-    for (number, side) in SIDES.iter().enumerate() {
+    for (number, config) in CHILD_CONFIGS.iter().enumerate() {
         let mut command = Command::new(&program);
-        command.args(what).args(seeds);
+        command.args(command_args).args(seeds);
         command.args([
             "--format",
             "json",
             "--jobs",
-            side.jobs,
+            config.jobs,
             "--log-level",
-            side.log,
+            config.log,
         ]);
-        command.arg("--report").arg(scratch.side(number));
+        command.arg("--report").arg(scratch.child_directory(number));
         if let Some(bug) = &args.bug_name {
             command.args(["--bug", bug]);
         }
         if args.general {
             command.arg("--general");
         }
-        if side.backwards {
+        if config.backwards {
             command.arg("--backwards");
         }
         command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            // One of them tells how far it is, where there is a terminal.
+            // Only the first process shows its progress.
             .stderr(match number {
                 0 => Stdio::inherit(),
                 _ => Stdio::null(),
             });
-        running.push((side, command.spawn()?));
+        running.push((config, command.spawn()?));
     }
-    let mut sides = Vec::new();
-    for (side, child) in running {
+    let mut results = Vec::new();
+    for (config, child) in running {
         let output = child.wait_with_output()?;
-        if output.status.code() == Some(Exit::Usage as i32) || output.status.code().is_none() {
+        if output.status.code() == Some(ExitStatus::Usage as i32) || output.status.code().is_none()
+        {
             let problem = format!(
-                "the process with {} ended with {}",
-                side.name, output.status
+                "the child process ({}) failed with {}",
+                config.name, output.status
             );
-            return Err(Failure::Usage(problem));
+            return Err(CommandError::Usage(problem));
         }
         let mut lines = parse(&output.stdout)?;
-        if side.backwards {
+        if config.backwards {
             lines.reverse();
         }
-        sides.push(lines);
+        results.push(lines);
     }
-    let [first, second] = <[Vec<Line>; 2]>::try_from(sides).expect("there are two sides");
+    let [first, second] = <[Vec<ChildProcessRunResult>; 2]>::try_from(results)
+        .expect("there are exactly two child processes");
     Ok([first, second])
 }
 
-fn parse(stdout: &[u8]) -> Result<Vec<Line>, Failure> {
+fn parse(stdout: &[u8]) -> Result<Vec<ChildProcessRunResult>, CommandError> {
     let lines = stdout
         .split(|byte| *byte == b'\n')
         .filter(|line| !line.is_empty());
-    let parsed: Result<Vec<Line>, _> = lines.map(serde_json::from_slice).collect();
-    parsed.map_err(|error| Failure::Io(io::Error::new(io::ErrorKind::InvalidData, error)))
+    let parsed: Result<Vec<ChildProcessRunResult>, _> = lines.map(serde_json::from_slice).collect();
+    parsed.map_err(|error| CommandError::Io(io::Error::new(io::ErrorKind::InvalidData, error)))
 }
 
-/// A run that came out differently, as programs read it.
+/// JSON output line for a run that differed between the two processes.
 #[derive(Serialize)]
-struct Differing<'d> {
+struct NondeterministicRunJsonLine<'d> {
     scenario: &'d str,
     seed: u64,
     verdict: &'static str,
@@ -191,11 +202,16 @@ struct Differing<'d> {
     other_trace_hash: &'d str,
 }
 
-fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write) -> io::Result<()> {
+fn print_mismatch(
+    one: &ChildProcessRunResult,
+    other: &ChildProcessRunResult,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> io::Result<()> {
     match args.format {
-        Format::Json => json_line(
+        OutputFormat::Json => json_line(
             out,
-            &Differing {
+            &NondeterministicRunJsonLine {
                 scenario: &one.scenario,
                 seed: one.seed,
                 verdict: "nondeterminism",
@@ -204,13 +220,13 @@ fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write)
                 other_trace_hash: &other.trace_hash,
             },
         ),
-        Format::Text => {
+        OutputFormat::Text => {
             writeln!(out, "{} seed {}: nondeterminism", one.scenario, one.seed)?;
-            for (side, line) in SIDES.iter().zip([one, other]) {
+            for (config, line) in CHILD_CONFIGS.iter().zip([one, other]) {
                 writeln!(
                     out,
                     "    {}: trace hash {}, {} calls, {} ms of virtual time, {}",
-                    side.name, line.trace_hash, line.ops, line.virtual_ms, line.verdict
+                    config.name, line.trace_hash, line.ops, line.virtual_ms, line.verdict
                 )?;
             }
             Ok(())
@@ -218,29 +234,31 @@ fn differing(one: &Line, other: &Line, args: &CheckedArgs, out: &mut impl Write)
     }
 }
 
-/// How many equal events are shown before the first that differs.
-const CONTEXT: usize = 5;
+/// Number of matching trace lines to show before the first difference.
+const CONTEXT_LINES: usize = 5;
 
-/// Makes the run twice again, alone, and shows the first event that differs.
-fn explain(
-    line: &Line,
-    what: &[OsString],
-    args: &CheckedArgs,
-    scratch: &Scratch,
+/// Shows where a nondeterministic run diverges. `line` is a run whose trace hash differed between the two child
+/// processes. The function repeats only that run in both processes, and prints the first line in which their traces
+/// differ.
+fn print_first_difference(
+    line: &ChildProcessRunResult,
+    command_args: &[OsString],
+    args: &ValidatedArgs,
+    scratch: &ScratchDirectory,
     out: &mut impl Write,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let seed = [
         "--seed".to_owned(),
         line.seed.to_string(),
         "--keep-trace".to_owned(),
     ];
-    both(what, &seed, args, scratch)?;
+    run_children(command_args, &seed, args, scratch)?;
     let bug = line.bug.as_deref();
     let bug = bug
         .map(|slug| format!("-{}", slug.replace('/', "-")))
         .unwrap_or_default();
     let name = format!("{}-{}{bug}.trace", line.scenario, line.seed);
-    let read = |side| std::fs::read_to_string(scratch.side(side).join(&name));
+    let read = |side| std::fs::read_to_string(scratch.child_directory(side).join(&name));
     let (one, other) = (read(0)?, read(1)?);
     let (one, other): (Vec<&str>, Vec<&str>) = (one.lines().collect(), other.lines().collect());
     let equal = one
@@ -251,15 +269,16 @@ fn explain(
     if equal == one.len() && equal == other.len() {
         writeln!(
             out,
-            "    made once more, alone, the run is the same: what ran before or beside it matters"
+            "    both traces match when this run is repeated on its own, so the difference came from other runs in \
+             the same process"
         )?;
         return Ok(());
     }
     writeln!(
         out,
-        "    made once more, alone, the traces part after {equal} lines:"
+        "    when this run is repeated alone, the two traces diverge after {equal} lines:"
     )?;
-    for line in &one[equal.saturating_sub(CONTEXT)..equal] {
+    for line in &one[equal.saturating_sub(CONTEXT_LINES)..equal] {
         writeln!(out, "      both  {line}")?;
     }
     writeln!(out, "      one   {}", one.get(equal).unwrap_or(&"(end)"))?;
@@ -267,24 +286,24 @@ fn explain(
     Ok(())
 }
 
-/// A directory for the histories of both processes, removed at the end.
-struct Scratch(PathBuf);
+/// Temporary directory for the histories of both child processes, removed on drop.
+struct ScratchDirectory(PathBuf);
 
-impl Scratch {
-    fn new() -> io::Result<Scratch> {
+impl ScratchDirectory {
+    fn new() -> io::Result<ScratchDirectory> {
         let path = std::env::temp_dir().join(format!("gatehouse-twice-{}", std::process::id()));
         std::fs::create_dir_all(&path)?;
-        Ok(Scratch(path))
+        Ok(ScratchDirectory(path))
     }
 
-    fn side(&self, number: usize) -> PathBuf {
+    fn child_directory(&self, number: usize) -> PathBuf {
         Path::new(&self.0).join(number.to_string())
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDirectory {
     fn drop(&mut self) {
-        // What is left of it is in the system's own place for such things.
+        // A failure is harmless, because the directory is in the system's temporary directory.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }

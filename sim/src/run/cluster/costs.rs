@@ -1,12 +1,14 @@
-//! Installs a plan's handshake time, bandwidth and CPU time in the simulation that runs on this thread.
+//! Installs a plan's simulated costs (connection set-up time, bandwidth and CPU time) in the simulation on the current
+//! thread.
 
 use gatehouse::platform::{limit_bandwidth, set_connect_time, set_row_costs};
-use gatehouse_clients::chance::{Purpose, Rng};
 use gatehouse_clients::plan::Plan;
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Installs the costs for the members at `addresses`, before they boot.
+/// Makes the members at `addresses` as slow as the plan specifies. The plan can set the time to establish a connection,
+/// the network bandwidth, and the CPU time per database row. Must be called before the members boot.
 pub(super) fn install(plan: &Plan, seed: u64, addresses: &[IpAddr]) {
     if let Some(ms) = plan.long_round_trip_ms() {
         set_connect_time(Duration::from_millis(ms));
@@ -19,7 +21,7 @@ pub(super) fn install(plan: &Plan, seed: u64, addresses: &[IpAddr]) {
         }
     }
     if let Some(span) = plan.cluster.row_us {
-        let mut rng = Rng::new(seed, Purpose::Processors);
+        let mut rng = Rng::new(seed, RngPurpose::Processors);
         let cost = |_| Duration::from_micros(rng.between(span.low, span.high));
         set_row_costs(addresses.iter().map(cost).collect());
     }

@@ -1,20 +1,20 @@
-//! The servers of a run: one simulated machine for each member, with a disk and a clock that outlive its reboots, and one
-//! machine for all clients. Everything that a fault can do to them is a method here.
+//! The simulated cluster of a run: one machine per member, with a disk and a clock that survive reboots, and one
+//! machine for all clients. Every fault is injected through a method of [`SimulatedCluster`].
 
 mod costs;
 mod disks;
 
-use crate::run::credentials::{signed_tokens, tls};
-use crate::run::recorder::{Hindrance, Recorder, StopReason};
-use gatehouse::config::{Comparisons, Config, Extras, Retention, V2Auth};
+use crate::run::credentials::{jwt, tls};
+use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
+use gatehouse::config::{Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth};
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Clock, Disk, Keepalive, SimClock, SimDisk,
 };
 use gatehouse::server::{Parts, ServerError, Tls, run_with};
 use gatehouse::state::{TokenLimits, Version};
-use gatehouse_clients::chance::{Purpose, Rng};
-use gatehouse_clients::plan::{Fault, FaultKind, Plan, Span};
+use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::{self, What};
 use gatehouse_madsim::{CLIENT_PORT, Condition, KEEPALIVE, Machine, settings};
 use madsim::net::NetSim;
@@ -25,49 +25,53 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// One member's machine, and what its part in the run is.
-struct Server {
+/// A member's simulated machine and its status in the run.
+struct SimulatedMember {
     machine: Machine,
-    /// How the plan wants its clock to run, millionths.
+    /// Clock drift that the plan sets for this member, in parts per million.
     drift_ppm: i64,
-    /// Whether a fuse has been set to its disk, and nobody has seen yet that it blew.
-    fused: AtomicBool,
-    /// Whether it takes no part: its store has rotted so that it cannot go on (see `disks.rs`), it has been removed from the
-    /// cluster, or it is a spare.
-    lost: Arc<AtomicBool>,
-    /// Whether it has never been switched on.
+    /// Whether a scheduled power cut is pending. Such a power cut happens after a set number of disk operations. The
+    /// flag is cleared once the simulator has handled the power cut by killing the member.
+    power_cut_armed: AtomicBool,
+    /// Whether the member takes no part in the run. This is the case if its data is corrupt or lost (see `disks.rs`),
+    /// or if it was removed from the cluster. It is also the case for a spare machine that has not been started.
+    out_of_service: Arc<AtomicBool>,
+    /// Whether this machine is a spare that has not been started yet. A spare is not an initial member, but can be
+    /// added to the cluster during the run.
     spare: AtomicBool,
-    /// The version of the server that it has installed, as a number.
+    /// Installed server version, encoded by `Version::number`.
     version: Arc<AtomicU32>,
 }
 
-/// The servers, and the machine of the clients.
-pub(crate) struct Cluster {
+/// The simulated machines of a run (one per member, one for all clients) and their network.
+pub(crate) struct SimulatedCluster {
     handle: Handle,
     net: Arc<NetSim>,
-    servers: Vec<Server>,
+    servers: Vec<SimulatedMember>,
     clients: NodeHandle,
-    recorder: Recorder,
-    latency: Span,
+    recorder: HistoryRecorder,
+    latency: RandomRange,
     loss: f64,
-    /// Whether the history must tell what time members take it to be: only signed tokens depend on that.
-    tells_time: bool,
+    /// Whether the offset and drift of each member's clock are recorded in the history. The checker needs them only for
+    /// JWTs.
+    records_clocks: bool,
 }
 
-impl Cluster {
-    /// Boots every member. Must be called inside the simulation.
-    pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &Recorder) -> Cluster {
+impl SimulatedCluster {
+    /// Boots all initial members. Spare machines, which may be added to the cluster later, stay powered off. Must be
+    /// called inside the simulation.
+    pub(crate) fn boot(plan: &Plan, seed: u64, recorder: &HistoryRecorder) -> SimulatedCluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
         costs::install(plan, seed, &addresses);
-        let servers: Vec<Server> = (1..=plan.cluster.machines())
-            .map(|member| boot(&handle, plan, seed, member, recorder))
+        let servers: Vec<SimulatedMember> = (1..=plan.cluster.machines())
+            .map(|member| boot_member(&handle, plan, seed, member, recorder))
             .collect();
         let spares = (1..).zip(&servers);
         for (member, spare) in spares.filter(|(member, _)| *member > plan.cluster.members) {
             spare.machine.leave_off();
-            recorder.hinder(Hindrance::Away(member));
-            spare.lost.store(true, Ordering::Relaxed);
+            recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
+            spare.out_of_service.store(true, Ordering::Relaxed);
             spare.spare.store(true, Ordering::Relaxed);
         }
         let clients = handle
@@ -75,7 +79,7 @@ impl Cluster {
             .name("clients")
             .ip([10, 0, 1, 1].into())
             .build();
-        let cluster = Cluster {
+        let cluster = SimulatedCluster {
             handle,
             net: NetSim::current(),
             servers,
@@ -83,15 +87,16 @@ impl Cluster {
             recorder: recorder.clone(),
             latency: plan.network.latency_ms,
             loss: plan.network.loss,
-            tells_time: plan.cluster.signed_tokens.is_some(),
+            records_clocks: plan.cluster.signed_tokens.is_some(),
         };
-        (1..=cluster.size()).for_each(|member| cluster.tell_time(member));
+        (1..=cluster.size()).for_each(|member| cluster.record_clock(member));
         cluster
     }
 
-    /// Takes note of what time a member takes it to be.
-    fn tell_time(&self, member: u64) {
-        if self.tells_time {
+    /// Records the offset and drift of a member's clock in the history. Does nothing unless the plan uses JWTs, because
+    /// the checker needs these values only for JWTs.
+    fn record_clock(&self, member: u64) {
+        if self.records_clocks {
             let (ahead_us, drift_ppm) = self.machine(member).clock().error();
             self.recorder.event(What::Clock {
                 member,
@@ -101,214 +106,241 @@ impl Cluster {
         }
     }
 
-    /// How many members there are.
+    /// Returns the number of member machines, including the spares that may be added to the cluster later.
     pub(crate) fn size(&self) -> u64 {
         self.servers.len() as u64
     }
 
-    /// The machine on which clients run.
+    /// Returns the machine on which all clients run.
     pub(crate) fn clients(&self) -> &NodeHandle {
         &self.clients
     }
 
-    fn server(&self, member: u64) -> &Server {
+    fn server(&self, member: u64) -> &SimulatedMember {
         let at = member
             .checked_sub(1)
             .and_then(|at| usize::try_from(at).ok());
         at.and_then(|at| self.servers.get(at))
-            .expect("a checked plan names existing members only")
+            .expect("a validated plan refers only to existing members")
     }
 
     fn machine(&self, member: u64) -> &Machine {
         &self.server(member).machine
     }
 
-    /// Cuts a member's power: what its disk had not made durable is lost or torn. Does nothing to a member that is down.
+    /// Simulates a power cut on a member. Disk writes that were not synced are lost or only partly written. Does
+    /// nothing if the member is already down.
     pub(crate) fn kill(&self, member: u64) {
         let machine = self.machine(member);
         if machine.condition() == Condition::Down {
             return;
         }
         self.recorder.fault(format!("kill n{member}"));
-        self.recorder.hinder(Hindrance::Away(member));
+        self.recorder
+            .start_outage(LinkOrMemberOutage::DownOrPaused(member));
         machine.cut_power();
     }
 
-    /// Boots a member from what its disk holds, after a power cut if it was still up. Does nothing to one that is lost.
+    /// Boots a member from its disk. If the member is still running, its power is cut first.
+    ///
+    /// Does nothing if the member is out of service, which means that it was removed, has no usable data, or is a spare
+    /// machine that was never started.
     pub(crate) fn restart(&self, member: u64) {
         let machine = self.machine(member);
-        if self.is_lost(member) {
+        if self.is_out_of_service(member) {
             return;
         }
         if machine.condition() != Condition::Down {
-            self.recorder.hinder(Hindrance::Away(member));
+            self.recorder
+                .start_outage(LinkOrMemberOutage::DownOrPaused(member));
             machine.cut_power();
         }
         self.recorder.fault(format!("restart n{member}"));
-        self.recorder.free(Hindrance::Away(member));
+        self.recorder
+            .end_outage(LinkOrMemberOutage::DownOrPaused(member));
         machine.start();
     }
 
-    /// Installs a version of the server, unless the member has a newer one. It runs from the next boot on.
+    /// Simulates an upgrade of a member to the server version `version`. The member runs that version from its next
+    /// boot. Does nothing if the member already has a newer version installed.
     pub(crate) fn upgrade(&self, member: u64, version: &str) {
-        let version = installed(version);
+        let version = parse_version(version);
         self.recorder
             .fault(format!("install version {version} at n{member}"));
         let installed = &self.server(member).version;
         installed.fetch_max(version.number(), Ordering::Relaxed);
     }
 
-    /// Switches on a spare for the first time.
-    pub(crate) fn enlist(&self, spare: u64) {
+    /// Starts a spare machine, which is not an initial member of the cluster, for the first time. Does nothing if the
+    /// machine is not a spare or was started before.
+    pub(crate) fn start_spare(&self, spare: u64) {
         let server = self.server(spare);
         if server.spare.swap(false, Ordering::Relaxed) {
-            server.lost.store(false, Ordering::Relaxed);
+            server.out_of_service.store(false, Ordering::Relaxed);
             self.restart(spare);
         }
     }
 
-    /// Whether a member owes clients an answer, once everything is healed.
-    pub(crate) fn owes_service(&self, member: u64) -> bool {
-        !self.is_lost(member) && self.recorder.votes(member)
+    /// Whether a member must serve clients once all faults are healed. Every voter must, unless it was removed from the
+    /// cluster, has no usable data, or was never started.
+    pub(crate) fn must_serve(&self, member: u64) -> bool {
+        !self.is_out_of_service(member) && self.recorder.is_voter(member)
     }
 
-    /// Whether a member is a learner that has to catch up, once everything is healed.
+    /// Whether a member is a learner that still takes part in the run. Such a learner must catch up with the voters
+    /// once all faults are healed.
     pub(crate) fn is_running_learner(&self, member: u64) -> bool {
-        !self.is_lost(member) && self.recorder.is_learner(member)
+        !self.is_out_of_service(member) && self.recorder.is_learner(member)
     }
 
-    /// Freezes a member that is up.
+    /// Pauses a member's process if it is running.
     pub(crate) fn pause(&self, member: u64) {
         if self.machine(member).pause() {
             self.recorder.fault(format!("pause n{member}"));
-            self.recorder.hinder(Hindrance::Away(member));
+            self.recorder
+                .start_outage(LinkOrMemberOutage::DownOrPaused(member));
         }
     }
 
-    /// Lets a frozen member go on.
+    /// Resumes a paused member.
     pub(crate) fn resume(&self, member: u64) {
         if self.machine(member).resume() {
             self.recorder.fault(format!("resume n{member}"));
-            self.recorder.free(Hindrance::Away(member));
+            self.recorder
+                .end_outage(LinkOrMemberOutage::DownOrPaused(member));
         }
     }
 
-    /// Cuts a member off from everything.
+    /// Disconnects a member from all peers and clients.
     pub(crate) fn isolate(&self, member: u64) {
         self.recorder.fault(format!("isolate n{member}"));
-        self.recorder.hinder(Hindrance::Isolated(member));
+        self.recorder
+            .start_outage(LinkOrMemberOutage::Isolated(member));
         self.net.clog_node(self.machine(member).node());
     }
 
-    /// Ends an isolation.
+    /// Reconnects a member that was isolated.
     pub(crate) fn rejoin(&self, member: u64) {
         self.recorder.fault(format!("rejoin n{member}"));
-        self.recorder.free(Hindrance::Isolated(member));
+        self.recorder
+            .end_outage(LinkOrMemberOutage::Isolated(member));
         self.net.unclog_node(self.machine(member).node());
     }
 
-    /// Lets nothing pass from one member to another any more. Not recorded: a partition is many of these.
-    pub(crate) fn cut(&self, from: u64, to: u64) {
-        self.recorder.hinder(Hindrance::Cut(from, to));
+    /// Blocks all traffic from member `from` to member `to`. This function writes no fault event to the history. A
+    /// partition blocks several links, so the calling code records one event for all of them.
+    pub(crate) fn cut_link(&self, from: u64, to: u64) {
+        self.recorder
+            .start_outage(LinkOrMemberOutage::LinkCut(from, to));
         self.net
             .clog_link(self.machine(from).node(), self.machine(to).node());
     }
 
-    /// Lets messages pass from one member to another again.
-    pub(crate) fn join(&self, from: u64, to: u64) {
-        self.recorder.free(Hindrance::Cut(from, to));
+    /// Unblocks traffic from member `from` to member `to`.
+    pub(crate) fn restore_link(&self, from: u64, to: u64) {
+        self.recorder
+            .end_outage(LinkOrMemberOutage::LinkCut(from, to));
         self.net
             .unclog_link(self.machine(from).node(), self.machine(to).node());
     }
 
-    /// How long every message travels from now on; the plan's own time with `None`.
-    pub(crate) fn set_latency(&self, latency: Option<Span>) {
+    /// Sets the latency of all network messages. `None` restores the plan's latency.
+    pub(crate) fn set_latency(&self, latency: Option<RandomRange>) {
         let latency = latency.unwrap_or(self.latency);
         self.net
-            .update_config(|config| config.send_latency = travel(latency));
+            .update_config(|config| config.send_latency = latency_range(latency));
     }
 
-    /// Share of messages lost from now on; the plan's own with `None`.
+    /// Sets the packet loss rate of the network. `None` restores the plan's rate.
     pub(crate) fn set_loss(&self, loss: Option<f64>) {
         let loss = loss.unwrap_or(self.loss);
         self.net
             .update_config(|config| config.packet_loss_rate = loss);
     }
 
-    /// Lets every message between members arrive again, once and in order.
-    #[expect(clippy::unused_self, reason = "it is the cluster's own traffic")]
-    pub(crate) fn deliver_all(&self) {
-        gatehouse::mail::decide(None);
+    /// Stops dropping, duplicating and delaying individual raft messages.
+    #[expect(
+        clippy::unused_self,
+        reason = "the message faults are thread-local state, but they belong to this cluster"
+    )]
+    pub(crate) fn clear_message_faults(&self) {
+        gatehouse::message_hooks::decide(None);
     }
 
-    /// How fast a member's clock runs from now on; as planned with `None`.
+    /// Sets the drift of a member's clock, in parts per million. `None` restores the plan's drift.
     pub(crate) fn set_drift(&self, member: u64, drift_ppm: Option<i64>) {
         let drift_ppm = drift_ppm.unwrap_or(self.server(member).drift_ppm);
         self.recorder
             .fault(format!("clock of n{member} runs {drift_ppm} ppm fast"));
         self.machine(member).clock().set_drift_ppm(drift_ppm);
-        self.tell_time(member);
+        self.record_clock(member);
     }
 
-    /// How far a member's time of day is off from now on.
-    pub(crate) fn set_time_of_day(&self, member: u64, offset_ms: i64) {
+    /// Sets the offset of a member's wall clock from the true time.
+    pub(crate) fn set_clock_offset(&self, member: u64, offset_ms: i64) {
         self.recorder
             .fault(format!("clock of n{member} is {offset_ms} ms ahead"));
         self.machine(member).clock().set_offset_ms(offset_ms);
-        self.tell_time(member);
+        self.record_clock(member);
     }
 
-    /// Undoes whatever faults did: links, latency, clocks and disks as planned, every member running that is not lost.
+    /// Undoes all faults: restores the network, clocks and disks to the plan's settings, and starts or resumes every
+    /// member that is not out of service.
     pub(crate) fn heal(&self) {
         let members = 1..=self.size();
         for member in members.clone() {
             self.net.unclog_node(self.machine(member).node());
-            self.recorder.free(Hindrance::Isolated(member));
+            self.recorder
+                .end_outage(LinkOrMemberOutage::Isolated(member));
             for other in members.clone() {
-                self.join(member, other);
+                self.restore_link(member, other);
             }
         }
         self.set_latency(None);
         self.set_loss(None);
-        self.deliver_all();
+        self.clear_message_faults();
         for server in &self.servers {
             let clock = server.machine.clock();
             clock.set_drift_ppm(server.drift_ppm);
             clock.set_offset_ms(0);
         }
         for member in members {
-            self.tell_time(member);
+            self.record_clock(member);
             self.resume(member);
-            if self.recorder.votes(member) {
-                // A majority may need one that has been added, and that nobody has switched on yet.
-                self.enlist(member);
+            if self.recorder.is_voter(member) {
+                // The quorum may need a spare that was added as a voter but has not been started yet.
+                self.start_spare(member);
             }
             self.boot_if_failed(member);
             self.machine(member).disk().heal();
-            self.kill_if_fuse_blew(member);
+            self.kill_if_power_was_cut(member);
             if self.machine(member).condition() == Condition::Down {
                 self.restart(member);
             }
         }
     }
 
-    /// Switches everything off for good, so that the tasks let go of what they hold: the simulator's runtime keeps
-    /// machines alive that keep each other alive, and a night of runs would fill the memory.
-    pub(crate) async fn switch_off(&self) {
+    /// Shuts down all machines and wipes their disks, to free their memory. madsim leaks machines that refer to each
+    /// other, so a long series of runs would otherwise exhaust memory.
+    pub(crate) async fn shut_down(&self) {
         for server in &self.servers {
             server.machine.cut_power();
         }
         self.handle.kill(self.clients.id());
-        // Killed tasks are dropped when the executor comes by.
+        // The executor drops killed tasks only when it next runs.
         tokio::time::sleep(Duration::from_millis(1)).await;
         for server in &self.servers {
             server.machine.disk().wipe();
         }
     }
 
-    /// What the machines did, for the trace hash. The disks' contents are left out: redb marks unused pages in builds with
-    /// debug assertions, and both kinds of build must give the same hash. What a store holds is in the probes.
-    pub(crate) fn facts(&self) -> Vec<u64> {
+    /// Returns the counts of the run's disk and network operations. The counts are added to the trace hash, which is
+    /// used to detect nondeterminism.
+    ///
+    /// The contents of the disks are not added to the hash, because debug and release builds must produce the same
+    /// hash. Their disk contents differ: with debug assertions, redb writes markers into unused pages. The stored data
+    /// still affects the trace hash, through the hashes of the members' states that the liveness check records.
+    pub(crate) fn io_counters(&self) -> Vec<u64> {
         let disks = self.servers.iter().flat_map(|server| {
             let counters = server.machine.disk().counters();
             [counters.writes, counters.syncs, counters.bytes]
@@ -317,150 +349,166 @@ impl Cluster {
     }
 }
 
-/// How long messages travel, as the network simulator takes it: its range leaves out the end.
-pub(crate) fn travel(span: Span) -> std::ops::Range<Duration> {
+/// Converts an inclusive range of milliseconds to the half-open range that the network and disk simulators take.
+pub(crate) fn latency_range(span: RandomRange) -> std::ops::Range<Duration> {
     Duration::from_millis(span.low)..Duration::from_millis(span.high) + Duration::from_micros(1)
 }
 
 fn new_disk(plan: &Plan, seed: u64, member: u64) -> SimDisk {
-    let disk = SimDisk::new(Rng::new(seed, Purpose::Disk(member)).draw());
+    let disk = SimDisk::new(Rng::new(seed, RngPurpose::Disk(member)).draw());
     if let Some(span) = plan.cluster.sync_ms {
-        disk.set_base_latency(travel(span));
+        disk.set_base_latency(latency_range(span));
     }
     disk
 }
 
-fn boot(handle: &Handle, plan: &Plan, seed: u64, member: u64, recorder: &Recorder) -> Server {
+fn boot_member(
+    handle: &Handle,
+    plan: &Plan,
+    seed: u64,
+    member: u64,
+    recorder: &HistoryRecorder,
+) -> SimulatedMember {
     let disk = new_disk(plan, seed, member);
     let clock = SimClock::new();
     let drifts = plan.cluster.drift_ppm.iter().copied();
-    let drift_ppm = (1..).zip(drifts).find(|(named, _)| *named == member);
+    let drift_ppm = (1..).zip(drifts).find(|(number, _)| *number == member);
     let drift_ppm = drift_ppm.map_or(0, |(_, drift)| drift);
     clock.set_drift_ppm(drift_ppm);
     let (config, extras) = (config(plan, member), extras(plan));
     let versions = plan.cluster.versions.iter();
-    let mut versions = (1..).zip(versions).filter(|(named, _)| *named == member);
+    let mut versions = (1..).zip(versions).filter(|(number, _)| *number == member);
     let version = versions
         .next()
-        .map_or(Version::CURRENT, |(_, version)| installed(version));
+        .map_or(Version::CURRENT, |(_, version)| parse_version(version));
     let version = Arc::new(AtomicU32::new(version.number()));
-    let runs = Arc::clone(&version);
-    let signed = plan.cluster.signed_tokens.clone();
-    let secured = plan.cluster.tls;
+    let boot_version = Arc::clone(&version);
+    let jwt_config = plan.cluster.signed_tokens.clone();
+    let uses_tls = plan.cluster.tls;
     let recorder = recorder.clone();
-    let boots = disk.clone();
-    let lost = Arc::new(AtomicBool::new(false));
-    let loses = Arc::clone(&lost);
-    // Runs at each boot. The clock's handle survives, the member's own view of it starts anew.
+    let boot_disk = disk.clone();
+    let out_of_service = Arc::new(AtomicBool::new(false));
+    let boot_out_of_service = Arc::clone(&out_of_service);
+    // `init` runs at every boot. The simulated clock survives a reboot, but the member gets a new `Clock` on top of it.
     let boot_clock = clock.clone();
     let init = move || {
-        let (disk, clock) = (boots.clone(), boot_clock.clone());
-        let (observer, signed) = (recorder.observer(member), signed.clone());
+        let (disk, clock) = (boot_disk.clone(), boot_clock.clone());
+        let (observer, jwt_config) = (recorder.observer(member), jwt_config.clone());
         let parts = move || Parts {
             disk: Disk::simulated(disk.clone()),
             clock: Clock::simulated(clock.clone()),
             observer: Arc::clone(&observer),
-            jwt: signed
+            jwt: jwt_config
                 .as_ref()
-                .map(|signed| signed_tokens::of_member(signed, member)),
-            tls: if secured {
-                tls::of_member()
+                .map(|jwt_config| jwt::for_member(jwt_config, member)),
+            tls: if uses_tls {
+                tls::for_member()
             } else {
                 Tls::default()
             },
         };
         let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
-        extras.age.version = Version::from_number(runs.load(Ordering::Relaxed));
+        extras.age.version = Version::from_number(boot_version.load(Ordering::Relaxed));
         if extras.age.version == Version::OLDEST {
-            // It did not know that one.
+            // The oldest version has no v2 API.
             extras.http.v2 = None;
         }
-        let (disk, lost) = (boots.clone(), Arc::clone(&loses));
+        let (disk, out_of_service) = (boot_disk.clone(), Arc::clone(&boot_out_of_service));
         async move {
-            // Nobody stops a member gently; the sender stays alive as long as the member runs.
+            // Members are never shut down gracefully. The sender must stay alive for as long as the member runs.
             let (_stop, stopped) = watch::channel(false);
             let run = || {
                 let (config, extras) = (config.clone(), extras.clone());
                 run_with(config, extras, parts(), stopped.clone(), None)
             };
-            let mut ended = run().await;
-            // Whoever starts one that the others do not know yet, or cannot be asked about, starts it again.
+            let mut result = run().await;
+            // Joining fails while the peers are unreachable or do not know this member yet. Retry, as an operator
+            // would.
             while matches!(
-                &ended,
+                &result,
                 Err(ServerError::Member(MemberError::CannotJoin { .. }))
-            ) && !lost.load(Ordering::Relaxed)
+            ) && !out_of_service.load(Ordering::Relaxed)
             {
-                ended = run().await;
+                result = run().await;
             }
-            report(member, ended, &disk, &lost, &recorder);
+            record_exit(member, result, &disk, &out_of_service, &recorder);
         }
     };
-    let place = (format!("n{member}"), address(member));
-    Server {
-        machine: Machine::boot(handle, place, (disk, clock), init),
+    let name_and_address = (format!("n{member}"), address(member));
+    SimulatedMember {
+        machine: Machine::boot(handle, name_and_address, (disk, clock), init),
         drift_ppm,
-        fused: AtomicBool::new(false),
-        lost,
+        power_cut_armed: AtomicBool::new(false),
+        out_of_service,
         spare: AtomicBool::new(false),
         version,
     }
 }
 
-/// Takes note of a member that stopped though nobody stopped it. With a disk that a fault has made fail, it should have.
-fn report(
+/// Records that a member's server exited without being killed by the simulator.
+///
+/// Such an exit makes the run fail, except in three cases: the member was removed from the cluster, it could not join
+/// the cluster, or an injected disk fault stopped it.
+fn record_exit(
     member: u64,
-    ended: Result<(), ServerError>,
+    result: Result<(), ServerError>,
     disk: &SimDisk,
-    lost: &AtomicBool,
-    recorder: &Recorder,
+    out_of_service: &AtomicBool,
+    recorder: &HistoryRecorder,
 ) {
-    recorder.hinder(Hindrance::Away(member));
-    if matches!(ended, Err(ServerError::Member(MemberError::Removed))) {
-        lost.store(true, Ordering::Relaxed);
+    recorder.start_outage(LinkOrMemberOutage::DownOrPaused(member));
+    if matches!(result, Err(ServerError::Member(MemberError::Removed))) {
+        out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} has left the cluster"));
         return;
     }
-    if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &ended {
-        recorder.fault(format!("n{member} stays away: {refused}"));
+    if let Err(ServerError::Member(refused @ MemberError::CannotJoin { .. })) = &result {
+        recorder.fault(format!("n{member} did not start: {refused}"));
         return;
     }
-    let (stop, cause) = match ended {
-        Ok(()) => (StopReason::Other, "it ended without being asked".to_owned()),
-        Err(error) => (StopReason::of(&error), error.to_string()),
+    let (stop, cause) = match result {
+        Ok(()) => (
+            MemberStopReason::Other,
+            "the server exited without an error or a shutdown request".to_owned(),
+        ),
+        Err(error) => (MemberStopReason::of(&error), error.to_string()),
     };
     if disk.has_no_power() {
-        // In truth it ended with the power, without a word; whoever cut the power is about to say so.
-    } else if disk.is_rotten() && stop != StopReason::Other {
-        lost.store(true, Ordering::Relaxed);
+        // A real process would have died silently with the power. The task that cut the power is about to record the
+        // fault.
+    } else if disk.is_rotten() && stop != MemberStopReason::Other {
+        out_of_service.store(true, Ordering::Relaxed);
         recorder.fault(format!("n{member} is lost, its store has rotted: {cause}"));
-    } else if disk.has_failed() && stop == StopReason::Disk {
+    } else if disk.has_failed() && stop == MemberStopReason::Disk {
         recorder.fault(format!("n{member} stopped for its disk: {cause}"));
     } else {
-        recorder.stopped(member, stop, cause);
+        recorder.unexpected_stop(member, stop, cause);
     }
 }
 
 fn address(member: u64) -> IpAddr {
-    let last = u8::try_from(member).expect("a checked plan has at most seven members");
+    let last = u8::try_from(member).expect("a validated plan has at most seven members");
     [10, 0, 0, last].into()
 }
 
-fn installed(version: &str) -> Version {
-    version.parse().expect("a checked plan names versions")
+fn parse_version(version: &str) -> Version {
+    version
+        .parse()
+        .expect("a validated plan contains only valid versions")
 }
 
-/// What a member is told to keep.
+/// Converts the plan's auto-compaction retention to the server's setting.
 fn retention(planned: record::Retention) -> Retention {
     match planned {
         record::Retention::TimeMs(ms) => Retention::Time(Duration::from_millis(ms)),
-        record::Retention::Revisions(count) => {
-            Retention::Revisions(i64::try_from(count).expect("a checked plan keeps fewer"))
-        }
+        record::Retention::Revisions(count) => Retention::Revisions(
+            i64::try_from(count).expect("a validated plan's revision count fits in i64"),
+        ),
     }
 }
 
-fn extras(plan: &Plan) -> Extras {
-    let mut extras = Extras::default();
+fn extras(plan: &Plan) -> ExtraConfig {
+    let mut extras = ExtraConfig::default();
     extras.http.v2 = Some(V2Auth::Apply);
     extras.age.beside_others = !plan.cluster.versions.is_empty();
     if let Some(planned) = plan.cluster.retention {
@@ -470,11 +518,12 @@ fn extras(plan: &Plan) -> Extras {
 }
 
 fn config(plan: &Plan, member: u64) -> Config {
-    let created: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
-    // Others know a member that has lost its data by where clients reach it. Nobody else needs to tell.
-    let loses = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
-    let known = plan.faults.iter().any(loses);
-    let url = known.then(|| format!("http://{}:2379", address(member)));
+    let initial_members: Vec<IpAddr> = (1..=plan.cluster.members).map(address).collect();
+    // Peers recognise a member that has lost its data by its advertised client URL. Only plans with a disk loss need
+    // one.
+    let is_disk_loss = |fault: &Fault| matches!(fault.kind, FaultKind::DiskLoss { .. });
+    let has_disk_loss = plan.faults.iter().any(is_disk_loss);
+    let url = has_disk_loss.then(|| format!("http://{}:2379", address(member)));
     Config {
         advertise_client: url.into_iter().collect(),
         heartbeat: Duration::from_millis(plan.cluster.heartbeat_ms),
@@ -487,20 +536,21 @@ fn config(plan: &Plan, member: u64) -> Config {
         certificate_names: plan.cluster.tls,
         snapshot_count: plan.cluster.snapshot_count,
         snapshot_part_bytes: plan.cluster.snapshot_part_bytes,
-        comparisons: Comparisons {
+        comparisons: CorruptionCheckConfig {
             at_start: plan.cluster.compare_at_start,
             every: Duration::from_millis(plan.cluster.compare_ms),
         },
-        ..settings((member, address(member)), &created)
+        ..settings((member, address(member)), &initial_members)
     }
 }
 
-/// Time that a client waits for a connection or for the answer to a ping.
+/// Returns the duration that the simulated clients use for three settings: the connect timeout, the interval between
+/// keepalive pings, and the timeout of a ping.
 pub(crate) fn client_keepalive(plan: &Plan) -> Duration {
     KEEPALIVE.max(Duration::from_millis(3 * plan.round_trip_ms()))
 }
 
-/// A client's connection to a member.
+/// Creates a client channel to `member`.
 pub(crate) fn connect(plan: &Plan, member: u64, tls: Option<ClientTls>) -> Channel {
     let timeout = client_keepalive(plan);
     let options = ChannelOptions {

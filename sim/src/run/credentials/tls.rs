@@ -1,12 +1,13 @@
-//! Certificates of a simulation: the members' own, which names every machine's address, and one for each name that a client may
-//! have. They belong to the build, are good from 2000 to 2100, and protect nothing.
+//! TLS certificates of a simulation. All members share one certificate, which lists every machine's address. Clients
+//! have one certificate per common name (CN). The certificates are test data compiled into the binary, are valid from
+//! 2000 to 2100, and protect nothing.
 
-use gatehouse::platform::{ClientTls, ServerTls, TlsTexts};
+use gatehouse::platform::{ClientTls, ServerTls, TlsPemData};
 use gatehouse::server::Tls;
 
 macro_rules! texts {
     ($name:literal) => {
-        TlsTexts {
+        TlsPemData {
             certificate: include_bytes!(concat!("certificates/", $name, ".crt")),
             key: include_bytes!(concat!("certificates/", $name, ".key")),
             authority: include_bytes!("certificates/ca.crt"),
@@ -14,21 +15,25 @@ macro_rules! texts {
     };
 }
 
-const FIT: &str = "the build's certificates and keys belong together";
+const CERTIFICATES_ARE_VALID: &str = "the built-in certificates match their keys";
 
-/// What a member is started with.
-pub(crate) fn of_member() -> Tls {
+/// Returns the TLS configuration that every member uses for client and peer connections.
+pub(crate) fn for_member() -> Tls {
     let texts = texts!("member");
-    let server = ServerTls::simulated(texts).expect(FIT);
+    let server = ServerTls::simulated(texts).expect(CERTIFICATES_ARE_VALID);
     Tls {
         clients: Some(server.clone()),
         peers: Some(server),
-        to_peers: Some(ClientTls::simulated(texts).expect(FIT)),
+        to_peers: Some(ClientTls::simulated(texts).expect(CERTIFICATES_ARE_VALID)),
     }
 }
 
-/// What a client connects with whose certificate names `name`, or nobody.
-pub(crate) fn of_client(name: Option<&str>) -> ClientTls {
+/// Returns the TLS configuration for a simulated client. `name` is the common name (CN) that the client's certificate
+/// should have. With `None`, the certificate has no CN.
+///
+/// Matching certificates exist only for `root`, `alice` and `bob`. For any other name, the client gets a certificate
+/// whose CN names a user that does not exist.
+pub(crate) fn for_client(name: Option<&str>) -> ClientTls {
     let texts = match name {
         Some("root") => texts!("root"),
         Some("alice") => texts!("alice"),
@@ -36,5 +41,5 @@ pub(crate) fn of_client(name: Option<&str>) -> ClientTls {
         Some(_) => texts!("nobody"),
         None => texts!("nameless"),
     };
-    ClientTls::simulated(texts).expect(FIT)
+    ClientTls::simulated(texts).expect(CERTIFICATES_ARE_VALID)
 }

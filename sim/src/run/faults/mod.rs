@@ -1,103 +1,109 @@
-//! Strikes the faults of a plan, each at its time, and undoes those that last for a while. Whom a fault hits and when is
-//! drawn from a generator of its own; what it did is part of the history.
+//! Injects each fault of a plan at its scheduled time, and undoes the faults that have a duration. Every fault has its
+//! own RNG to choose its target and timing. The effects of each fault are recorded in the history.
 
 mod disk;
-mod lasting;
+mod duration;
 mod messages;
 
-use crate::run::cluster::Cluster;
-use crate::run::world::World;
-use gatehouse_clients::chance::{Purpose, Rng};
-use gatehouse_clients::plan::{Direction, Fault, FaultKind, Members, MessageFates, Span};
-use lasting::{on_member, waited};
+use crate::run::cluster::SimulatedCluster;
+use crate::run::context::RunContext;
+use duration::{on_member, wait_for_end};
+use gatehouse_clients::plan::{
+    Fault, FaultKind, LinkDirection, MemberSelector, MessageFaultRates, RandomRange,
+};
+use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// How often a fault that waits for an election looks whether there was one, milliseconds.
-const LOOK_MS: u64 = 5;
+/// Some faults wait until a new leader is elected. This is the interval at which they check for one, in milliseconds.
+const LEADER_POLL_MS: u64 = 5;
 
-/// Elections after which a cut-off member is joined again though its peers have no leader.
-const ELECTIONS_MAX: u64 = 20;
+/// Longest wait for a new leader after a fault has partitioned one member from its peers. The unit is election
+/// timeouts.
+const LEADER_WAIT_ELECTION_TIMEOUTS: u64 = 20;
 
-/// How long a slow link is open between two bursts, milliseconds: long enough for what was held back to leave.
-const OPEN_MS: Span = Span { low: 1, high: 10 };
+/// How long a slow network link stays open each time, in milliseconds. The simulator makes a link slow by blocking and
+/// opening it in turns. The link stays open long enough to deliver the messages that have queued up.
+const LINK_OPEN_MS: RandomRange = RandomRange { low: 1, high: 10 };
 
-/// Starts every fault's clock. Ends of faults that are still open are for the healing.
-pub(crate) fn start(world: &Arc<World>) -> Vec<JoinHandle<()>> {
-    let mut rng = Rng::new(world.seed, Purpose::Faults);
-    // Each fault has a stream of its own, so that one fault more or less leaves the others where they were.
-    let seeds: Vec<u64> = world.plan.faults.iter().map(|_| rng.draw()).collect();
+/// Spawns one task per fault of the plan. Faults that are still active when the tasks are aborted are undone by
+/// `SimulatedCluster::heal`.
+pub(crate) fn start(context: &Arc<RunContext>) -> Vec<JoinHandle<()>> {
+    let mut rng = Rng::new(context.seed, RngPurpose::Faults);
+    // Each fault has its own RNG, so that the random values used by one fault do not affect the others.
+    let seeds: Vec<u64> = context.plan.faults.iter().map(|_| rng.draw()).collect();
     let faults = seeds.into_iter().enumerate();
     faults
-        .map(|(number, seed)| tokio::spawn(fault(Arc::clone(world), number, seed)))
+        .map(|(number, seed)| tokio::spawn(run_fault(Arc::clone(context), number, seed)))
         .collect()
 }
 
-async fn fault(world: Arc<World>, number: usize, seed: u64) {
-    let fault = &world.plan.faults[number];
-    let mut rng = Rng::new(seed, Purpose::Faults);
-    let (at, lasts) = (
-        draw(&mut rng, fault.when.at_ms),
-        fault.when.for_ms.map(|span| draw(&mut rng, span)),
+async fn run_fault(context: Arc<RunContext>, number: usize, seed: u64) {
+    let fault = &context.plan.faults[number];
+    let mut rng = Rng::new(seed, RngPurpose::Faults);
+    let (at, duration) = (
+        random_duration(&mut rng, fault.when.at_ms),
+        fault
+            .when
+            .for_ms
+            .map(|span| random_duration(&mut rng, span)),
     );
     if let Some(label) = &fault.when.wait_for_start {
-        world.labels.wait_sent(label).await;
+        context.labels.wait_sent(label).await;
     }
     if let Some(label) = &fault.when.wait_for {
-        world.labels.wait_returned(label).await;
+        context.labels.wait_returned(label).await;
     }
     sleep(at).await;
-    strike(&world, fault, lasts, &mut rng).await;
+    inject(&context, fault, duration, &mut rng).await;
 }
 
-fn draw(rng: &mut Rng, span: Span) -> Duration {
+fn random_duration(rng: &mut Rng, span: RandomRange) -> Duration {
     Duration::from_millis(rng.between(span.low, span.high))
 }
 
-/// Strikes, waits, undoes. Without a duration the fault stays.
-async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut Rng) {
-    let cluster = &world.cluster;
-    let mut who = |members: &Members| match members {
-        // For a client a list is an order; a fault strikes once, and any of them.
-        Members::Rotate(list) => *rng.pick(list).expect("a checked plan has no empty list"),
-        members => world.choose(members, &mut 0, rng),
+/// Injects `fault`, waits for `duration`, then undoes the fault. Without a duration, the fault stays in effect.
+async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>, rng: &mut Rng) {
+    let cluster = &context.cluster;
+    let mut pick = |members: &MemberSelector| match members {
+        // A client rotates through a list of members. A fault happens only once, so it picks one of them at random.
+        MemberSelector::Rotate(list) => *rng
+            .pick(list)
+            .expect("plan validation rejects a fault whose list of target members is empty"),
+        members => context.choose(members, &mut 0, rng),
     };
     match &fault.kind {
         FaultKind::Kill { member } => {
-            on_member(cluster, who(member), lasts, Cluster::kill, Cluster::restart).await;
+            let (begin, end) = (SimulatedCluster::kill, SimulatedCluster::restart);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::Restart { member, version } => {
-            let member = who(member);
+            let member = pick(member);
             if let Some(version) = version {
                 cluster.upgrade(member, version);
             }
             cluster.restart(member);
         }
-        FaultKind::Join { member } => cluster.enlist(*member),
+        FaultKind::Join { member } => cluster.start_spare(*member),
         FaultKind::Pause { member } => {
-            on_member(cluster, who(member), lasts, Cluster::pause, Cluster::resume).await;
+            let (begin, end) = (SimulatedCluster::pause, SimulatedCluster::resume);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
-        FaultKind::Resume { member } => cluster.resume(who(member)),
+        FaultKind::Resume { member } => cluster.resume(pick(member)),
         FaultKind::Isolate { member } => {
-            on_member(
-                cluster,
-                who(member),
-                lasts,
-                Cluster::isolate,
-                Cluster::rejoin,
-            )
-            .await;
+            let (begin, end) = (SimulatedCluster::isolate, SimulatedCluster::rejoin);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::CutOff { member, direction } => {
-            let member = who(member);
+            let member = pick(member);
             let peers = peers(cluster, member);
-            partition(world, &peers, &[member], *direction, lasts).await;
+            partition(context, &peers, &[member], *direction, duration).await;
         }
-        FaultKind::CutPeers { member } => cut_peers(world, who(member), lasts).await,
+        FaultKind::CutPeers { member } => cut_peers(context, pick(member), duration).await,
         FaultKind::Partition { a, b, direction } => {
-            partition(world, a, b, *direction, lasts).await;
+            partition(context, a, b, *direction, duration).await;
         }
         FaultKind::SlowLink {
             a,
@@ -106,20 +112,20 @@ async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut
             direction,
         } => {
             let links = links(a, b, *direction).collect();
-            slow_link(world, links, *ms, lasts, describe(a, b, *direction)).await;
+            slow_link(context, links, *ms, duration, describe(a, b, *direction)).await;
         }
-        FaultKind::Latency { ms } => latency(world, *ms, lasts).await,
-        FaultKind::Loss { rate } => loss(world, *rate, lasts).await,
-        FaultKind::Messages { fates } => single_messages(world, *fates, lasts, rng).await,
+        FaultKind::Latency { ms } => latency(context, *ms, duration).await,
+        FaultKind::Loss { rate } => loss(context, *rate, duration).await,
+        FaultKind::Messages { fates } => message_faults(context, *fates, duration, rng).await,
         FaultKind::ClockDrift { member, ppm } => {
-            let begin = |cluster: &Cluster, member| cluster.set_drift(member, Some(*ppm));
-            let end = |cluster: &Cluster, member| cluster.set_drift(member, None);
-            on_member(cluster, who(member), lasts, begin, end).await;
+            let begin = |cluster: &SimulatedCluster, member| cluster.set_drift(member, Some(*ppm));
+            let end = |cluster: &SimulatedCluster, member| cluster.set_drift(member, None);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::ClockJump { member, ms } => {
-            let begin = |cluster: &Cluster, member| cluster.set_time_of_day(member, *ms);
-            let end = |cluster: &Cluster, member| cluster.set_time_of_day(member, 0);
-            on_member(cluster, who(member), lasts, begin, end).await;
+            let begin = |cluster: &SimulatedCluster, member| cluster.set_clock_offset(member, *ms);
+            let end = |cluster: &SimulatedCluster, member| cluster.set_clock_offset(member, 0);
+            on_member(cluster, pick(member), duration, begin, end).await;
         }
         FaultKind::PowerCut { member, .. }
         | FaultKind::DiskRot { member, .. }
@@ -128,136 +134,150 @@ async fn strike(world: &World, fault: &Fault, lasts: Option<Duration>, rng: &mut
         | FaultKind::DiskFull { member, .. }
         | FaultKind::DiskStall { member }
         | FaultKind::DiskSlow { member, .. } => {
-            let member = who(member);
-            disk::strike(cluster, &fault.kind, member, lasts, rng).await;
+            let member = pick(member);
+            disk::inject(cluster, &fault.kind, member, duration, rng).await;
         }
-        FaultKind::Heal {} => heal(world),
+        FaultKind::Heal {} => heal(context),
     }
 }
 
-fn heal(world: &World) {
-    world.recorder.fault("heal");
-    world.cluster.heal();
+fn heal(context: &RunContext) {
+    context.recorder.fault("heal");
+    context.cluster.heal();
 }
 
-async fn latency(world: &World, ms: Span, lasts: Option<Duration>) {
-    world
+async fn latency(context: &RunContext, ms: RandomRange, duration: Option<Duration>) {
+    context
         .recorder
         .fault(format!("latency {} to {} ms", ms.low, ms.high));
-    world.cluster.set_latency(Some(ms));
-    if waited(lasts).await {
-        world.recorder.fault("latency as before");
-        world.cluster.set_latency(None);
+    context.cluster.set_latency(Some(ms));
+    if wait_for_end(duration).await {
+        context.recorder.fault("latency as before");
+        context.cluster.set_latency(None);
     }
 }
 
-async fn loss(world: &World, rate: f64, lasts: Option<Duration>) {
-    world.recorder.fault(format!("lose {rate} of all messages"));
-    world.cluster.set_loss(Some(rate));
-    if waited(lasts).await {
-        world.recorder.fault("loss as before");
-        world.cluster.set_loss(None);
+async fn loss(context: &RunContext, rate: f64, duration: Option<Duration>) {
+    context
+        .recorder
+        .fault(format!("lose {rate} of all messages"));
+    context.cluster.set_loss(Some(rate));
+    if wait_for_end(duration).await {
+        context.recorder.fault("loss as before");
+        context.cluster.set_loss(None);
     }
 }
 
-async fn single_messages(
-    world: &World,
-    fates: MessageFates,
-    lasts: Option<Duration>,
+async fn message_faults(
+    context: &RunContext,
+    rates: MessageFaultRates,
+    duration: Option<Duration>,
     rng: &mut Rng,
 ) {
-    let MessageFates {
+    let MessageFaultRates {
         lost,
         twice,
         late,
         ms,
-    } = fates;
-    world.recorder.fault(format!(
+    } = rates;
+    context.recorder.fault(format!(
         "garble messages: {lost} lost, {twice} twice, {late} late, by {} to {} ms",
         ms.low, ms.high
     ));
-    messages::begin(fates, rng.draw());
-    if waited(lasts).await {
-        world.recorder.fault("messages as before");
-        world.cluster.deliver_all();
+    messages::begin(rates, rng.draw());
+    if wait_for_end(duration).await {
+        context.recorder.fault("messages as before");
+        context.cluster.clear_message_faults();
     }
 }
 
 async fn partition(
-    world: &World,
+    context: &RunContext,
     a: &[u64],
     b: &[u64],
-    direction: Direction,
-    lasts: Option<Duration>,
+    direction: LinkDirection,
+    duration: Option<Duration>,
 ) {
-    world
+    context
         .recorder
         .fault(format!("cut {}", describe(a, b, direction)));
-    links(a, b, direction).for_each(|(from, to)| world.cluster.cut(from, to));
-    if waited(lasts).await {
-        world
+    links(a, b, direction).for_each(|(from, to)| context.cluster.cut_link(from, to));
+    if wait_for_end(duration).await {
+        context
             .recorder
             .fault(format!("join {}", describe(a, b, direction)));
-        links(a, b, direction).for_each(|(from, to)| world.cluster.join(from, to));
+        links(a, b, direction).for_each(|(from, to)| context.cluster.restore_link(from, to));
     }
 }
 
-fn peers(cluster: &Cluster, member: u64) -> Vec<u64> {
+fn peers(cluster: &SimulatedCluster, member: u64) -> Vec<u64> {
     let others = 1..=cluster.size();
     others.filter(|peer| *peer != member).collect()
 }
 
-/// Cuts a member off from its peers, and joins them again once the peers have a leader and `lasts` is over. A time alone
-/// would not do: healed before the election nothing conflicts, and healed long after it the other side has written as many
-/// entries as the cut-off member holds, so that none of them is left over behind the new ones. Other faults may keep the
-/// peers from ever having a leader, so there is an end to the wait.
-async fn cut_peers(world: &World, member: u64, lasts: Option<Duration>) {
-    let peers = peers(&world.cluster, member);
-    let what = describe(&[member], &peers, Direction::Both);
-    world.recorder.fault(format!("cut {what}"));
-    links(&[member], &peers, Direction::Both).for_each(|(from, to)| world.cluster.cut(from, to));
-    let patience = Duration::from_millis(world.plan.cluster.election_ms * ELECTIONS_MAX);
+/// Partitions `member` from its peers and waits until the peers have a leader. Then waits for `duration` more, and
+/// heals the partition.
+///
+/// The aim is to leave `member` with entries at the end of its log that conflict with the new leader's log. A partition
+/// of fixed length would not achieve this. If it healed before the election, no entries would conflict. If it healed
+/// long after the election, the peers would have written at least as many entries as `member` holds. Every stale entry
+/// would then simply be overwritten.
+///
+/// The wait for a leader has a time limit, because other faults may prevent an election.
+async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {
+    let peers = peers(&context.cluster, member);
+    let description = describe(&[member], &peers, LinkDirection::Both);
+    context.recorder.fault(format!("cut {description}"));
+    links(&[member], &peers, LinkDirection::Both)
+        .for_each(|(from, to)| context.cluster.cut_link(from, to));
+    let timeout =
+        Duration::from_millis(context.plan.cluster.election_ms * LEADER_WAIT_ELECTION_TIMEOUTS);
     let start = tokio::time::Instant::now();
-    let leads = |world: &World| world.recorder.leader();
-    while leads(world).is_none_or(|leader| leader == member) && start.elapsed() < patience {
-        sleep(Duration::from_millis(LOOK_MS)).await;
+    let current_leader = |context: &RunContext| context.recorder.leader();
+    while current_leader(context).is_none_or(|leader| leader == member) && start.elapsed() < timeout
+    {
+        sleep(Duration::from_millis(LEADER_POLL_MS)).await;
     }
-    if waited(lasts).await {
-        world.recorder.fault(format!("join {what}"));
-        links(&[member], &peers, Direction::Both)
-            .for_each(|(from, to)| world.cluster.join(from, to));
+    if wait_for_end(duration).await {
+        context.recorder.fault(format!("join {description}"));
+        links(&[member], &peers, LinkDirection::Both)
+            .for_each(|(from, to)| context.cluster.restore_link(from, to));
     }
 }
 
-/// Holds links back in bursts. The network simulator knows one latency for all links, so a slow one is a link that is cut
-/// for the time of a burst and open for a moment, again and again; order is kept, as on one connection it must be.
+/// Makes the network links `links` slow, so that they deliver their traffic in bursts.
+///
+/// madsim cannot set the latency of a single link. This function therefore blocks the links for `ms` milliseconds,
+/// opens them briefly, and repeats. Messages stay in order, as they must on one connection.
 async fn slow_link(
-    world: &World,
+    context: &RunContext,
     links: Vec<(u64, u64)>,
-    ms: Span,
-    lasts: Option<Duration>,
-    what: String,
+    ms: RandomRange,
+    duration: Option<Duration>,
+    description: String,
 ) {
-    let mut rng = Rng::new(world.seed, Purpose::Links);
-    world.recorder.fault(format!(
-        "slow {what}, bursts of {} to {} ms",
+    let mut rng = Rng::new(context.seed, RngPurpose::Links);
+    context.recorder.fault(format!(
+        "slow {description}, bursts of {} to {} ms",
         ms.low, ms.high
     ));
     let start = tokio::time::Instant::now();
-    while lasts.is_none_or(|lasts| start.elapsed() < lasts) {
+    while duration.is_none_or(|duration| start.elapsed() < duration) {
         links
             .iter()
-            .for_each(|(from, to)| world.cluster.cut(*from, *to));
-        sleep(draw(&mut rng, ms)).await;
+            .for_each(|(from, to)| context.cluster.cut_link(*from, *to));
+        sleep(random_duration(&mut rng, ms)).await;
         links
             .iter()
-            .for_each(|(from, to)| world.cluster.join(*from, *to));
-        sleep(draw(&mut rng, OPEN_MS)).await;
+            .for_each(|(from, to)| context.cluster.restore_link(*from, *to));
+        sleep(random_duration(&mut rng, LINK_OPEN_MS)).await;
     }
-    world.recorder.fault(format!("as fast as before: {what}"));
+    context
+        .recorder
+        .fault(format!("as fast as before: {description}"));
 }
 
-fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
+fn describe(a: &[u64], b: &[u64], direction: LinkDirection) -> String {
     let names = |side: &[u64]| {
         side.iter()
             .map(|member| format!("n{member}"))
@@ -265,15 +285,16 @@ fn describe(a: &[u64], b: &[u64], direction: Direction) -> String {
             .join("+")
     };
     let arrow = match direction {
-        Direction::Both => "<->",
-        Direction::OneWay => "->",
+        LinkDirection::Both => "<->",
+        LinkDirection::OneWay => "->",
     };
     format!("{} {arrow} {}", names(a), names(b))
 }
 
-/// The directed links between two groups.
-fn links(a: &[u64], b: &[u64], direction: Direction) -> impl Iterator<Item = (u64, u64)> {
-    let both = direction == Direction::Both;
+/// Returns the directed network links from the members in `a` to those in `b`, plus the reverse links for
+/// `LinkDirection::Both`.
+fn links(a: &[u64], b: &[u64], direction: LinkDirection) -> impl Iterator<Item = (u64, u64)> {
+    let both = direction == LinkDirection::Both;
     a.iter().flat_map(move |a| {
         b.iter()
             .flat_map(move |b| [(*a, *b)].into_iter().chain(both.then_some((*b, *a))))
@@ -285,11 +306,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_cuts_the_links_it_says() {
-        let both: Vec<_> = links(&[1], &[2, 3], Direction::Both).collect();
+    fn partition_blocks_network_links_only_in_the_given_direction() {
+        let both: Vec<_> = links(&[1], &[2, 3], LinkDirection::Both).collect();
         assert_eq!(both, [(1, 2), (2, 1), (1, 3), (3, 1)]);
-        let one_way: Vec<_> = links(&[1, 2], &[3], Direction::OneWay).collect();
+        let one_way: Vec<_> = links(&[1, 2], &[3], LinkDirection::OneWay).collect();
         assert_eq!(one_way, [(1, 3), (2, 3)]);
-        assert_eq!(describe(&[1, 2], &[3], Direction::OneWay), "n1+n2 -> n3");
+        assert_eq!(
+            describe(&[1, 2], &[3], LinkDirection::OneWay),
+            "n1+n2 -> n3"
+        );
     }
 }

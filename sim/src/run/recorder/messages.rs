@@ -1,127 +1,142 @@
-//! What members said to each other, and what became of it. The trace hash covers none of this, and a run that keeps no messages is
-//! the same run.
+//! Records the raft messages between members and whether they were delivered. The trace hash does not cover them, and
+//! recording them does not affect the run.
 //!
-//! That a message arrived is seen; that it was lost is not, and shows only in the end. The reason is then the first hindrance that
-//! it met: a connection survives one for as long as [`PATIENCE`], so that what was sent shortly before is lost with it.
+//! The arrival of a message is observed directly, but its loss can be inferred only at the end of the run. A loss is
+//! attributed to the first outage (a blocked network link or an unreachable member) that the message encountered. A
+//! connection survives an outage for up to [`CONNECTION_TIMEOUT`], so a message sent shortly before the outage can be
+//! lost with the connection.
 
-use super::members::Members;
-use gatehouse::mail::{Fate, Letter};
+use super::members::MembershipTracker;
+use gatehouse::message_hooks::{MessageFate, MessageInfo};
 use gatehouse::node::PEER_KEEPALIVE;
 use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Messages that a run keeps, the newest ones: those of an hour of a calm cluster, and about 50 megabytes of memory.
+/// Maximum number of raft messages that are kept for one run. Beyond that, the oldest messages are dropped. The limit
+/// is enough for one hour of a fault-free cluster, and takes about 50 megabytes of memory.
 const MESSAGES_MAX: usize = 500_000;
 
-/// Groups of like messages that one event tells of: no line of a history is to be too long for a reader of the file.
+/// Maximum number of message groups in one event of the history. A group stands for all raft messages that have
+/// identical contents.
+///
+/// Each event is one line of the history file, and the limit keeps that line short enough for the parser.
 const GROUPS_PER_EVENT: usize = 500;
 
-/// After so much silence, both ends of a connection give it up.
-const PATIENCE: Duration = PEER_KEEPALIVE
+/// Time without traffic after which both ends close a peer connection.
+const CONNECTION_TIMEOUT: Duration = PEER_KEEPALIVE
     .interval
     .saturating_add(PEER_KEEPALIVE.timeout);
 
-/// What keeps messages from arriving. Members are machines, from 1.
+/// A condition that prevents the delivery of raft messages, such as a blocked network link. The fields of the variants
+/// identify members by the number of their simulated machine, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Hindrance {
-    /// Nothing passes from one to the other.
-    Cut(u64, u64),
-    /// Nothing passes to or from one.
+pub(crate) enum LinkOrMemberOutage {
+    /// The network link from the first member to the second is blocked.
+    LinkCut(u64, u64),
+    /// All traffic to and from the member is blocked.
     Isolated(u64),
-    /// One is down or frozen.
-    Away(u64),
+    /// The member is down or paused.
+    DownOrPaused(u64),
 }
 
-/// The messages of a run, and all that kept some of them from arriving.
+/// Log of the raft messages of a run and of the outages that may have prevented their delivery.
 #[derive(Default)]
-pub(super) struct Messages {
-    sent: VecDeque<Sent>,
-    /// How many older ones have been left out.
-    left_out: u64,
-    /// From when to when each hindrance was there, in order. The last one may have no end yet.
-    hindrances: BTreeMap<Hindrance, Vec<(u64, Option<u64>)>>,
+pub(super) struct RaftMessageLog {
+    sent: VecDeque<SentRaftMessage>,
+    /// Number of old raft messages that were dropped from `sent` to limit its size.
+    evicted: u64,
+    /// For each outage, the periods in which it was in effect, in chronological order. A period is a start time and an
+    /// end time in microseconds. The end time is `None` if the outage is still in effect.
+    outages: BTreeMap<LinkOrMemberOutage, Vec<(u64, Option<u64>)>>,
 }
 
-struct Sent {
+struct SentRaftMessage {
     at_us: u64,
     arrived_us: Option<u64>,
-    /// Whether it was lost by itself, and no connection ever saw it.
-    is_lost: bool,
-    letter: Letter,
+    /// Whether the simulator deliberately dropped this one message before it was written to a connection. This is false
+    /// for a message that was lost through an outage.
+    is_dropped: bool,
+    info: MessageInfo,
 }
 
-impl Messages {
-    /// A member sends a message; gives its number.
-    pub(super) fn sent(&mut self, at_us: u64, letter: Letter, fate: Fate) -> u64 {
+impl RaftMessageLog {
+    /// Records that a member sends a raft message, and returns the message's sequence number.
+    pub(super) fn sent(&mut self, at_us: u64, info: MessageInfo, fate: MessageFate) -> u64 {
         if self.sent.len() == MESSAGES_MAX {
             self.sent.pop_front();
-            self.left_out += 1;
+            self.evicted += 1;
         }
-        self.sent.push_back(Sent {
+        self.sent.push_back(SentRaftMessage {
             at_us,
             arrived_us: None,
-            is_lost: fate == Fate::Lost,
-            letter,
+            is_dropped: fate == MessageFate::Lost,
+            info,
         });
-        self.left_out + self.sent.len() as u64 - 1
+        self.evicted + self.sent.len() as u64 - 1
     }
 
-    /// A message is where it was sent to.
+    /// Records that the raft message with this sequence number has arrived.
     pub(super) fn arrived(&mut self, at_us: u64, number: u64) {
-        let place = number.checked_sub(self.left_out);
-        let place = place.and_then(|place| usize::try_from(place).ok());
-        if let Some(sent) = place.and_then(|place| self.sent.get_mut(place)) {
-            // Of one that was doubled, the first counts.
+        let index = number.checked_sub(self.evicted);
+        let index = index.and_then(|index| usize::try_from(index).ok());
+        if let Some(sent) = index.and_then(|index| self.sent.get_mut(index)) {
+            // For a duplicated message, only the first arrival counts.
             sent.arrived_us.get_or_insert(at_us);
         }
     }
 
-    /// Something begins to keep messages from arriving.
-    pub(super) fn hinder(&mut self, at_us: u64, what: Hindrance) {
-        let times = self.hindrances.entry(what).or_default();
+    /// Records that `outage` begins to block raft messages at time `at_us`. Does nothing if the same outage is already
+    /// in effect.
+    pub(super) fn start_outage(&mut self, at_us: u64, outage: LinkOrMemberOutage) {
+        let times = self.outages.entry(outage).or_default();
         if times.last().is_none_or(|(_, end)| end.is_some()) {
             times.push((at_us, None));
         }
     }
 
-    /// It does so no more.
-    pub(super) fn free(&mut self, at_us: u64, what: Hindrance) {
-        let last = self.hindrances.get_mut(&what).and_then(|it| it.last_mut());
+    /// Records the end of an outage, if the outage is active.
+    pub(super) fn end_outage(&mut self, at_us: u64, outage: LinkOrMemberOutage) {
+        let last = self
+            .outages
+            .get_mut(&outage)
+            .and_then(|times| times.last_mut());
         if let Some((_, end)) = last {
             end.get_or_insert(at_us);
         }
     }
 
-    /// The events that tell of it all: one at least, which says that messages were watched.
-    pub(super) fn tell(&self, end_us: u64, members: &Members) -> Vec<What> {
+    /// Converts the recorded raft messages into events for the history. Returns at least one event even if no message
+    /// was sent, so that the history shows that the recording of messages was enabled.
+    pub(super) fn to_events(&self, end_us: u64, members: &MembershipTracker) -> Vec<What> {
         let mut groups: Vec<record::Messages> = Vec::new();
-        let mut known = BTreeMap::new();
+        let mut group_indexes = BTreeMap::new();
         for sent in &self.sent {
-            let letter = &sent.letter;
-            // That a heartbeat was answered is what everybody expects, and half of what is said in a calm cluster.
-            if letter.kind == "heartbeat-resp" && sent.arrived_us.is_some() {
+            let info = &sent.info;
+            // Omit delivered heartbeat responses: they carry no information and are half of a fault-free cluster's
+            // traffic.
+            if info.kind == "heartbeat-resp" && sent.arrived_us.is_some() {
                 continue;
             }
-            // One that never came into the cluster is nobody in the history.
-            let machines = (members.machine(letter.from), members.machine(letter.to));
+            // A node that never joined the cluster has no member number in the history.
+            let machines = (members.machine(info.from), members.machine(info.to));
             let (Some(from), Some(to)) = machines else {
                 continue;
             };
-            let group = *known.entry(letter).or_insert_with(|| {
+            let group = *group_indexes.entry(info).or_insert_with(|| {
                 groups.push(record::Messages {
                     from,
                     to,
-                    kind: letter.kind.into(),
-                    term: letter.term,
-                    index: letter.index,
-                    entries: letter.entries,
-                    commit: letter.commit,
+                    kind: info.kind.into(),
+                    term: info.term,
+                    index: info.index,
+                    entries: info.entries,
+                    commit: info.commit,
                     sent: Vec::new(),
                 });
                 groups.len() - 1
             });
-            let end = self.end(sent, (from, to), end_us);
+            let end = self.delivery_outcome(sent, (from, to), end_us);
             groups[group].sent.push((sent.at_us / 1000, end));
         }
         let mut events = Vec::new();
@@ -133,40 +148,48 @@ impl Messages {
         events
     }
 
-    fn end(&self, sent: &Sent, (from, to): (u64, u64), end_us: u64) -> MessageEnd {
+    fn delivery_outcome(
+        &self,
+        sent: &SentRaftMessage,
+        (from, to): (u64, u64),
+        end_us: u64,
+    ) -> MessageEnd {
         if let Some(arrived) = sent.arrived_us {
             return MessageEnd::Arrived(arrived / 1000);
         }
-        if sent.is_lost {
+        if sent.is_dropped {
             return MessageEnd::Lost("message loss".into());
         }
-        let patience = u64::try_from(PATIENCE.as_micros()).expect("a few seconds");
-        let given_up = sent.at_us + patience;
+        let timeout_us = u64::try_from(CONNECTION_TIMEOUT.as_micros())
+            .expect("the connection timeout of a few seconds fits in u64 microseconds");
+        let closed_at_us = sent.at_us + timeout_us;
         let reasons = [
-            (Hindrance::Cut(from, to), "partition"),
-            (Hindrance::Cut(to, from), "partition"),
-            (Hindrance::Isolated(from), "partition"),
-            (Hindrance::Isolated(to), "partition"),
-            (Hindrance::Away(to), "receiver away"),
-            (Hindrance::Away(from), "sender stopped"),
+            (LinkOrMemberOutage::LinkCut(from, to), "partition"),
+            (LinkOrMemberOutage::LinkCut(to, from), "partition"),
+            (LinkOrMemberOutage::Isolated(from), "partition"),
+            (LinkOrMemberOutage::Isolated(to), "partition"),
+            (LinkOrMemberOutage::DownOrPaused(to), "receiver unavailable"),
+            (LinkOrMemberOutage::DownOrPaused(from), "sender stopped"),
         ];
-        let met = reasons.iter().filter_map(|(what, reason)| {
-            let since = self.since(*what, sent.at_us)?;
-            (since <= given_up).then_some((since, *reason))
+        let encountered = reasons.iter().filter_map(|(outage, reason)| {
+            let since = self.first_active_time(*outage, sent.at_us)?;
+            (since <= closed_at_us).then_some((since, *reason))
         });
-        match met.min_by_key(|(since, _)| *since) {
+        match encountered.min_by_key(|(since, _)| *since) {
             Some((_, reason)) => MessageEnd::Lost(reason.into()),
-            None if given_up > end_us => MessageEnd::Open,
-            // After a hindrance, two members take a while to find each other again.
+            None if closed_at_us > end_us => MessageEnd::Open,
+            // After an outage, two members need some time to reconnect.
             None => MessageEnd::Lost("no connection".into()),
         }
     }
 
-    /// From when on a hindrance is met by what is sent at `at_us`.
-    fn since(&self, what: Hindrance, at_us: u64) -> Option<u64> {
-        let times = self.hindrances.get(&what)?;
-        let over = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
-        times.get(over).map(|(begin, _)| at_us.max(*begin))
+    /// Returns the first time, no earlier than `at_us`, at which `outage` is in effect. This is `at_us` itself if the
+    /// outage is in effect then, and otherwise the time at which it next begins. Returns `None` if it is not in effect
+    /// at any such time.
+    fn first_active_time(&self, outage: LinkOrMemberOutage, at_us: u64) -> Option<u64> {
+        let times = self.outages.get(&outage)?;
+        let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));
+        times.get(ended).map(|(begin, _)| at_us.max(*begin))
     }
 }
 
@@ -174,8 +197,8 @@ impl Messages {
 mod tests {
     use super::*;
 
-    fn letter(from: u64, to: u64) -> Letter {
-        Letter {
+    fn append_message(from: u64, to: u64) -> MessageInfo {
+        MessageInfo {
             from,
             to,
             kind: "app",
@@ -186,55 +209,62 @@ mod tests {
         }
     }
 
-    /// What becomes of a message from n1 to n2 at 5 s that never arrives, in a run of a minute.
-    fn lost(hindrances: &[(Hindrance, u64, u64)]) -> MessageEnd {
-        let mut messages = Messages::default();
-        for (what, begin, end) in hindrances {
-            messages.hinder(*begin, *what);
-            messages.free(*end, *what);
+    /// Simulates a 60 s run with the given outages, in which member n1 sends a raft message to n2 after 5 s and the
+    /// message never arrives. Returns the outcome that is recorded for the message.
+    fn undelivered_outcome(outages: &[(LinkOrMemberOutage, u64, u64)]) -> MessageEnd {
+        let mut messages = RaftMessageLog::default();
+        for (outage, begin, end) in outages {
+            messages.start_outage(*begin, *outage);
+            messages.end_outage(*end, *outage);
         }
-        messages.sent(5_000_000, letter(1, 2), Fate::Sent);
-        messages.end(&messages.sent[0], (1, 2), 60_000_000)
+        messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
+        messages.delivery_outcome(&messages.sent[0], (1, 2), 60_000_000)
     }
 
-    /// What hindered messages, and what is told of it.
-    type Row = (&'static [(Hindrance, u64, u64)], &'static str);
+    /// Test case for a lost raft message. The first element lists the outages, each with its start and end time. The
+    /// second is the reason that should be reported for the loss.
+    type MessageLossCase = (&'static [(LinkOrMemberOutage, u64, u64)], &'static str);
 
     #[test]
-    fn a_loss_has_the_first_reason_that_the_message_met() {
-        use Hindrance::{Away, Cut, Isolated};
-        let rows: &[Row] = &[
+    fn lost_raft_message_is_attributed_to_the_first_outage_it_encountered() {
+        use LinkOrMemberOutage::{DownOrPaused, Isolated, LinkCut};
+        let rows: &[MessageLossCase] = &[
             (&[], "no connection"),
-            (&[(Cut(1, 2), 4_000_000, 6_000_000)], "partition"),
-            (&[(Cut(2, 1), 4_000_000, 6_000_000)], "partition"),
+            (&[(LinkCut(1, 2), 4_000_000, 6_000_000)], "partition"),
+            (&[(LinkCut(2, 1), 4_000_000, 6_000_000)], "partition"),
             (&[(Isolated(2), 4_000_000, 6_000_000)], "partition"),
-            // The connection broke with it on the way.
-            (&[(Cut(1, 2), 6_400_000, 9_000_000)], "partition"),
-            (&[(Cut(1, 2), 6_600_000, 9_000_000)], "no connection"),
-            // It was over, or hit others.
-            (&[(Cut(1, 2), 3_000_000, 4_000_000)], "no connection"),
-            (&[(Cut(1, 3), 4_000_000, 6_000_000)], "no connection"),
-            (&[(Away(2), 4_000_000, 6_000_000)], "receiver away"),
-            (&[(Away(1), 5_000_001, 6_000_000)], "sender stopped"),
+            // The link was cut while the message was in flight.
+            (&[(LinkCut(1, 2), 6_400_000, 9_000_000)], "partition"),
+            (&[(LinkCut(1, 2), 6_600_000, 9_000_000)], "no connection"),
+            // The outage had already ended, or affected other members.
+            (&[(LinkCut(1, 2), 3_000_000, 4_000_000)], "no connection"),
+            (&[(LinkCut(1, 3), 4_000_000, 6_000_000)], "no connection"),
+            (
+                &[(DownOrPaused(2), 4_000_000, 6_000_000)],
+                "receiver unavailable",
+            ),
+            (&[(DownOrPaused(1), 5_000_001, 6_000_000)], "sender stopped"),
             (
                 &[
-                    (Away(2), 5_200_000, 6_000_000),
-                    (Cut(1, 2), 5_100_000, 6_000_000),
+                    (DownOrPaused(2), 5_200_000, 6_000_000),
+                    (LinkCut(1, 2), 5_100_000, 6_000_000),
                 ],
                 "partition",
             ),
         ];
-        for (hindrances, reason) in rows {
+        for (outages, reason) in rows {
             let expected = MessageEnd::Lost((*reason).into());
-            assert_eq!(lost(hindrances), expected, "{hindrances:?}");
+            assert_eq!(undelivered_outcome(outages), expected, "{outages:?}");
         }
     }
 
     #[test]
-    fn what_the_end_of_the_run_overtakes_is_not_lost() {
-        let mut messages = Messages::default();
-        let number = messages.sent(5_000_000, letter(1, 2), Fate::Sent);
-        let end = |messages: &Messages| messages.end(&messages.sent[0], (1, 2), 5_100_000);
+    fn message_in_flight_at_the_end_of_the_run_is_not_reported_lost() {
+        let mut messages = RaftMessageLog::default();
+        let number = messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
+        let end = |messages: &RaftMessageLog| {
+            messages.delivery_outcome(&messages.sent[0], (1, 2), 5_100_000)
+        };
         assert_eq!(end(&messages), MessageEnd::Open);
         messages.arrived(5_003_000, number);
         messages.arrived(5_009_000, number);
@@ -242,11 +272,11 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_messages_are_kept() {
-        let mut messages = Messages::default();
+    fn message_log_evicts_the_oldest_message_when_full() {
+        let mut messages = RaftMessageLog::default();
         let mut last = 0;
         for at_us in 0..=MESSAGES_MAX as u64 {
-            last = messages.sent(at_us, letter(1, 2), Fate::Sent);
+            last = messages.sent(at_us, append_message(1, 2), MessageFate::Sent);
         }
         messages.arrived(MESSAGES_MAX as u64, 0);
         messages.arrived(MESSAGES_MAX as u64 + 5, last);

@@ -1,124 +1,133 @@
-//! Writes the history of a run while it happens: what clients do, what members report, what faults strike. It also
-//! feeds the trace hash, and knows who leads. It never waits and never draws: recording must not change a run.
+//! Records the history of a run as it happens: client calls, events reported by members, and injected faults. The
+//! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
+//! never waits or uses an RNG, because recording must not affect the run.
 
+mod lock_steps;
 mod members;
 mod messages;
-mod steps;
 mod stop_reason;
 mod trace;
 mod votes;
 
 pub(crate) use members::peer_url;
-pub(crate) use messages::Hindrance;
-pub(crate) use stop_reason::StopReason;
+pub(crate) use messages::LinkOrMemberOutage;
+pub(crate) use stop_reason::MemberStopReason;
 
-use gatehouse::mail::{self, Fate, Letter, Onlooker};
-use gatehouse::observer::{Observed, Observer};
-use gatehouse::state::{self, Caller, Command, Identity, Meta, Response, TokenKey};
+use gatehouse::message_hooks::{self, MessageFate, MessageInfo, MessageObserver};
+use gatehouse::observer::{ObservedEvent, Observer};
+use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta, TokenKey};
 use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
-use members::Members;
-use messages::Messages;
+use members::MembershipTracker;
+use messages::RaftMessageLog;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use trace::Trace;
-use votes::Votes;
+use trace::TraceHasher;
+use votes::VoteTracker;
 
-/// Most events of one run: those of more than a million calls, and about a gigabyte of memory. Beyond it the run is cut
-/// short as undecided, so that neither memory nor the judge drowns. A file takes more than that.
+/// Maximum number of events in one run: enough for more than a million calls, at about a gigabyte of memory.
+///
+/// Further events are dropped and the verdict is "undecided". This bounds memory use and the checker's work. A history
+/// that is read from a file may have more events.
 pub(crate) const EVENTS_MAX: usize = 6_000_000;
 
 const _: () = assert!(EVENTS_MAX <= gatehouse_judge::history_file::EVENTS_MAX);
 
-/// Records one run; clones share the record.
+/// Handle for recording the history of one run. Clones write to the same history.
 #[derive(Clone, Default)]
-pub(crate) struct Recorder(Arc<Mutex<Record>>);
+pub(crate) struct HistoryRecorder(Arc<Mutex<RecordedRun>>);
 
-/// What was recorded. It outlives the run, so that a run that ends in a panic leaves its history.
+/// Data recorded during a run. It outlives the simulation, so that a run that panics still has a history.
 #[derive(Default)]
-pub(crate) struct Record {
-    /// What happened.
+pub(crate) struct RecordedRun {
+    /// Events of the history, in order.
     pub(crate) events: Vec<Event>,
-    /// The hash over it.
-    pub(crate) trace: Trace,
-    /// Number of the last call.
+    /// Hash of the run's events so far, used to detect nondeterminism.
+    pub(crate) trace: TraceHasher,
+    /// Number of client calls so far. Calls are numbered from 1, so this is also the latest call's number.
     pub(crate) calls: u64,
     /// Virtual time of the last event.
     pub(crate) elapsed: Duration,
-    /// Whether there were more than [`EVENTS_MAX`] events.
+    /// Whether events were dropped because there were more than [`EVENTS_MAX`].
     pub(crate) overflowed: bool,
-    /// Steps that did not do what their scenario expects, in one sentence each, with the call.
-    pub(crate) unmet: Vec<(u64, String)>,
-    /// Members that stopped although nobody stopped them, with what they said.
-    pub(crate) stopped: Vec<(u64, StopReason, String)>,
-    /// How members have voted.
-    pub(crate) votes: Votes,
-    /// Calls of which members make several: by their numbers, the client and its token.
-    asked: BTreeMap<u64, (Text, Option<u64>)>,
-    /// Who belongs to the cluster.
-    members: Members,
-    /// What they said to each other, if that is kept.
-    messages: Option<Messages>,
-    /// Term and number of the last member that became leader.
+    /// The calls whose outcome differed from what the scenario expects. Each element holds the call's number and a
+    /// message that describes the difference.
+    pub(crate) unmet_expectations: Vec<(u64, String)>,
+    /// Members that stopped unexpectedly, each with the reason and the error message.
+    pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
+    /// Raft votes cast by the members.
+    pub(crate) votes: VoteTracker,
+    /// The client name and auth token of each call to the Lock or Election service, keyed by call number. A member
+    /// executes such a call as several raft proposals. This map is used to record each proposal with the client and
+    /// token of the original call.
+    lock_calls: BTreeMap<u64, (Text, Option<u64>)>,
+    /// Current cluster membership.
+    members: MembershipTracker,
+    /// Raft messages between members, or `None` if they are not recorded.
+    messages: Option<RaftMessageLog>,
+    /// Term and member number of the current leader, if there is one.
     leader: Option<(u64, u64)>,
 }
 
-impl Recorder {
-    fn record(&self) -> MutexGuard<'_, Record> {
-        // A panic elsewhere on the thread cannot leave the record half written: every change is one push.
+impl HistoryRecorder {
+    fn record(&self) -> MutexGuard<'_, RecordedRun> {
+        // Ignore poisoning: every change is a single push, so a panic cannot leave the record half written.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on keeps the lines of the trace.
+    /// Starts keeping a readable trace, with one line of text for every event that is added to the trace hash.
+    /// Comparing the traces of two runs shows where they diverge.
     pub(crate) fn keep_trace(&self) {
-        self.record().trace.keep();
+        self.record().trace.keep_lines();
     }
 
-    /// Has messages between members kept.
+    /// Enables the recording of raft messages between members.
     pub(crate) fn keep_messages(&self) {
-        self.record().messages = Some(Messages::default());
+        self.record().messages = Some(RaftMessageLog::default());
     }
 
-    /// Begins to watch the members of the simulation that runs on this thread, if their messages are to be kept.
-    pub(crate) fn watch_mail(&self) {
+    /// Starts passing the raft messages of the simulation on the current thread to this recorder. If the recording of
+    /// raft messages is not enabled, no messages are passed.
+    pub(crate) fn observe_messages(&self) {
         let is_kept = self.record().messages.is_some();
-        mail::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn Onlooker>));
+        message_hooks::watch(is_kept.then(|| Box::new(self.clone()) as Box<dyn MessageObserver>));
     }
 
-    /// Something begins to keep messages from arriving.
-    pub(crate) fn hinder(&self, what: Hindrance) {
+    /// Records the start of an outage that blocks raft messages: a blocked network link, or a member that is isolated,
+    /// down or paused.
+    pub(crate) fn start_outage(&self, outage: LinkOrMemberOutage) {
         if let Some(messages) = &mut self.record().messages {
-            messages.hinder(now(), what);
+            messages.start_outage(now_us(), outage);
         }
     }
 
-    /// It does so no more.
-    pub(crate) fn free(&self, what: Hindrance) {
+    /// Records the end of an outage, such as a network partition, that blocked raft messages.
+    pub(crate) fn end_outage(&self, outage: LinkOrMemberOutage) {
         if let Some(messages) = &mut self.record().messages {
-            messages.free(now(), what);
+            messages.end_outage(now_us(), outage);
         }
     }
 
-    /// Takes the record out, leaving an empty one.
-    pub(crate) fn take(&self) -> Record {
+    /// Moves all recorded data out of the recorder and returns it. The recorder is empty afterwards.
+    pub(crate) fn take(&self) -> RecordedRun {
         std::mem::take(&mut *self.record())
     }
 
-    /// Takes note of what happens now.
+    /// Records an event at the current virtual time.
     pub(crate) fn event(&self, what: What) {
         self.record().push(what);
     }
 
-    /// A client sends a call; gives its number.
+    /// Records that a client sends a call, and returns the number assigned to the call.
     pub(crate) fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64 {
         let mut record = self.record();
         record.calls += 1;
         let call = record.calls;
         if op.place().is_some() {
-            record.asked.insert(call, (client.into(), token));
+            record.lock_calls.insert(call, (client.into(), token));
         }
         record.push(What::Invoke {
             call,
@@ -130,46 +139,46 @@ impl Recorder {
         call
     }
 
-    /// The schedule did something.
+    /// Logs a fault and records its description in the history.
     pub(crate) fn fault(&self, what: impl Into<String>) {
         let what = what.into();
-        // The name under which people filter the log, wherever this module stands.
+        // Users filter the log by this target, so it must not depend on the module's path.
         tracing::info!(target: "gatehouse_sim::recorder", fault = %what);
         self.event(What::Fault { what });
     }
 
-    /// A step did not do what its scenario expects.
-    pub(crate) fn unmet(&self, call: u64, sentence: String) {
-        self.record().unmet.push((call, sentence));
+    /// Records that the outcome of `call` differed from the scenario's expectation.
+    pub(crate) fn unmet_expectation(&self, call: u64, sentence: String) {
+        self.record().unmet_expectations.push((call, sentence));
     }
 
-    /// A member stopped although nobody stopped it.
-    pub(crate) fn stopped(&self, member: u64, stop: StopReason, cause: String) {
+    /// Records that a member stopped unexpectedly.
+    pub(crate) fn unexpected_stop(&self, member: u64, stop: MemberStopReason, cause: String) {
         self.fault(format!("n{member} stopped by itself: {cause}"));
-        self.record().stopped.push((member, stop, cause));
+        self.record().unexpected_stops.push((member, stop, cause));
     }
 
-    /// The last member that became leader, if it has not given up since.
+    /// Returns the member that most recently became leader, unless it has stepped down since.
     pub(crate) fn leader(&self) -> Option<u64> {
         self.record().leader.map(|(_, member)| member)
     }
 
-    /// The id under which members know a machine; `None` if it never belonged to the cluster.
+    /// Returns the raft id of a machine, or `None` if the machine never belonged to the cluster.
     pub(crate) fn raft_id(&self, machine: u64) -> Option<u64> {
         self.record().members.id_of(machine)
     }
 
-    /// Whether a machine is a member of the cluster, with a vote.
-    pub(crate) fn votes(&self, machine: u64) -> bool {
-        self.record().members.votes(machine)
+    /// Whether a machine is a voting member of the cluster.
+    pub(crate) fn is_voter(&self, machine: u64) -> bool {
+        self.record().members.is_voter(machine)
     }
 
-    /// Whether a machine is a member of the cluster, without a vote.
+    /// Whether a machine is a learner (a non-voting member) of the cluster.
     pub(crate) fn is_learner(&self, machine: u64) -> bool {
         self.record().members.is_learner(machine)
     }
 
-    /// The applied index that a machine has reported last.
+    /// Returns the applied index that a machine last reported, or 0 if it has reported none.
     pub(crate) fn applied_index(&self, machine: u64) -> u64 {
         let record = self.record();
         let mut events = record.events.iter().rev();
@@ -182,45 +191,48 @@ impl Recorder {
         index.unwrap_or(0)
     }
 
-    /// Takes note of facts that stand in no event: they go into the trace hash alone.
-    pub(crate) fn facts(&self, facts: &[u64]) {
+    /// Adds `values` to the trace hash, which is compared between runs to detect nondeterminism. No event is recorded
+    /// in the history.
+    pub(crate) fn add_to_trace(&self, values: &[u64]) {
         let mut record = self.record();
-        for fact in facts {
-            record.trace.number(*fact);
+        for value in values {
+            record.trace.add_number(*value);
         }
     }
 
-    /// An observer that records what member `member` reports.
+    /// Returns an observer that records the events reported by `member`.
     pub(crate) fn observer(&self, member: u64) -> Arc<dyn Observer> {
-        Arc::new(Watch {
+        Arc::new(MemberEventRecorder {
             member,
             recorder: self.clone(),
         })
     }
 }
 
-impl Record {
+impl RecordedRun {
     fn push(&mut self, what: What) {
         if self.events.len() >= EVENTS_MAX {
             self.overflowed = true;
             return;
         }
-        let (elapsed, messages) = moment();
+        let (elapsed, messages) = time_and_message_count();
         self.elapsed = elapsed;
-        self.trace.note(nanos(elapsed), messages, &what);
+        self.trace.add_event(nanos(elapsed), messages, &what);
         self.events.push(Event {
             at_us: micros(elapsed),
             what,
         });
     }
 
-    /// The history of what was recorded.
+    /// Converts the recorded events and raft messages into a history.
     pub(crate) fn into_history(mut self, header: gatehouse_judge::record::Header) -> History {
         let at_us = micros(self.elapsed);
-        let told = self.messages.take();
-        let told = told.map(|messages| messages.tell(at_us, &self.members));
-        let told = told.into_iter().flatten();
-        self.events.extend(told.map(|what| Event { at_us, what }));
+        let message_events = self.messages.take();
+        let message_events =
+            message_events.map(|messages| messages.to_events(at_us, &self.members));
+        let message_events = message_events.into_iter().flatten();
+        self.events
+            .extend(message_events.map(|what| Event { at_us, what }));
         History {
             header,
             events: self.events,
@@ -228,27 +240,27 @@ impl Record {
     }
 }
 
-impl Onlooker for Recorder {
-    fn sent(&mut self, letter: Letter, fate: Fate) -> u64 {
+impl MessageObserver for HistoryRecorder {
+    fn sent(&mut self, message: MessageInfo, fate: MessageFate) -> u64 {
         let mut record = self.record();
         let messages = record.messages.get_or_insert_default();
-        messages.sent(now(), letter, fate)
+        messages.sent(now_us(), message, fate)
     }
 
     fn arrived(&mut self, number: u64) {
         if let Some(messages) = &mut self.record().messages {
-            messages.arrived(now(), number);
+            messages.arrived(now_us(), number);
         }
     }
 }
 
-/// Virtual time since the start of the run, microseconds.
-fn now() -> u64 {
+/// Returns the virtual time since the start of the run, in microseconds.
+fn now_us() -> u64 {
     micros(TimeHandle::current().elapsed())
 }
 
-/// Virtual time since the start of the run, and messages sent so far.
-fn moment() -> (Duration, u64) {
+/// Returns the virtual time since the start of the run and the number of network messages sent so far.
+fn time_and_message_count() -> (Duration, u64) {
     (
         TimeHandle::current().elapsed(),
         NetSim::current().stat().msg_count,
@@ -256,55 +268,57 @@ fn moment() -> (Duration, u64) {
 }
 
 fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).expect("a run ends centuries before its time overflows")
+    u64::try_from(time.as_nanos()).expect("the virtual time of a run fits in u64 nanoseconds")
 }
 
 fn micros(time: Duration) -> u64 {
-    u64::try_from(time.as_micros()).expect("a run ends centuries before its time overflows")
+    u64::try_from(time.as_micros()).expect("the virtual time of a run fits in u64 microseconds")
 }
 
-/// Records what one member reports.
-struct Watch {
+/// Observer that records the events reported by one member.
+struct MemberEventRecorder {
     member: u64,
-    recorder: Recorder,
+    recorder: HistoryRecorder,
 }
 
-impl Observer for Watch {
+impl Observer for MemberEventRecorder {
     fn voted(&self, term: u64, candidate: u64) {
         self.recorder
             .record()
             .votes
-            .sent(self.member, term, candidate);
+            .record_vote(self.member, term, candidate);
     }
 
     fn recalled(&self, term: u64, candidate: u64) {
-        self.recorder
-            .record()
-            .votes
-            .recalled(self.member, term, candidate, micros(moment().0));
+        self.recorder.record().votes.check_after_restart(
+            self.member,
+            term,
+            candidate,
+            micros(time_and_message_count().0),
+        );
     }
 
-    fn observe(&self, event: Observed<'_>) {
+    fn observe(&self, event: ObservedEvent<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();
         match event {
-            Observed::Started { id, applied } => {
+            ObservedEvent::Started { id, applied } => {
                 record.members.started(id, member);
                 record.push(What::Started {
                     member,
                     index: applied,
                 });
             }
-            Observed::Role { term, leader } => {
-                record.role(member, term, leader);
+            ObservedEvent::Role { term, leader } => {
+                record.update_leader(member, term, leader);
                 record.push(What::Role {
                     member,
                     term,
                     leader,
                 });
             }
-            Observed::Proposed { call, request_id } => {
-                if let Some(call) = number(call) {
+            ObservedEvent::Proposed { call, request_id } => {
+                if let Some(call) = parse_call_number(call) {
                     record.push(What::Proposed {
                         member,
                         call,
@@ -312,13 +326,13 @@ impl Observer for Watch {
                     });
                 }
             }
-            Observed::Step {
+            ObservedEvent::Step {
                 call,
                 request_id,
                 op,
-            } => record.step(member, call, request_id, op),
-            Observed::Served { call, index } => {
-                if let Some(call) = number(call) {
+            } => record.record_lock_step(member, call, request_id, op),
+            ObservedEvent::Served { call, index } => {
+                if let Some(call) = parse_call_number(call) {
                     record.push(What::Served {
                         member,
                         call,
@@ -326,13 +340,13 @@ impl Observer for Watch {
                     });
                 }
             }
-            Observed::Published { index } => {
-                let (elapsed, messages) = moment();
+            ObservedEvent::Published { index } => {
+                let (elapsed, messages) = time_and_message_count();
                 record
                     .trace
-                    .note(nanos(elapsed), messages, &("published", member, index));
+                    .add_event(nanos(elapsed), messages, &("published", member, index));
             }
-            Observed::Applied {
+            ObservedEvent::Applied {
                 term,
                 command,
                 applied,
@@ -343,12 +357,12 @@ impl Observer for Watch {
                 }
                 record.push(applied_entry(member, term, command, applied, &meta));
             }
-            Observed::TailRemoved { .. }
-            | Observed::Truncated { .. }
-            | Observed::SnapshotSent { .. }
-            | Observed::Installed { .. }
-            | Observed::Compared { .. } => {
-                if let Some(what) = of_store(member, &event, &record.members) {
+            ObservedEvent::TailRemoved { .. }
+            | ObservedEvent::Truncated { .. }
+            | ObservedEvent::SnapshotSent { .. }
+            | ObservedEvent::Installed { .. }
+            | ObservedEvent::Compared { .. } => {
+                if let Some(what) = storage_event(member, &event, &record.members) {
                     record.push(what);
                 }
             }
@@ -356,22 +370,27 @@ impl Observer for Watch {
     }
 }
 
-/// What a member reports of its log and of snapshots.
-fn of_store(member: u64, event: &Observed<'_>, members: &Members) -> Option<What> {
+/// Converts an event that a member reported into an event of the history. It handles only events about the raft log,
+/// about snapshots and about the member's check of its own state. Returns `None` for any other event.
+fn storage_event(
+    member: u64,
+    event: &ObservedEvent<'_>,
+    members: &MembershipTracker,
+) -> Option<What> {
     Some(match *event {
-        Observed::TailRemoved { first, last } => What::Fault {
+        ObservedEvent::TailRemoved { first, last } => What::Fault {
             what: format!("n{member} removed the log's entries {first} to {last}"),
         },
-        Observed::Truncated { first_index } => What::Truncated {
+        ObservedEvent::Truncated { first_index } => What::Truncated {
             member,
             first_index,
         },
-        Observed::SnapshotSent { to, index } => What::SnapshotSent {
+        ObservedEvent::SnapshotSent { to, index } => What::SnapshotSent {
             member,
             to: members.machine(to).unwrap_or(to),
             index,
         },
-        Observed::Installed { meta } => What::Installed(Box::new(Installed {
+        ObservedEvent::Installed { meta } => What::Installed(Box::new(Installed {
             member,
             index: meta.applied_index,
             term: meta.applied_term,
@@ -380,7 +399,7 @@ fn of_store(member: u64, event: &Observed<'_>, members: &Members) -> Option<What
             kv_revision: meta.kv_revision,
             digest: meta.digest,
         })),
-        Observed::Compared { index, equal } => What::Compared {
+        ObservedEvent::Compared { index, equal } => What::Compared {
             member,
             index,
             equal,
@@ -393,33 +412,35 @@ fn applied_entry(
     member: u64,
     term: u64,
     command: Option<&Command>,
-    applied: &state::Applied,
-    meta: &Meta,
+    applied: &state::AppliedEntry,
+    meta: &StateMeta,
 ) -> What {
     What::Applied(Box::new(Applied {
         member,
         index: applied.index,
         term,
         request_id: command.map_or(0, |command| command.request_id),
-        kind: command.map_or("", kind).into(),
+        kind: command.map_or("", op_name).into(),
         user: command.map(user).unwrap_or_default(),
         header_auth_revision: command.map_or(0, |command| command.caller.auth_revision),
         decision: decision(applied),
         auth_revision: meta.auth_revision,
         auth_enabled: meta.auth_enabled,
-        compacted: command.and_then(compacted).unwrap_or_default(),
+        compacted: command
+            .and_then(auto_compaction_revision)
+            .unwrap_or_default(),
         kv_revision: meta.kv_revision,
         digest: meta.digest,
         tokens: command
-            .map(|command| tokens(&command.op).into())
+            .map(|command| token_notes(&command.op).into())
             .unwrap_or_default(),
-        lease: command.and_then(|command| lease(&command.op)),
+        lease: command.and_then(|command| expired_lease(&command.op)),
     }))
 }
 
-impl Record {
-    fn role(&mut self, member: u64, term: u64, leads: bool) {
-        match (leads, self.leader) {
+impl RecordedRun {
+    fn update_leader(&mut self, member: u64, term: u64, is_leader: bool) {
+        match (is_leader, self.leader) {
             (true, Some((newest, _))) if newest > term => {}
             (true, _) => self.leader = Some((term, member)),
             (false, Some((_, leader))) if leader == member => self.leader = None,
@@ -428,9 +449,11 @@ impl Record {
     }
 }
 
-/// The call that a member names; none for a call that is not ours.
-fn number(call: &str) -> Option<u64> {
-    // Renewals on one keep-alive stream have the ids `FIRST/POSITION`, and consecutive numbers.
+/// Returns the number of the client call that has the `x-request-id` value `call`. Simulated clients send the call's
+/// number in that header, and members include it in the events that they report. Returns `None` if the id did not come
+/// from a simulated client.
+fn parse_call_number(call: &str) -> Option<u64> {
+    // Renewals on one keep-alive stream have ids of the form `FIRST/POSITION`, and consecutive call numbers.
     let (first, position) = call.split_once('/').unwrap_or((call, "0"));
     first
         .parse::<u64>()
@@ -440,33 +463,36 @@ fn number(call: &str) -> Option<u64> {
 
 fn user(command: &Command) -> Text {
     match &command.caller.identity {
-        Identity::User(user, _) => user.as_str().into(),
-        Identity::Anonymous | Identity::Internal => Text::default(),
+        CallerIdentity::User(user, _) => user.as_str().into(),
+        CallerIdentity::Anonymous | CallerIdentity::Internal => Text::default(),
     }
 }
 
-fn decision(applied: &state::Applied) -> Text {
+fn decision(applied: &state::AppliedEntry) -> Text {
     match &applied.result {
-        Ok(Response::AuthenticateAgain) => "again".into(),
+        Ok(ApplyResponse::AuthenticateAgain) => "again".into(),
         Ok(_) => "ok".into(),
         Err(refusal) => refusal.to_string().into(),
     }
 }
 
-/// What the cluster itself makes the oldest revision.
-fn compacted(command: &Command) -> Option<u32> {
+/// Returns the target revision if `command` is an automatic compaction.
+fn auto_compaction_revision(command: &Command) -> Option<u32> {
     match command {
         Command {
             caller: Caller::INTERNAL,
             op: state::Op::Compact(revision),
             ..
-        } => Some(u32::try_from(*revision).expect("a run writes fewer revisions than events")),
+        } => Some(
+            u32::try_from(*revision)
+                .expect("a revision fits in u32, because the number of events in a run is limited"),
+        ),
         _ => None,
     }
 }
 
-/// The name that the operation has in plans and histories.
-fn kind(command: &Command) -> &'static str {
+/// Returns the name of the command's operation, as used in plans and histories.
+fn op_name(command: &Command) -> &'static str {
     match &command.op {
         state::Op::Compact(_) if command.caller == Caller::INTERNAL => "auto-compact",
         state::Op::Put(_) => "put",
@@ -506,8 +532,9 @@ fn kind(command: &Command) -> &'static str {
     }
 }
 
-/// The lease that an entry of the cluster's own ends.
-fn lease(op: &state::Op) -> Option<Box<LeaseNote>> {
+/// Returns the lease that `op` expires, in the form in which a history refers to it. Returns `None` if `op` is not a
+/// lease expiry.
+fn expired_lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     match op {
         state::Op::LeaseExpire(lease, renewed_index) => Some(Box::new(LeaseNote {
             lease: *lease,
@@ -517,15 +544,16 @@ fn lease(op: &state::Op) -> Option<Box<LeaseNote>> {
     }
 }
 
-/// The tokens that an entry of the cluster's own names.
-fn tokens(op: &state::Op) -> Vec<TokenNote> {
+/// Returns one `TokenNote` for each auth token that `op` refreshes or expires. A `TokenNote` is the way in which a
+/// history refers to a token. Returns an empty list if `op` is neither a token refresh nor a token expiry.
+fn token_notes(op: &state::Op) -> Vec<TokenNote> {
     let note = |key: &TokenKey, refresh_count| TokenNote {
         login_index: key.index,
         refresh_count,
     };
     match op {
         state::Op::TokenRefresh(used) => used.iter().map(|key| note(key, 0)).collect(),
-        state::Op::TokenExpire(due) => due.iter().map(|(key, seen)| note(key, *seen)).collect(),
+        state::Op::TokenExpire(due) => due.iter().map(|(key, count)| note(key, *count)).collect(),
         _ => Vec::new(),
     }
 }

@@ -1,29 +1,31 @@
-//! Why a member stopped by itself, as far as the verdict depends on it.
+//! Classifies the error with which a member stopped. It distinguishes only the categories that matter for the run's
+//! verdict.
 
 use gatehouse::node::MemberError;
 use gatehouse::server::ServerError;
 use gatehouse::storage::StorageError;
 
-/// A member's reason.
+/// Category of the error with which a member stopped on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StopReason {
-    /// Its disk gave an error.
+pub(crate) enum MemberStopReason {
+    /// The member's disk returned an I/O error.
     Disk,
-    /// What its disk holds contradicts itself, or what the others know of it.
+    /// The member's store (its database) is corrupt, or it contradicts what the peers know about the member. For
+    /// example, it lacks log entries that the member has acknowledged.
     Store,
-    /// Anything else.
+    /// Any error that is not caused by the disk or the store.
     Other,
 }
 
-impl StopReason {
-    /// The reason in an error.
-    pub(crate) fn of(error: &ServerError) -> StopReason {
+impl MemberStopReason {
+    /// Classifies a server error.
+    pub(crate) fn of(error: &ServerError) -> MemberStopReason {
         match error {
-            ServerError::Member(MemberError::Disk(_)) => StopReason::Disk,
+            ServerError::Member(MemberError::Disk(_)) => MemberStopReason::Disk,
             ServerError::Member(MemberError::Open { cause, .. } | MemberError::Storage(cause)) => {
                 match cause {
-                    StorageError::Failed(_) => StopReason::Disk,
-                    _ => StopReason::Store,
+                    StorageError::Failed(_) => MemberStopReason::Disk,
+                    _ => MemberStopReason::Store,
                 }
             }
             ServerError::Member(
@@ -32,8 +34,8 @@ impl StopReason {
                 | MemberError::Apart { .. }
                 | MemberError::Entry { .. }
                 | MemberError::Value(_),
-            ) => StopReason::Store,
-            _ => StopReason::Other,
+            ) => MemberStopReason::Store,
+            _ => MemberStopReason::Other,
         }
     }
 }
@@ -43,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failing_disk_is_told_from_a_damaged_store() {
+    fn member_stop_reason_distinguishes_disk_errors_from_store_corruption() {
         let disk = MemberError::Disk(std::io::Error::other("x"));
         let lost = MemberError::LostEntries {
             acknowledged: 2,
@@ -51,7 +53,7 @@ mod tests {
         };
         let corrupt = MemberError::Storage(StorageError::Corrupt { what: "x".into() });
         let panic = ServerError::Panicked("x".into());
-        assert_eq!(StopReason::of(&panic), StopReason::Other);
+        assert_eq!(MemberStopReason::of(&panic), MemberStopReason::Other);
         let foreign = MemberError::Open {
             disk: "x".into(),
             cause: StorageError::ForeignCluster {
@@ -59,14 +61,15 @@ mod tests {
                 expected: 2,
             },
         };
-        let reasons = [disk, lost, corrupt, foreign].map(|error| StopReason::of(&error.into()));
+        let reasons =
+            [disk, lost, corrupt, foreign].map(|error| MemberStopReason::of(&error.into()));
         assert_eq!(
             reasons,
             [
-                StopReason::Disk,
-                StopReason::Store,
-                StopReason::Store,
-                StopReason::Store
+                MemberStopReason::Disk,
+                MemberStopReason::Store,
+                MemberStopReason::Store,
+                MemberStopReason::Store
             ]
         );
     }

@@ -1,63 +1,65 @@
-//! The trace hash: one number for everything that happened in a run. The same build, plan and seed must give the same
-//! number in another process, with any log level, next to any number of other runs; if not, the run was not
-//! deterministic.
+//! The trace hash, a single number that covers everything that happened in a run. The same build, plan and seed must
+//! produce the same hash in any process, at any log level, and alongside any number of other runs. Otherwise the run is
+//! not deterministic.
 //!
-//! Hashed are the events of the history and what is not in it (published views, message counts at each event, the state
-//! of the disks, the generator at the end), each with its virtual time in nanoseconds: a difference in any draw, message
-//! or disk operation moves a time soon after. The log plays no part.
+//! The hash covers the history's events, each with its virtual time in nanoseconds. It also covers some data that is
+//! not in the history: the points at which members make new state visible to readers, the number of network messages
+//! sent before each event, disk counters and the final state of the RNG. Any difference in a random value, message or
+//! disk operation soon shifts a timestamp. Log output is not hashed.
 
 use serde::Serialize;
 use std::io;
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// A running hash over events.
+/// Running hash over the events of a run, used to detect nondeterminism.
 #[derive(Clone, Default)]
-pub(crate) struct Trace {
+pub(crate) struct TraceHasher {
     hash: Xxh3Default,
-    /// What was noted, a line each, if somebody wants to see where two traces part.
+    /// Readable form of the trace, with one line of text for each input to the hash. Comparing the lines of two runs
+    /// shows where the runs diverge. `None` unless `keep_lines` was called.
     lines: Option<Vec<String>>,
 }
 
-impl Trace {
-    /// From now on keeps what is noted.
-    pub(crate) fn keep(&mut self) {
+impl TraceHasher {
+    /// Starts keeping a text line for every hashed input.
+    pub(crate) fn keep_lines(&mut self) {
         self.lines = Some(Vec::new());
     }
 
-    /// What was noted since [`Trace::keep`].
+    /// Removes and returns the lines collected since [`TraceHasher::keep_lines`] was called.
     pub(crate) fn take_lines(&mut self) -> Vec<String> {
         self.lines.take().unwrap_or_default()
     }
 
-    /// Takes note of `what`, which happened at `nanos` of virtual time, when `messages` had been sent.
-    pub(crate) fn note(&mut self, nanos: u64, messages: u64, what: &impl Serialize) {
+    /// Hashes the event `what` together with its virtual time `nanos` and the number of `messages` sent before it.
+    pub(crate) fn add_event(&mut self, nanos: u64, messages: u64, what: &impl Serialize) {
         self.hash.update(&nanos.to_le_bytes());
         self.hash.update(&messages.to_le_bytes());
         if let Some(lines) = &mut self.lines {
             let what = serde_json::to_string(what).unwrap_or_default();
             lines.push(format!("{nanos} ns, {messages} messages: {what}"));
         }
-        serde_json::to_writer(Hashing(&mut self.hash), what)
-            .expect("events have string keys and a hash takes all bytes");
+        serde_json::to_writer(HashWriter(&mut self.hash), what)
+            .expect("events serialise to JSON, and writing to a hasher cannot fail");
     }
 
-    /// Takes note of a number.
-    pub(crate) fn number(&mut self, number: u64) {
+    /// Adds a number to the hash.
+    pub(crate) fn add_number(&mut self, number: u64) {
         self.hash.update(&number.to_le_bytes());
         if let Some(lines) = &mut self.lines {
             lines.push(number.to_string());
         }
     }
 
-    /// The hash of all that was noted.
+    /// Returns the hash of all inputs so far.
     pub(crate) fn digest(&self) -> u64 {
         self.hash.digest()
     }
 }
 
-struct Hashing<'h>(&'h mut Xxh3Default);
+struct HashWriter<'h>(&'h mut Xxh3Default);
 
-impl io::Write for Hashing<'_> {
+impl io::Write for HashWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.update(bytes);
         Ok(bytes.len())
@@ -73,20 +75,20 @@ mod tests {
     use super::*;
     use gatehouse_judge::record::What;
 
-    fn traced(nanos: u64, messages: u64, what: &What) -> u64 {
-        let mut trace = Trace::default();
-        trace.note(nanos, messages, what);
+    fn hash_of(nanos: u64, messages: u64, what: &What) -> u64 {
+        let mut trace = TraceHasher::default();
+        trace.add_event(nanos, messages, what);
         trace.digest()
     }
 
     #[test]
-    fn every_part_of_an_event_counts() {
-        let base = traced(5, 7, &What::Healed);
-        assert_eq!(traced(5, 7, &What::Healed), base);
-        assert_ne!(traced(6, 7, &What::Healed), base);
-        assert_ne!(traced(5, 8, &What::Healed), base);
+    fn trace_hash_changes_if_an_event_or_its_time_or_message_count_changes() {
+        let base = hash_of(5, 7, &What::Healed);
+        assert_eq!(hash_of(5, 7, &What::Healed), base);
+        assert_ne!(hash_of(6, 7, &What::Healed), base);
+        assert_ne!(hash_of(5, 8, &What::Healed), base);
         assert_ne!(
-            traced(
+            hash_of(
                 5,
                 7,
                 &What::Fault {

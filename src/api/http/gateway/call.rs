@@ -1,6 +1,6 @@
-//! One call on its way to its service.
+//! A gateway request that is ready to be forwarded to a gRPC service.
 
-use super::codec::Messages;
+use super::codec::DynamicMessageCodec;
 use axum::Router;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
@@ -9,59 +9,66 @@ use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request};
 
-/// What goes along with a call under its own name.
-const HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-request-id"];
+/// HTTP headers that are forwarded as gRPC metadata under the same name.
+const FORWARDED_HEADERS: [&str; 3] = ["authorization", "grpc-timeout", "x-request-id"];
 
-/// What stands before the name of anything else that is to go along.
-const PREFIX: &str = "grpc-metadata-";
+/// Prefix of HTTP headers that are forwarded as gRPC metadata, in addition to `FORWARDED_HEADERS`. The prefix is
+/// removed from the name.
+const METADATA_PREFIX: &str = "grpc-metadata-";
 
-/// What is called, where, and by whom.
-pub(super) struct Call {
+/// A request to the JSON gateway that is ready to be forwarded as a gRPC call. It holds the gRPC method, the services
+/// that implement the method, and the client's metadata.
+pub(super) struct JsonGatewayCall {
     pub(super) method: MethodDescriptor,
     pub(super) body_bytes_max: usize,
     services: Router,
     metadata: MetadataMap,
 }
 
-impl Call {
-    /// `headers` are those of the request over HTTP.
+impl JsonGatewayCall {
+    /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`.
     pub(super) fn new(
         method: MethodDescriptor,
         services: Router,
         headers: &HeaderMap,
         body_bytes_max: usize,
-    ) -> Call {
-        let mut told = HeaderMap::new();
+    ) -> JsonGatewayCall {
+        let mut forwarded = HeaderMap::new();
         for (name, value) in headers {
-            let told_as: Option<HeaderName> = match name.as_str().strip_prefix(PREFIX) {
-                Some(rest) => rest.parse().ok(),
-                None => HEADERS.contains(&name.as_str()).then(|| name.clone()),
-            };
-            if let Some(name) = told_as {
-                told.append(name, value.clone());
+            let metadata_name: Option<HeaderName> =
+                match name.as_str().strip_prefix(METADATA_PREFIX) {
+                    Some(rest) => rest.parse().ok(),
+                    None => FORWARDED_HEADERS
+                        .contains(&name.as_str())
+                        .then(|| name.clone()),
+                };
+            if let Some(name) = metadata_name {
+                forwarded.append(name, value.clone());
             }
         }
-        Call {
+        JsonGatewayCall {
             method,
             body_bytes_max,
             services,
-            metadata: MetadataMap::from_headers(told),
+            metadata: MetadataMap::from_headers(forwarded),
         }
     }
 
-    /// What speaks to the services, the request, where on them it goes, and how messages are written.
-    pub(super) fn sending<M>(
+    /// Returns everything that is needed to send `message` as a gRPC call. The four values are an in-process gRPC
+    /// client, the request, the path of the method, and the codec.
+    pub(super) fn into_request<M>(
         self,
         message: M,
-    ) -> (Grpc<Router>, Request<M>, PathAndQuery, Messages) {
+    ) -> (Grpc<Router>, Request<M>, PathAndQuery, DynamicMessageCodec) {
         let service = self.method.parent_service().full_name().to_owned();
         let path = format!("/{service}/{}", self.method.name());
         (
-            // No answer that a service gives is too long.
+            // Responses come from the member's own services, so their size is not limited.
             Grpc::new(self.services).max_decoding_message_size(usize::MAX),
             Request::from_parts(self.metadata, Extensions::default(), message),
-            path.parse().expect("names are a path"),
-            Messages::of(&self.method),
+            path.parse()
+                .expect("service and method names form a valid URI path"),
+            DynamicMessageCodec::of(&self.method),
         )
     }
 }

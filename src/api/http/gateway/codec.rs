@@ -1,4 +1,4 @@
-//! A call's messages: as the services take them, and as JSON. What JSON of messages looks like is `prost-reflect`'s business.
+//! Converts gateway messages between JSON and protobuf. The JSON mapping is that of `prost-reflect`.
 
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
@@ -7,35 +7,45 @@ use serde_json::Value;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-/// Reads the message in a body; an empty body is an empty one. As in etcd, unknown fields are passed over, and so is what stands
-/// behind the message. Nesting has serde_json's limit.
-pub(super) fn from_json(kind: MessageDescriptor, body: &[u8]) -> Result<DynamicMessage, Status> {
+/// Decodes a JSON body into a message. An empty body yields an empty message. As in etcd, unknown fields and any data
+/// after the message are ignored. Nesting depth is limited by `serde_json`.
+pub(super) fn from_json(
+    descriptor: MessageDescriptor,
+    body: &[u8],
+) -> Result<DynamicMessage, Status> {
     if body.trim_ascii().is_empty() {
-        return Ok(DynamicMessage::new(kind));
+        return Ok(DynamicMessage::new(descriptor));
     }
     let mut json = serde_json::Deserializer::from_slice(body);
-    if let Ok(message) = DynamicMessage::deserialize(kind.clone(), &mut json) {
+    if let Ok(message) = DynamicMessage::deserialize(descriptor.clone(), &mut json) {
         return Ok(message);
     }
-    known_fields(kind, body).map_err(|error| Status::invalid_argument(error.to_string()))
+    decode_known_fields(descriptor, body)
+        .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// The message without the fields that it does not have. `prost-reflect` could pass over them by itself, and would then also take a
-/// misspelt name of a value for the first one: `WRITEONLY` would be a right to read.
-fn known_fields(kind: MessageDescriptor, body: &[u8]) -> serde_json::Result<DynamicMessage> {
+/// Removes the unknown fields from a JSON body, then decodes the body.
+///
+/// `prost-reflect` has an option to skip unknown fields, but this function avoids it. With that option, a misspelt enum
+/// name is silently decoded as the enum's first value. For example, the permission type `WRITEONLY` would become a read
+/// permission.
+fn decode_known_fields(
+    descriptor: MessageDescriptor,
+    body: &[u8],
+) -> serde_json::Result<DynamicMessage> {
     let mut values = serde_json::Deserializer::from_slice(body).into_iter::<Value>();
     let mut json = values.next().transpose()?.unwrap_or_default();
-    forget_unknown(&mut json, &kind);
-    DynamicMessage::deserialize(kind, json)
+    remove_unknown_fields(&mut json, &descriptor);
+    DynamicMessage::deserialize(descriptor, json)
 }
 
-fn forget_unknown(json: &mut Value, kind: &MessageDescriptor) {
+fn remove_unknown_fields(json: &mut Value, descriptor: &MessageDescriptor) {
     let Value::Object(fields) = json else {
         return;
     };
     let field = |name: &str| {
-        let by_name = kind.get_field_by_json_name(name);
-        by_name.or_else(|| kind.get_field_by_name(name))
+        let by_name = descriptor.get_field_by_json_name(name);
+        by_name.or_else(|| descriptor.get_field_by_name(name))
     };
     fields.retain(|name, _| field(name).is_some());
     for (name, value) in fields {
@@ -46,13 +56,13 @@ fn forget_unknown(json: &mut Value, kind: &MessageDescriptor) {
         match value {
             Value::Array(values) => values
                 .iter_mut()
-                .for_each(|value| forget_unknown(value, &inner)),
-            value => forget_unknown(value, &inner),
+                .for_each(|value| remove_unknown_fields(value, &inner)),
+            value => remove_unknown_fields(value, &inner),
         }
     }
 }
 
-/// Appends the message to `text`.
+/// Appends the JSON encoding of `message` to `text`.
 pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<(), Status> {
     let names = SerializeOptions::new().use_proto_field_name(true);
     let mut json = serde_json::Serializer::new(text);
@@ -60,54 +70,55 @@ pub(super) fn to_json(message: &DynamicMessage, text: &mut Vec<u8>) -> Result<()
     written.map_err(|error| Status::internal(error.to_string()))
 }
 
-/// A request, or why there is none where one should be.
-pub(super) type Sent = Result<DynamicMessage, Status>;
+/// An item of the request stream: a decoded request, or the error that prevented decoding it.
+pub(super) type DecodedRequest = Result<DynamicMessage, Status>;
 
-/// Writes a call's requests and reads its answers.
+/// Codec for tonic that encodes the requests and decodes the responses of one RPC. It works on `DynamicMessage` values,
+/// whose protobuf type is known only at run time.
 #[derive(Clone)]
-pub(super) struct Messages {
-    answer: MessageDescriptor,
+pub(super) struct DynamicMessageCodec {
+    response_type: MessageDescriptor,
 }
 
-impl Messages {
-    pub(super) fn of(method: &MethodDescriptor) -> Messages {
-        let answer = method.output();
-        Messages { answer }
+impl DynamicMessageCodec {
+    pub(super) fn of(method: &MethodDescriptor) -> DynamicMessageCodec {
+        let response_type = method.output();
+        DynamicMessageCodec { response_type }
     }
 }
 
-impl Codec for Messages {
-    type Encode = Sent;
+impl Codec for DynamicMessageCodec {
+    type Encode = DecodedRequest;
     type Decode = DynamicMessage;
-    type Encoder = Messages;
-    type Decoder = Messages;
+    type Encoder = DynamicMessageCodec;
+    type Decoder = DynamicMessageCodec;
 
-    fn encoder(&mut self) -> Messages {
+    fn encoder(&mut self) -> DynamicMessageCodec {
         self.clone()
     }
 
-    fn decoder(&mut self) -> Messages {
+    fn decoder(&mut self) -> DynamicMessageCodec {
         self.clone()
     }
 }
 
-impl Encoder for Messages {
-    type Item = Sent;
+impl Encoder for DynamicMessageCodec {
+    type Item = DecodedRequest;
     type Error = Status;
 
-    fn encode(&mut self, message: Sent, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, message: DecodedRequest, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         let written = message?.encode(to);
         written.map_err(|error| Status::internal(error.to_string()))
     }
 }
 
-impl Decoder for Messages {
+impl Decoder for DynamicMessageCodec {
     type Item = DynamicMessage;
     type Error = Status;
 
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
         let bytes: Bytes = from.copy_to_bytes(from.remaining());
-        let message = DynamicMessage::decode(self.answer.clone(), bytes);
+        let message = DynamicMessage::decode(self.response_type.clone(), bytes);
         let message = message.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Some(message))
     }
@@ -119,15 +130,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_fields_are_passed_over_and_unknown_values_refused() {
+    fn unknown_fields_are_ignored_and_unknown_enum_values_rejected() {
         let read = |text: &str| {
             let txn = method("etcdserverpb.KV", "Txn").unwrap().input();
             from_json(txn, text.as_bytes()).map(|message| message.encode_to_vec())
         };
-        let right =
+        let expected =
             read(r#"{"compare":[{"result":"NOT_EQUAL","target":"VERSION","version":"1"}]}"#);
-        let more = r#"{"x":{},"compare":[{"y":1,"result":"NOT_EQUAL","target":"VERSION","version":1}]} and so on"#;
-        assert_eq!(read(more).unwrap(), right.unwrap());
+        let with_unknown = r#"{"x":{},"compare":[{"y":1,"result":"NOT_EQUAL","target":"VERSION","version":1}]} and so on"#;
+        assert_eq!(read(with_unknown).unwrap(), expected.unwrap());
         for wrong in [
             r#"{"compare":[{"result":"NOTEQUAL"}]}"#,
             r#"{"x":{},"compare":[{"y":1,"result":"NOTEQUAL"}]}"#,

@@ -1,65 +1,76 @@
-//! etcd's calls as JSON, for programs that speak no gRPC: `POST /v3/kv/range`, and so on. A body becomes the call's message, which
-//! goes to the services of [`crate::api::grpc`] as if it had come over the network; what they answer becomes JSON. So each call has
-//! one implementation and one answer.
+//! The JSON gateway: etcd's RPCs over plain HTTP, such as `POST /v3/kv/range`.
+//!
+//! The request body is decoded into the RPC's protobuf message and passed to the services of [`crate::api::grpc`], as
+//! if it had arrived over the network. The response is encoded as JSON. Each RPC therefore has a single implementation.
 
 pub(super) mod body;
 mod call;
 mod codec;
 mod descriptors;
-mod made;
-mod once;
+mod dispatch;
+pub(super) mod error;
 mod paths;
-pub(super) mod refusal;
 mod requests;
-mod socket;
 mod stream;
+mod unary;
+mod websocket;
 
-use super::answer::plain;
+use super::response::plain;
 use crate::api::service::Api;
 use crate::platform::CommonName;
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
-use call::Call;
+use call::JsonGatewayCall;
+use dispatch::dispatch_call;
 use http::{Method, StatusCode};
-use made::made;
 use std::sync::Arc;
 
-/// Where calls go.
+/// State of the JSON gateway. It holds the member's `Api`, and the gRPC services to which the gateway forwards
+/// requests.
 #[derive(Clone)]
-struct Gateway {
+struct JsonGatewayState {
     api: Arc<Api>,
     services: Router,
 }
 
-/// Answers with `services`.
+/// Builds the gateway's routes, which forward requests to the gRPC `services`.
 pub(super) fn routes(api: Arc<Api>, services: Router) -> Router {
     Router::new()
-        .route("/v3/{*call}", any(answer))
-        .route("/v3beta/{*call}", any(answer))
-        .with_state(Gateway { api, services })
+        .route("/v3/{*call}", any(handle_request))
+        .route("/v3beta/{*call}", any(handle_request))
+        .with_state(JsonGatewayState { api, services })
 }
 
-async fn answer(gateway: State<Gateway>, Path(path): Path<String>, request: Request) -> Response {
-    let is_socket = socket::is_wanted(request.headers());
+async fn handle_request(
+    gateway: State<JsonGatewayState>,
+    Path(path): Path<String>,
+    request: Request,
+) -> Response {
+    let is_socket = websocket::is_upgrade_request(request.headers());
     let Some(method) = paths::find(&path) else {
         return plain(StatusCode::NOT_FOUND, "Not Found\n");
     };
     if request.method() != Method::POST && !is_socket {
         return plain(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
     }
-    let State(Gateway { api, services }) = gateway;
-    if api.takes_certificates() && request.extensions().get::<CommonName>().is_some() {
-        let text = "a certificate with a common name is no identity for requests over HTTP: use one without, and a token\n";
+    let State(JsonGatewayState { api, services }) = gateway;
+    if api.uses_certificate_identity() && request.extensions().get::<CommonName>().is_some() {
+        let text = "a client certificate with a common name (CN) cannot authenticate requests over HTTP: send an auth token, \
+         and use a certificate without a CN\n";
         return plain(StatusCode::BAD_REQUEST, text);
     }
     let bytes_max = body::bytes_max(api.request_bytes_max());
     if is_socket {
-        let headers = socket::with_token(request.headers().clone());
-        let call = Call::new(method, services, &headers, bytes_max);
-        return socket::answer(call, request);
+        let headers = websocket::with_token(request.headers().clone());
+        let call = JsonGatewayCall::new(method, services, &headers, bytes_max);
+        return websocket::upgrade_connection(call, request);
     }
     let (head, body) = request.into_parts();
-    made(Call::new(method, services, &head.headers, bytes_max), body).await
+    dispatch_call(
+        JsonGatewayCall::new(method, services, &head.headers, bytes_max),
+        body,
+    )
+    .await
 }

@@ -1,10 +1,10 @@
-//! Which call a path stands for: etcd's paths, below `/v3/`.
+//! Maps the gateway's URL paths below `/v3/` to RPCs. The paths are the same as in etcd.
 
 use super::descriptors;
 use prost_reflect::MethodDescriptor;
 
-/// A path, its service, and the call's name there.
-type Row = (&'static str, &'static str, &'static str);
+/// A gateway route: URL path, gRPC service name and method name.
+type GatewayRoute = (&'static str, &'static str, &'static str);
 
 const KV: &str = "etcdserverpb.KV";
 const WATCH: &str = "etcdserverpb.Watch";
@@ -16,7 +16,7 @@ const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
 #[rustfmt::skip]
-const PATHS: &[Row] = &[
+const PATHS: &[GatewayRoute] = &[
     ("kv/range", KV, "Range"),
     ("kv/put", KV, "Put"),
     ("kv/deleterange", KV, "DeleteRange"),
@@ -70,9 +70,9 @@ const PATHS: &[Row] = &[
     ("election/resign", ELECTION, "Resign"),
 ];
 
-/// The call at `path`.
+/// Returns the descriptor of the RPC that is served at `path`.
 pub(super) fn find(path: &str) -> Option<MethodDescriptor> {
-    let (_, service, name) = PATHS.iter().find(|(own, ..)| *own == path)?;
+    let (_, service, name) = PATHS.iter().find(|(known, ..)| *known == path)?;
     descriptors::method(service, name)
 }
 
@@ -82,7 +82,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn every_call_has_a_path_and_every_path_a_call() {
+    fn json_gateway_has_a_path_for_every_rpc_except_range_stream() {
         for (path, ..) in PATHS {
             assert!(find(path).is_some(), "{path}");
         }
@@ -92,7 +92,7 @@ mod tests {
             .collect();
         let all = descriptors::methods().map(|method| method.full_name().to_owned());
         let missing: Vec<String> = all.filter(|name| !known.contains(name)).collect();
-        // etcd has no path for it.
+        // etcd has no gateway path for `RangeStream`.
         assert_eq!(missing, ["etcdserverpb.KV.RangeStream"]);
     }
 }

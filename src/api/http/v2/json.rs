@@ -1,72 +1,75 @@
-//! What clients are told, as JSON. What is empty is left out, as etcd does.
+//! JSON output of the v2 API. Empty fields are omitted, as in etcd.
 
 use crate::api::service::Api;
-use crate::state::v2::{Action, Content, Event, Node, Path, Role, Shown, text};
+use crate::state::v2::{
+    NodeListing, Path, Role, V2EventAction, V2KeyEvent, V2NodeContent, V2TreeNode, text,
+};
 use crate::state::{RoleName, UserName};
 use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, header};
 use serde_json::{Map, Value, json};
 
-/// One line, as etcd ends its answers.
-pub(super) fn line(status: StatusCode, value: &Value) -> Response {
+/// Builds a JSON response that ends with a newline, as etcd's responses do.
+pub(super) fn json_line_response(status: StatusCode, value: &Value) -> Response {
     let headers = [(header::CONTENT_TYPE, "application/json")];
     (status, headers, format!("{value}\n")).into_response()
 }
 
-/// A change. `previous` says whether the client may know what was there before.
-pub(super) fn event(api: &Api, event: &Event, previous: bool) -> Value {
-    let ends = event.action.ends();
-    let mut shown = json!({
-        "action": named(event.action),
-        "node": node(api, &event.path, &event.node, ends),
+/// Encodes a v2 change event as JSON. `previous` says whether the client may see the key's state before the change
+/// (`prevNode`).
+pub(super) fn event(api: &Api, event: &V2KeyEvent, previous: bool) -> Value {
+    let is_removal = event.action.is_removal();
+    let mut encoded = json!({
+        "action": action_name(event.action),
+        "node": node(api, &event.path, &event.node, is_removal),
     });
     if let Some(before) = event.previous.as_ref().filter(|_| previous) {
-        shown["prevNode"] = node(api, &event.path, before, false);
+        encoded["prevNode"] = node(api, &event.path, before, false);
     }
-    shown
+    encoded
 }
 
-pub(super) fn named(action: Action) -> &'static str {
+pub(super) fn action_name(action: V2EventAction) -> &'static str {
     match action {
-        Action::Set => "set",
-        Action::Create => "create",
-        Action::Update => "update",
-        Action::CompareAndSwap => "compareAndSwap",
-        Action::Delete => "delete",
-        Action::CompareAndDelete => "compareAndDelete",
-        Action::Expire => "expire",
+        V2EventAction::Set => "set",
+        V2EventAction::Create => "create",
+        V2EventAction::Update => "update",
+        V2EventAction::CompareAndSwap => "compareAndSwap",
+        V2EventAction::Delete => "delete",
+        V2EventAction::CompareAndDelete => "compareAndDelete",
+        V2EventAction::Expire => "expire",
     }
 }
 
-/// What was read.
-pub(super) fn found(api: &Api, shown: &Shown) -> Value {
-    json!({ "action": "get", "node": listing(api, shown) })
+/// Encodes the result of a v2 GET request as JSON. The result is either a single key or a directory tree.
+pub(super) fn get_result(api: &Api, tree: &NodeListing) -> Value {
+    json!({ "action": "get", "node": listing(api, tree) })
 }
 
-fn listing(api: &Api, shown: &Shown) -> Value {
-    let mut listed = node(api, &shown.path, &shown.node, false);
-    if !shown.nodes.is_empty() {
-        let nodes = shown.nodes.iter().map(|node| listing(api, node));
+fn listing(api: &Api, tree: &NodeListing) -> Value {
+    let mut listed = node(api, &tree.path, &tree.node, false);
+    if !tree.nodes.is_empty() {
+        let nodes = tree.nodes.iter().map(|node| listing(api, node));
         listed["nodes"] = nodes.collect();
     }
     listed
 }
 
-fn node(api: &Api, path: &Path, node: &Node, is_gone: bool) -> Value {
-    let mut shown = Map::new();
+fn node(api: &Api, path: &Path, node: &V2TreeNode, is_gone: bool) -> Value {
+    let mut encoded = Map::new();
     if !path.is_root() {
-        shown.insert("key".to_owned(), path.to_string().into());
+        encoded.insert("key".to_owned(), path.to_string().into());
     }
     match &node.content {
-        Content::Directory => drop(shown.insert("dir".to_owned(), true.into())),
-        Content::Value(_) if is_gone => {}
-        Content::Value(value) => drop(shown.insert("value".to_owned(), text(value).into())),
+        V2NodeContent::Directory => drop(encoded.insert("dir".to_owned(), true.into())),
+        V2NodeContent::Value(_) if is_gone => {}
+        V2NodeContent::Value(value) => drop(encoded.insert("value".to_owned(), text(value).into())),
     }
     if let Some(end) = node.expires {
         let (left, end) = api.v2_time_left(end);
-        shown.insert("expiration".to_owned(), end.into());
+        encoded.insert("expiration".to_owned(), end.into());
         if left > 0 {
-            shown.insert("ttl".to_owned(), left.into());
+            encoded.insert("ttl".to_owned(), left.into());
         }
     }
     for (name, index) in [
@@ -74,19 +77,19 @@ fn node(api: &Api, path: &Path, node: &Node, is_gone: bool) -> Value {
         ("createdIndex", node.created),
     ] {
         if index != 0 {
-            shown.insert(name.to_owned(), index.into());
+            encoded.insert(name.to_owned(), index.into());
         }
     }
-    Value::Object(shown)
+    Value::Object(encoded)
 }
 
-/// A role with its patterns.
+/// Encodes a role with its key patterns.
 pub(super) fn role(name: &RoleName, role: &Role) -> Value {
     let patterns = json!({ "read": role.read, "write": role.write });
     json!({ "role": name.as_str(), "permissions": { "kv": patterns } })
 }
 
-/// A user with the roles that it has.
+/// Encodes a user with its roles.
 pub(super) fn user(name: &UserName, roles: &[(RoleName, Role)]) -> Value {
     let mut user = json!({ "user": name.as_str() });
     if !roles.is_empty() {

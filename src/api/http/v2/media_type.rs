@@ -1,32 +1,34 @@
-//! The header `Content-Type`, as far as etcd looks at it: one that is broken makes a request invalid, whatever it is about.
+//! Validates the `Content-Type` header the way etcd does. A malformed header makes the request invalid, regardless of
+//! the media type that it names.
 
 use std::collections::BTreeMap;
 
-/// The type that a header in small letters names. Parameters only have to be well-formed.
+/// Parses a `Content-Type` header that is already in lower case, and returns its media type. Parameters are only
+/// checked for syntax.
 ///
 /// # Errors
-/// What is wrong, in etcd's words.
-pub(super) fn read(header: &str) -> Result<&str, &'static str> {
-    let (kind, _) = header.split_once(';').unwrap_or((header, ""));
-    let mut rest = &header[kind.len()..];
-    let kind = kind.trim();
-    check(kind)?;
+/// Returns etcd's error text if the header is malformed.
+pub(super) fn parse(header: &str) -> Result<&str, &'static str> {
+    let (media_type, _) = header.split_once(';').unwrap_or((header, ""));
+    let mut rest = &header[media_type.len()..];
+    let media_type = media_type.trim();
+    check_media_type(media_type)?;
     let mut known = BTreeMap::new();
     while !rest.trim_matches([' ', '\t', ';']).is_empty() {
-        let (name, value, behind) = parameter(rest).ok_or("invalid media parameter")?;
+        let (name, value, remainder) = parameter(rest).ok_or("invalid media parameter")?;
         if known
             .insert(name, value)
             .is_some_and(|before| before != value)
         {
             return Err("duplicate parameter name");
         }
-        rest = behind;
+        rest = remainder;
     }
-    Ok(kind)
+    Ok(media_type)
 }
 
-fn check(kind: &str) -> Result<(), &'static str> {
-    let (name, rest) = token(kind);
+fn check_media_type(media_type: &str) -> Result<(), &'static str> {
+    let (name, rest) = token(media_type);
     if name.is_empty() {
         return Err("no media type");
     }
@@ -42,7 +44,7 @@ fn check(kind: &str) -> Result<(), &'static str> {
     }
 }
 
-/// The first of the parameters, each of which follows a semicolon, and what stands behind it.
+/// Parses the first `; name=value` parameter. Returns the name, the value and the remaining text.
 fn parameter(text: &str) -> Option<(&str, &str, &str)> {
     let (name, rest) = token(text.trim_start().strip_prefix(';')?.trim_start());
     let value = rest.trim_start().strip_prefix('=')?.trim_start();
@@ -51,9 +53,9 @@ fn parameter(text: &str) -> Option<(&str, &str, &str)> {
     }
     if let Some(quoted) = value.strip_prefix('"') {
         let mut is_escaped = false;
-        let end = quoted.find(|sign| {
-            let ends = sign == '"' && !is_escaped;
-            is_escaped = sign == '\\' && !is_escaped;
+        let end = quoted.find(|character| {
+            let ends = character == '"' && !is_escaped;
+            is_escaped = character == '\\' && !is_escaped;
             ends
         })?;
         return Some((name, &quoted[..end], &quoted[end + 1..]));
@@ -62,18 +64,19 @@ fn parameter(text: &str) -> Option<(&str, &str, &str)> {
     (!value.is_empty()).then_some((name, value, rest))
 }
 
-/// The letters that may stand in a name, and what stands behind them.
+/// Splits `text` into its leading MIME token and the remaining text.
 fn token(text: &str) -> (&str, &str) {
-    let is_sign = |sign: char| !sign.is_ascii_graphic() || "()<>@,;:\\\"/[]?=".contains(sign);
-    text.split_at(text.find(is_sign).unwrap_or(text.len()))
+    let is_separator =
+        |character: char| !character.is_ascii_graphic() || "()<>@,;:\\\"/[]?=".contains(character);
+    text.split_at(text.find(is_separator).unwrap_or(text.len()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::read;
+    use super::parse;
 
     #[test]
-    fn what_is_broken_is_refused() {
+    fn malformed_content_type_is_rejected() {
         for (header, read_as) in [
             ("text/plain", Ok("text/plain")),
             ("text/plain; charset=utf-8; ", Ok("text/plain")),
@@ -89,7 +92,7 @@ mod tests {
             ("a/b; c=d; c=e", Err("duplicate parameter name")),
             ("a/b; c=d; c=d", Ok("a/b")),
         ] {
-            assert_eq!(read(header), read_as, "{header}");
+            assert_eq!(parse(header), read_as, "{header}");
         }
     }
 }

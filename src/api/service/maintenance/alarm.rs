@@ -1,39 +1,42 @@
-//! Alarms: what is wrong with members, and the one that a member raises when its store has grown as far as it may.
+//! The Alarm RPC, and the quota check that raises the NOSPACE alarm.
 
 use crate::api::service::Api;
-use crate::api::service::call::Call;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::ApiError;
-use crate::api::service::identity::Resolved;
-use crate::node::View;
+use crate::api::service::identity::ResolvedCaller;
+use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
-use crate::state::{Alarm, AlarmChange, ApplyError, Gate, MemberOp, Op};
+use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, MemberOp, Op};
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 
 impl Api {
-    /// Lists alarms, or begins or ends one; the answer to a change holds what it changed.
+    /// Handles the Alarm RPC, which lists, activates or deactivates alarms. If the request changes an alarm, the
+    /// response contains that alarm.
     pub(in crate::api) async fn alarm(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::AlarmRequest,
     ) -> Result<pb::AlarmResponse, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
-        view.state.pass(const { Gate::of("Alarm") }, &caller)?;
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
+        view.state
+            .check_requirement(const { AuthRequirement::of("Alarm") }, &caller)?;
         let alarm = alarm_from_pb(message.alarm);
         let change = match AlarmAction::try_from(message.action) {
             Ok(AlarmAction::Activate) => alarm.map(|alarm| (alarm, true)),
             Ok(AlarmAction::Deactivate) => alarm.map(|alarm| (alarm, false)),
             Ok(AlarmAction::Get) | Err(_) => {
-                // Whomever the request names: etcd lists those of all.
+                // As in etcd, list the alarms of all members, regardless of the member id in the request.
                 return Ok(pb::AlarmResponse {
                     header: Some(self.view_header(&view)),
-                    alarms: sounding(&view, alarm),
+                    alarms: active_alarms(&view, alarm),
                 });
             }
         };
         let Some((alarm, active)) = change else {
-            // As in etcd, there is nothing to change; but that, too, is for administrators to ask.
-            view.state.pass(Gate::Admin, &caller)?;
+            // The request names no known alarm, so nothing changes, as in etcd. It still requires admin permission.
+            view.state
+                .check_requirement(AuthRequirement::Admin, &caller)?;
             let header = Some(self.view_header(&view));
             return Ok(pb::AlarmResponse {
                 header,
@@ -45,7 +48,7 @@ impl Api {
             alarm,
             active,
         };
-        let sounded = sounds(&view, change.id, alarm);
+        let was_active = member_has_alarm(&view, change.id, alarm);
         let (header, _) = self
             .write(call, Op::Member(MemberOp::Alarm(change)))
             .await?;
@@ -53,7 +56,7 @@ impl Api {
             member_id: change.id,
             alarm: alarm_to_pb(alarm) as i32,
         };
-        let alarms = if active || sounded {
+        let alarms = if active || was_active {
             vec![changed]
         } else {
             Vec::new()
@@ -62,14 +65,15 @@ impl Api {
         Ok(pb::AlarmResponse { header, alarms })
     }
 
-    /// Refuses what would let the store grow beyond its quota, and says so to the cluster.
+    /// Checks that the store has space for the write `op`. If the store has reached its quota and `op` would add data,
+    /// the write is rejected and the NOSPACE alarm is raised.
     ///
     /// # Errors
-    /// [`ApplyError::NoSpace`].
+    /// Returns [`ApplyError::NoSpace`] if the write is rejected.
     pub(in crate::api::service) async fn check_space(
         &self,
-        call: &Call,
-        view: &View,
+        call: &CallContext,
+        view: &ReadView,
         op: &Op,
     ) -> Result<(), ApiError> {
         let (config, status) = (self.node.config(), self.node.status());
@@ -77,22 +81,22 @@ impl Api {
             return Ok(());
         }
         let id = config.member_id;
-        if !sounds(view, id, Alarm::NoSpace) {
+        if !member_has_alarm(view, id, Alarm::NoSpace) {
             tracing::warn!(
                 bytes = status.db_size_in_use,
                 quota = config.quota_bytes,
-                "out of space: compact, then disarm the alarm"
+                "the store has reached its quota and rejects writes that add data: compact, then disarm the NOSPACE alarm"
             );
             let raised = self.node.raise_alarm(id, Alarm::NoSpace, call.deadline());
-            // If it gets lost, the next call raises it.
+            // If the proposal is lost, the next rejected write raises the alarm again.
             let _ = raised.await;
         }
         Err(ApplyError::NoSpace.into())
     }
 }
 
-/// All alarms, of one kind or any.
-pub(super) fn sounding(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
+/// Returns the active alarms of all members. If `kind` is set, only the alarms of that kind are returned.
+pub(super) fn active_alarms(view: &ReadView, kind: Option<Alarm>) -> Vec<pb::AlarmMember> {
     let alarms = view.state.alarms();
     alarms
         .filter(|(_, alarm)| kind.is_none_or(|kind| kind == *alarm))
@@ -103,7 +107,7 @@ pub(super) fn sounding(view: &View, kind: Option<Alarm>) -> Vec<pb::AlarmMember>
         .collect()
 }
 
-fn sounds(view: &View, id: u64, alarm: Alarm) -> bool {
+fn member_has_alarm(view: &ReadView, id: u64, alarm: Alarm) -> bool {
     let mut alarms = view.state.alarms();
-    alarms.any(|sounding| sounding == (id, alarm))
+    alarms.any(|active| active == (id, alarm))
 }

@@ -1,23 +1,23 @@
-//! Downgrades of the whole cluster. No member can go back behind the version that its cluster has, as an earlier release could open
-//! neither its store nor its log. So every version is refused and there is nothing to cancel, in etcd's words and order
-//! (`server/etcdserver/v3_server.go`).
+//! The Downgrade RPC. Downgrades are not supported, because an earlier release could open neither the store nor the
+//! log. Every target version is therefore rejected, and there is never a downgrade to cancel. The errors and their
+//! order follow etcd's `server/etcdserver/v3_server.go`.
 
 use crate::api::service::Api;
-use crate::api::service::call::Call;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::downgrade_request::DowngradeAction;
-use crate::state::Gate;
+use crate::state::AuthRequirement;
 
 impl Api {
     pub(in crate::api) async fn downgrade(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::DowngradeRequest,
     ) -> Result<pb::DowngradeResponse, ApiError> {
-        self.administrators(call, const { Gate::of("Downgrade") })
+        self.authorise_admin(call, const { AuthRequirement::of("Downgrade") })
             .await?;
-        let refusal = match DowngradeAction::try_from(message.action) {
+        let error = match DowngradeAction::try_from(message.action) {
             Ok(DowngradeAction::Validate | DowngradeAction::Enable) => {
                 if is_version(&message.version) {
                     RequestError::NoLowerVersion
@@ -28,11 +28,11 @@ impl Api {
             Ok(DowngradeAction::Cancel) => RequestError::NoDowngrade,
             Err(_) => RequestError::UnknownMethod,
         };
-        Err(refusal.into())
+        Err(error.into())
     }
 }
 
-/// Whether `text` is `major.minor`, or a semantic version.
+/// Whether `text` is a version number. It may have the form `major.minor`, or it may be a full semantic version.
 fn is_version(text: &str) -> bool {
     let core = text.split(['-', '+']).next().unwrap_or_default();
     let numbers: Vec<&str> = core.split('.').collect();
@@ -45,7 +45,7 @@ mod tests {
     use super::is_version;
 
     #[test]
-    fn a_version_has_two_numbers_or_is_a_semantic_one() {
+    fn downgrade_target_version_needs_two_or_three_numeric_parts() {
         for good in ["3.5", "3.5.0", "3.5.0-rc.1", "3.5.0+debian.1"] {
             assert!(is_version(good), "{good}");
         }

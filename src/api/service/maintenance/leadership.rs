@@ -1,21 +1,24 @@
-//! Leadership handed from one member to another, before the one goes down for repairs.
+//! The `MoveLeader` RPC, which transfers leadership to another member, for example before maintenance.
 
 use crate::api::service::Api;
-use crate::api::service::call::Call;
+use crate::api::service::call::CallContext;
 use crate::api::service::error::{ApiError, RequestError};
 use crate::pb::etcdserverpb as pb;
-use crate::state::{Gate, MemberRole};
+use crate::state::{AuthRequirement, MemberRole};
 
 impl Api {
-    /// Answers once this member, which must lead, knows that the other one does. As in etcd
-    /// (`server/etcdserver/api/v3rpc/maintenance.go`) the caller's rights come first, then whether this member leads.
+    /// Handles the `MoveLeader` RPC, which transfers the raft leadership to another member. The response is sent once
+    /// this member sees the target as the leader.
+    ///
+    /// The RPC must be sent to the current leader. The client's permission is checked before this member checks that it
+    /// is the leader. etcd checks in the same order (`server/etcdserver/api/v3rpc/maintenance.go`).
     pub(in crate::api) async fn move_leader(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::MoveLeaderRequest,
     ) -> Result<pb::MoveLeaderResponse, ApiError> {
         let view = self
-            .administrators(call, const { Gate::of("MoveLeader") })
+            .authorise_admin(call, const { AuthRequirement::of("MoveLeader") })
             .await?;
         self.node.check_leads()?;
         let to = message.target_id;
@@ -24,7 +27,7 @@ impl Api {
             return Err(RequestError::BadTransferee.into());
         }
         self.node.move_leader(to, call.deadline()).await?;
-        // Etcd leaves the header out.
+        // etcd omits the header in this response.
         Ok(pb::MoveLeaderResponse { header: None })
     }
 }

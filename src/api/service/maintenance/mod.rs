@@ -1,69 +1,72 @@
-//! The Maintenance service: what operators, and those who compare members, ask.
+//! The Maintenance service: status, alarms, defragmentation, backups, hashes, leadership transfer and downgrades.
 
 mod alarm;
 mod downgrade;
 mod leadership;
 
 use super::Api;
-use super::call::Call;
+use super::call::CallContext;
 use super::error::ApiError;
-use super::identity::Resolved;
-use crate::node::{Backup, NodeError, View};
+use super::identity::ResolvedCaller;
+use crate::node::{BackupStream, NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::platform::Background;
-use crate::state::{Gate, Version};
-use alarm::sounding;
+use crate::platform::BackgroundPool;
+use crate::state::{AuthRequirement, Version};
+use alarm::active_alarms;
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
-/// Bytes of a backup in one message: clients need not take larger ones.
-const PIECE_BYTES: usize = 64 << 10;
+/// Maximum number of backup bytes in one response message. The limit exists because some clients might reject larger
+/// messages.
+const CHUNK_BYTES: usize = 64 << 10;
 
-/// How long a majority may take to say how far the cluster is, before a member without auth hands out what it has itself.
-const ELECTIONS_FOR_A_MAJORITY: u32 = 3;
+/// Number of election timeouts for which a backup request waits for a quorum. The limit applies only while auth is
+/// disabled. If no quorum responds in that time, the member makes the backup from its local state.
+const BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS: u32 = 3;
 
-/// A backup that is being sent.
-pub(in crate::api) struct Pieces {
+/// A backup that is being streamed to a client in chunks.
+pub(in crate::api) struct BackupChunkStream {
     header: pb::ResponseHeader,
-    /// `None` once it could not be read.
-    backup: Option<Backup>,
-    background: Arc<Background>,
-    /// What the backup says of the member.
+    /// Reader that produces the bytes of the backup. It is `None` once a read has failed or the whole backup has been
+    /// read.
+    backup: Option<BackupStream>,
+    background: Arc<BackgroundPool>,
+    /// Gatehouse version of this member. Each response reports the etcd release that this version implements.
     version: Version,
-    /// Bytes that are still to be read.
-    left: u64,
-    /// Read, and not sent yet.
-    read: Bytes,
+    /// Number of bytes not yet read from the backup.
+    unread_bytes: u64,
+    /// Bytes that were read from the backup but not sent yet.
+    buffer: Bytes,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Pieces {
-    /// The next message; `None` at the end.
+impl BackupChunkStream {
+    /// Returns the next chunk of the backup, or `None` at the end.
     pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
-        if self.read.is_empty() {
+        if self.buffer.is_empty() {
             let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
             let began = Instant::now();
             let read = self.background.run(move || (backup.read(), backup)).await;
-            // As much time for everybody else. A simulation reads in no time.
+            // Pause for as long as the read took, to leave time for other work. In a simulation, reads take no time.
             let took = began.elapsed();
             if !took.is_zero() {
                 sleep(took).await;
             }
-            // The member has noticed it as well, and stops.
+            // The node detects a failed read too, and stops.
             let (read, backup) = read.map_err(|_| NodeError::Stopped)?;
             let Some(read) = read.map_err(|_| NodeError::Stopped)? else {
                 return Ok(None);
             };
-            (self.read, self.left) = (read, backup.left());
+            (self.buffer, self.unread_bytes) = (read, backup.left());
             self.backup = Some(backup);
         }
-        let blob = self.read.split_to(PIECE_BYTES.min(self.read.len()));
+        let blob = self.buffer.split_to(CHUNK_BYTES.min(self.buffer.len()));
         Ok(Some(pb::SnapshotResponse {
             header: Some(self.header),
-            remaining_bytes: self.left + self.read.len() as u64,
+            remaining_bytes: self.unread_bytes + self.buffer.len() as u64,
             blob,
             version: self.version.etcd().to_owned(),
         }))
@@ -71,35 +74,38 @@ impl Pieces {
 }
 
 impl Api {
-    /// What this member understands.
+    /// Returns the newest Gatehouse version that this member supports.
     pub(in crate::api) fn version(&self) -> Version {
         self.node.version()
     }
 
-    /// What every member understands, as far as this one knows.
+    /// Returns the cluster version as this member knows it. The cluster version is the newest Gatehouse version that
+    /// all members support.
     pub(in crate::api) fn cluster_version(&self) -> Version {
         self.node.view().state.version()
     }
 
-    /// Takes no barrier: it must answer without a leader.
+    /// Handles the Status RPC, which returns this member's status. The method makes no ReadIndex request, because the
+    /// RPC must also work while the cluster has no leader.
     pub(in crate::api) async fn status(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::StatusRequest {}: pb::StatusRequest,
     ) -> Result<pb::StatusResponse, ApiError> {
-        let Resolved { caller, view } = self.resolve(call, self.node.view()).await?;
-        self.served(call, &view);
-        view.state.pass(const { Gate::of("Status") }, &caller)?;
+        let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
+        self.report_served(call, &view);
+        view.state
+            .check_requirement(const { AuthRequirement::of("Status") }, &caller)?;
         let status = self.node.status();
         let mut errors = Vec::new();
         if status.leader == 0 {
             errors.push(format!("etcdserver: {}", NodeError::NoLeader));
         }
-        let alarms = sounding(&view, None).into_iter();
+        let alarms = active_alarms(&view, None).into_iter();
         errors.extend(alarms.map(|alarm| {
             let kind = alarm.alarm().as_str_name();
             match alarm.member_id {
-                // As etcd's text form of the message has it.
+                // Matches etcd's text format of the message, which omits a member id of 0.
                 0 => format!("alarm:{kind} "),
                 id => format!("memberID:{id} alarm:{kind} "),
             }
@@ -107,137 +113,163 @@ impl Api {
         let bytes = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
         Ok(pb::StatusResponse {
             header: Some(self.view_header(&view)),
-            // Clients ask for it to know what they may use.
+            // Clients use the version to decide which features are available.
             version: self.version().etcd().to_owned(),
             db_size: bytes(status.db_size),
             leader: status.leader,
             raft_index: status.last_index,
             raft_term: status.term,
-            // The status is published just after the view.
+            // The status is published just after the view, so it can lag behind the view.
             raft_applied_index: status.applied_index.max(view.applied_index()),
             errors,
             db_size_in_use: bytes(status.db_size_in_use),
             is_learner: self.is_learner(),
             storage_version: view.state.version().etcd().to_owned(),
-            // No limit is written as etcd's flag has it.
+            // An unlimited quota is reported as -1, as in etcd's flag.
             db_size_quota: i64::try_from(self.node.config().quota_bytes).unwrap_or(-1),
             downgrade_info: Some(pb::DowngradeInfo::default()),
         })
     }
 
-    /// The state in which the caller of an administrators' call was let in.
-    async fn administrators(&self, call: &Call, gate: Gate) -> Result<Arc<View>, ApiError> {
-        let Resolved { caller, view } = self.question(call).await?;
+    /// Checks that the client has the permission that `gate` requires. The check is linearizable, because the method
+    /// first waits for a ReadIndex. Returns the snapshot of the state against which the permission was checked.
+    async fn authorise_admin(
+        &self,
+        call: &CallContext,
+        gate: AuthRequirement,
+    ) -> Result<Arc<ReadView>, ApiError> {
+        let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         if !planted(Bug::MaintenanceUnguardedA) {
-            view.state.pass(gate, &caller)?;
+            view.state.check_requirement(gate, &caller)?;
         }
         Ok(view)
     }
 
-    /// Answers when this member's store has been built anew: as in etcd, each member does it for itself, and serves nobody
-    /// meanwhile.
+    /// Defragments this member's store, and responds when the defragmentation is complete. As in etcd, the other
+    /// members are not defragmented. This member serves no requests while it defragments.
     pub(in crate::api) async fn defragment(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::DefragmentRequest {}: pb::DefragmentRequest,
     ) -> Result<pb::DefragmentResponse, ApiError> {
-        // The view that comes of it would keep the old file.
+        // Drop the returned view, because it would keep the old store file open.
         drop(
-            self.administrators(call, const { Gate::of("Defragment") })
+            self.authorise_admin(call, const { AuthRequirement::of("Defragment") })
                 .await?,
         );
         self.node.defragment().await?;
-        // Etcd leaves the header out.
+        // etcd omits the header in this response.
         Ok(pb::DefragmentResponse { header: None })
     }
 
-    /// The state from which a new cluster can be made, in pieces, all of one applied index.
+    /// Handles the Snapshot RPC, which streams a backup of the member's state at one applied index. A new cluster can
+    /// be restored from the backup.
     pub(in crate::api) async fn snapshot(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
-    ) -> Result<Pieces, ApiError> {
+    ) -> Result<BackupChunkStream, ApiError> {
         loop {
-            if let Some(pieces) = self.try_snapshot(call).await? {
-                return Ok(pieces);
+            if let Some(chunks) = self.try_snapshot(call).await? {
+                return Ok(chunks);
             }
         }
     }
 
-    /// Returns `None` if authentication was enabled after the caller was let in: that takes a new decision, with a quorum.
-    async fn try_snapshot(&self, call: &Call) -> Result<Option<Pieces>, ApiError> {
-        let view = self.state_to_save(call).await?;
-        let Resolved { caller, view } = self.resolve(call, view).await?;
-        self.served(call, &view);
-        view.state.pass(const { Gate::of("Snapshot") }, &caller)?;
+    /// Makes one attempt to start a backup.
+    ///
+    /// While auth is disabled, the permission for a backup may be checked against stale local state. If auth turns out
+    /// to have been enabled since that check, the method returns `None`. It must then be called again, and the next
+    /// attempt checks the permission with a quorum read.
+    async fn try_snapshot(
+        &self,
+        call: &CallContext,
+    ) -> Result<Option<BackupChunkStream>, ApiError> {
+        let view = self.view_for_backup(call).await?;
+        let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
+        self.report_served(call, &view);
+        view.state
+            .check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
         let permit = Arc::clone(&self.backups).try_acquire_owned();
         let permit = permit.map_err(|_| NodeError::TooManyRequests)?;
         let (state, backup) = self.node.backup(call.deadline(), &self.background).await?;
         if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
         }
-        // It may be newer than what the caller was allowed on, and holds what only an administrator may have.
-        self.served_at(call, state.meta().applied_index);
-        state.pass(const { Gate::of("Snapshot") }, &caller)?;
-        Ok(Some(Pieces {
+        // Check again, because the backup may be newer than the view of the first check and holds data that only an
+        // administrator may see.
+        self.report_served_at(call, state.meta().applied_index);
+        state.check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
+        Ok(Some(BackupChunkStream {
             header: self.header(state.meta().kv_revision, view.term),
-            left: backup.left(),
+            unread_bytes: backup.left(),
             backup: Some(backup),
             background: Arc::clone(&self.background),
             version: self.version(),
-            read: Bytes::new(),
+            buffer: Bytes::new(),
             _permit: permit,
         }))
     }
 
-    /// The state in which it is decided who may have a backup. What a member has from a time without auth, anybody could read then:
-    /// the survivors of a lost majority hand it out. With auth on, only a majority knows whether the caller is still who it was.
-    async fn state_to_save(&self, call: &Call) -> Result<Arc<View>, ApiError> {
-        let own = self.node.view();
-        if own.state.auth_enabled() {
+    /// Returns the snapshot of the state against which a client's permission to take a backup is checked.
+    ///
+    /// While auth is disabled, the member's local state is sufficient, because every client may read it. The surviving
+    /// members can therefore still provide a backup after the cluster has lost its quorum.
+    ///
+    /// While auth is enabled, the snapshot comes from a quorum read. Only a quorum read can confirm that the client's
+    /// credentials are still valid.
+    async fn view_for_backup(&self, call: &CallContext) -> Result<Arc<ReadView>, ApiError> {
+        let local = self.node.view();
+        if local.state.auth_enabled() {
             return Ok(self.node.barrier(call.deadline()).await?);
         }
         if self.node.status().leader == 0 {
-            return Ok(own);
+            return Ok(local);
         }
-        let patience = self.node.config().election * ELECTIONS_FOR_A_MAJORITY;
-        let soon = call.deadline().min(Instant::now() + patience);
-        match self.node.barrier(soon).await {
+        let quorum_timeout = self.node.config().election * BACKUP_QUORUM_WAIT_ELECTION_TIMEOUTS;
+        let quorum_deadline = call.deadline().min(Instant::now() + quorum_timeout);
+        match self.node.barrier(quorum_deadline).await {
             Err(NodeError::NoLeader | NodeError::Timeout) => {
-                let own = self.node.view();
-                match own.state.auth_enabled() {
+                let local = self.node.view();
+                match local.state.auth_enabled() {
                     true => Ok(self.node.barrier(call.deadline()).await?),
-                    false => Ok(own),
+                    false => Ok(local),
                 }
             }
             view => Ok(view?),
         }
     }
 
-    /// One number for everything that members must agree on. It is not comparable with etcd's.
+    /// Handles the Hash RPC. Returns a single hash that covers both the key-value data and the auth state. Clients use
+    /// it to check that Gatehouse members have the same data. The hash cannot be compared with one that etcd has
+    /// computed.
     pub(in crate::api) async fn hash(
         &self,
-        call: &Call,
+        call: &CallContext,
         pb::HashRequest {}: pb::HashRequest,
     ) -> Result<pb::HashResponse, ApiError> {
         let hashes = self.hash_kv(call, pb::HashKvRequest::default()).await?;
         let auth = hashes.auth_hash ^ (hashes.auth_hash >> 32);
         Ok(pb::HashResponse {
             header: hashes.header,
-            hash: hashes.hash ^ u32::try_from(auth & u64::from(u32::MAX)).expect("32 bits"),
+            hash: hashes.hash
+                ^ u32::try_from(auth & u64::from(u32::MAX))
+                    .expect("the value fits in u32, because it was just masked to 32 bits"),
         })
     }
 
-    /// Everything that members must agree on, hashed at one index.
+    /// Handles the HashKV RPC. Returns one hash of the key-value data and one hash of the auth state, both computed at
+    /// the same applied index. Clients use the hashes to check that members have the same data.
     pub(in crate::api) async fn hash_kv(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::HashKvRequest,
     ) -> Result<pb::HashKvResponse, ApiError> {
         let view = self.node.barrier(call.deadline()).await?;
-        let Resolved { caller, view } = self.resolve(call, view).await?;
-        self.served(call, &view);
-        view.state.pass(const { Gate::of("HashKV") }, &caller)?;
+        let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
+        self.report_served(call, &view);
+        view.state
+            .check_requirement(const { AuthRequirement::of("HashKV") }, &caller)?;
         #[cfg(simulated)]
         self.node.compare_derived();
         let hash = view.state.kv_hash(message.revision, &view.values)?;

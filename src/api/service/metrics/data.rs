@@ -1,29 +1,29 @@
-//! The disk, and what lies on it: keys, leases, and the watches on them.
+//! Metrics for the disk, keys, leases and watches.
 
 use super::Api;
-use crate::metrics::Page;
+use crate::metrics::MetricsResponse;
 
 impl Api {
-    pub(super) fn tell_of_disk(&self, page: &mut Page) {
+    pub(super) fn add_disk_metrics(&self, page: &mut MetricsResponse) {
         let (status, metrics) = (self.node.status(), self.node.metrics());
         page.histograms(
             "etcd_disk_wal_fsync_duration_seconds",
-            "How long the journal takes to make new log entries durable.",
+            "Time to write and sync new log entries to the journal.",
             [(Vec::new(), &metrics.journal_syncs)],
         );
         page.histograms(
             "etcd_disk_backend_commit_duration_seconds",
-            "How long the store's transactions take.",
+            "Time to commit a transaction to the store.",
             [(Vec::new(), &metrics.store_commits)],
         );
         page.histograms(
             "etcd_snap_db_save_total_duration_seconds",
-            "How long snapshots from the leader take to come in.",
+            "Time to receive a snapshot from the leader.",
             [(Vec::new(), &metrics.snapshots)],
         );
         page.gauge(
             "etcd_disk_defrag_inflight",
-            "Whether the store is being built anew.",
+            "Whether the store is being defragmented.",
             f64::from(self.node.defragments().get()),
         );
         for name in [
@@ -34,29 +34,33 @@ impl Api {
         }
         page.gauge(
             "etcd_mvcc_db_total_size_in_use_in_bytes",
-            "What keys and values take of it, every version counted.",
+            "Size of all keys and values in the store, including old versions.",
             status.db_size_in_use as f64,
         );
         page.gauge(
             "etcd_server_quota_backend_bytes",
-            "How much keys and values may take, every version counted.",
+            "Storage quota in bytes. It limits the total size of all keys and values, including old versions.",
             self.node.config().quota_bytes as f64,
         );
     }
 
-    pub(super) fn tell_of_keys(&self, page: &mut Page) {
+    pub(super) fn add_key_metrics(&self, page: &mut MetricsResponse) {
         let (view, entries) = (self.node.view(), &self.node.metrics().entries);
         for (operation, help, count) in [
             ("put", "Keys that were written.", &entries.puts),
             (
                 "delete",
-                "Deletions, of a key or a range.",
+                "Number of delete operations. Deleting a range of keys counts as one operation.",
                 &entries.deletions,
             ),
-            ("range", "Reads of a key or a range.", &entries.ranges),
+            (
+                "range",
+                "Number of read operations. Reading a range of keys counts as one operation.",
+                &entries.ranges,
+            ),
             (
                 "txn",
-                "Transactions with more than one operation.",
+                "Number of transactions that executed more than one operation.",
                 &entries.transactions,
             ),
         ] {
@@ -79,41 +83,41 @@ impl Api {
         );
         page.gauge(
             "etcd_debugging_mvcc_compact_revision",
-            "The revision of the last compaction; -1 before the first.",
+            "Revision of the last compaction, or -1 if no compaction has happened yet.",
             meta.compact_revision as f64,
         );
         page.gauge(
             "etcd_debugging_auth_revision",
-            "How often users, roles and permissions have changed.",
+            "Number of changes to users, roles and permissions.",
             view.state.auth_revision() as f64,
         );
     }
 
-    pub(super) fn tell_of_watches_and_leases(&self, page: &mut Page) {
-        let (metrics, census) = (self.node.metrics(), self.node.watches().census());
+    pub(super) fn add_watch_and_lease_metrics(&self, page: &mut MetricsResponse) {
+        let (metrics, watch_counts) = (self.node.metrics(), self.node.watches().stats());
         page.gauge(
             "etcd_debugging_mvcc_watch_stream_total",
-            "Streams of watches that are open.",
-            census.streams as f64,
+            "Open watch streams.",
+            watch_counts.streams as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_watcher_total",
             "Watches that are open.",
-            census.watches as f64,
+            watch_counts.watches as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_slow_watcher_total",
-            "Watches that lag, and read the store to catch up.",
-            census.slow as f64,
+            "Number of watches that are behind and are reading past events from the store.",
+            watch_counts.slow as f64,
         );
         page.gauge(
             "etcd_debugging_mvcc_pending_events_total",
-            "Changes of keys that wait to be fetched by watches.",
-            census.pending as f64,
+            "Number of events that are waiting to be sent to watchers.",
+            watch_counts.pending as f64,
         );
         page.counter(
             "etcd_debugging_mvcc_events_total",
-            "Changes of keys that watches were told.",
+            "Number of watch events that were sent to clients.",
             metrics.events.get(),
         );
         let entries = &metrics.entries;
@@ -124,17 +128,17 @@ impl Api {
         );
         page.counter(
             "etcd_debugging_lease_revoked_total",
-            "Leases that were ended, by a client or because their time was over.",
+            "Number of leases that have ended, either because a client revoked them or because they expired.",
             entries.leases_revoked.get(),
         );
         page.counter(
             "etcd_debugging_lease_renewed_total",
-            "Renewals of leases that clients asked this member for.",
+            "Number of lease renewals that this member has proposed.",
             entries.leases_renewed.get(),
         );
         page.counter(
             "etcd_debugging_server_lease_expired_total",
-            "Leases that this member, as leader, ended because their time was over.",
+            "Number of leases that this member revoked, as the leader, because they had expired.",
             entries.leases_expired.get(),
         );
     }

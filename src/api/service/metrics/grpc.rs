@@ -1,15 +1,15 @@
-//! Calls over gRPC, under the names that Go's middleware gives them. Every method and code is there from the start, so that a rate can
-//! be computed from the first failure on.
+//! Metrics for gRPC calls, with the names that Go's gRPC middleware uses. Every method and status code is exported from
+//! startup, even with a count of 0, so that a rate query also sees the first failure.
 
 use super::Api;
-use crate::metrics::{CODES, METHODS, Page, labels};
+use crate::metrics::{CODES, METHODS, MetricsResponse, labels};
 
 impl Api {
-    pub(super) fn tell_of_calls(&self, page: &mut Page) {
+    pub(super) fn add_grpc_metrics(&self, page: &mut MetricsResponse) {
         let started = METHODS.into_iter().zip(self.calls.started());
         page.counters(
             "grpc_server_started_total",
-            "Calls that have begun.",
+            "Number of gRPC calls that have started.",
             started.map(|((service, method, kind), count)| {
                 let labels = labels([
                     ("grpc_method", method),
@@ -22,7 +22,7 @@ impl Api {
         let handled = METHODS.into_iter().zip(self.calls.handled());
         page.counters(
             "grpc_server_handled_total",
-            "Calls that have ended, by code.",
+            "Number of gRPC calls that have completed, by status code.",
             handled.flat_map(|((service, method, kind), counts)| {
                 let counts = CODES.into_iter().zip(counts);
                 counts.map(move |(code, count)| {
@@ -36,10 +36,10 @@ impl Api {
                 })
             }),
         );
-        let times = METHODS.into_iter().zip(self.calls.times());
+        let times = METHODS.into_iter().zip(self.calls.latencies());
         page.histograms(
             "grpc_server_handling_seconds",
-            "How long calls take, streams included.",
+            "Duration of gRPC calls, including streams.",
             times.map(|((service, method, kind), times)| {
                 let labels = labels([
                     ("grpc_method", method),

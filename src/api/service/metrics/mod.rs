@@ -1,5 +1,5 @@
-//! What `/metrics` answers, under etcd's names, so that dashboards and alerts made for etcd work as they are. `docs/metrics.md` says
-//! what each tells. Nothing that a user chooses stands in a label.
+//! The contents of `/metrics`. Metrics have etcd's names, so dashboards and alerts made for etcd work unchanged.
+//! `docs/metrics.md` describes each metric. Labels never contain user-supplied values.
 
 mod data;
 mod grpc;
@@ -9,21 +9,22 @@ mod process;
 mod server;
 
 use super::Api;
-use crate::metrics::Page;
+use crate::metrics::MetricsResponse;
 
 impl Api {
-    /// All metrics as of now, in Prometheus' text format. Waits for nothing, not even for a leader.
+    /// Renders all metrics in the Prometheus text format. The method never waits for other members, so it also works
+    /// while the cluster has no leader.
     pub(in crate::api) fn metrics(&self) -> String {
-        let mut page = Page::default();
-        self.tell_of_server(&mut page);
-        self.tell_of_health(&mut page);
-        self.tell_of_disk(&mut page);
-        self.tell_of_keys(&mut page);
-        self.tell_of_watches_and_leases(&mut page);
-        self.tell_of_peers(&mut page);
-        self.tell_of_calls(&mut page);
+        let mut page = MetricsResponse::default();
+        self.add_server_metrics(&mut page);
+        self.add_health_metrics(&mut page);
+        self.add_disk_metrics(&mut page);
+        self.add_key_metrics(&mut page);
+        self.add_watch_and_lease_metrics(&mut page);
+        self.add_network_metrics(&mut page);
+        self.add_grpc_metrics(&mut page);
         #[cfg(not(simulated))]
-        process::tell(&mut page);
+        process::add_process_metrics(&mut page);
         page.text()
     }
 }

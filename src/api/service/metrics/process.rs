@@ -1,25 +1,25 @@
-//! What the process takes of the machine, under the names that all clients of Prometheus use.
+//! Metrics for the resource usage of the process, with the standard names of Prometheus client libraries.
 
-use crate::metrics::Page;
-use crate::platform::ProcessUse;
+use crate::metrics::MetricsResponse;
+use crate::platform::ProcessUsage;
 
-pub(super) fn tell(page: &mut Page) {
-    let Some(process) = ProcessUse::now() else {
+pub(super) fn add_process_metrics(page: &mut MetricsResponse) {
+    let Some(process) = ProcessUsage::now() else {
         return;
     };
     page.time(
         "process_cpu_seconds_total",
-        "Time on processors.",
+        "Total CPU time used by the process.",
         process.cpu,
     );
     page.gauge(
         "process_resident_memory_bytes",
-        "Memory that the process holds.",
+        "Resident memory of the process.",
         process.resident_bytes as f64,
     );
     page.gauge(
         "process_virtual_memory_bytes",
-        "Memory that the process may touch.",
+        "Virtual memory of the process.",
         process.virtual_bytes as f64,
     );
     page.gauge(
@@ -29,12 +29,12 @@ pub(super) fn tell(page: &mut Page) {
     );
     page.gauge(
         "process_max_fds",
-        "How many files may be open.",
+        "Maximum number of open files.",
         process.open_files_max as f64,
     );
     page.gauge(
         "process_start_time_seconds",
-        "When the process started, in seconds since 1970.",
+        "Start time of the process, in seconds since the Unix epoch.",
         process.started,
     );
 }

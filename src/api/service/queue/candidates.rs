@@ -1,29 +1,34 @@
-//! Who stands for election, as far as an observer has been told.
+//! Tracks the candidates of an election for an `Observe` stream.
 
 use crate::pb::mvccpb::{Event, KeyValue, event::EventType};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Candidates by their keys.
+/// The candidates of one election in etcd's Election service, indexed by their keys. The type also remembers which
+/// leader was last reported to the client that observes the election.
 #[derive(Default)]
-pub(super) struct Candidates {
+pub(super) struct ElectionServiceCandidates {
     keys: BTreeMap<Bytes, KeyValue>,
-    /// Key and last change of the leader that was told last.
-    told: Option<(Bytes, i64)>,
+    /// Key and mod revision of the election leader that was most recently reported to the observing client.
+    last_reported: Option<(Bytes, i64)>,
 }
 
-impl Candidates {
-    pub(super) fn new(found: Vec<KeyValue>) -> Candidates {
+impl ElectionServiceCandidates {
+    pub(super) fn new(found: Vec<KeyValue>) -> ElectionServiceCandidates {
         let keys = found.into_iter().map(|kv| (kv.key.clone(), kv));
-        Candidates {
+        ElectionServiceCandidates {
             keys: keys.collect(),
-            told: None,
+            last_reported: None,
         }
     }
 
-    /// Takes changes in their order, whole revisions of them. Gives the leaders and what they proclaimed, as they came.
-    pub(super) fn follow(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
-        let mut news = Vec::new();
+    /// Updates the set of election candidates from watch `events`. The events must be in revision order, and the events
+    /// of one revision must not be split across calls.
+    ///
+    /// Returns the updates to report, in order. There is one update each time the election gets a new leader or the
+    /// leader proclaims a new value. Each update is the leader's key-value pair.
+    pub(super) fn apply_events(&mut self, events: Vec<Event>) -> Vec<KeyValue> {
+        let mut updates = Vec::new();
         let mut events = events.into_iter().peekable();
         while let Some(event) = events.next() {
             let is_deleted = event.r#type() == EventType::Delete;
@@ -36,20 +41,22 @@ impl Candidates {
             }
             let next = events.peek().and_then(|event| event.kv.as_ref());
             if next.is_none_or(|next| next.mod_revision > revision) {
-                news.extend(self.news());
+                updates.extend(self.take_leader_update());
             }
         }
-        news
+        updates
     }
 
-    /// The leader, unless it has been told.
-    pub(super) fn news(&mut self) -> Option<KeyValue> {
+    /// Returns the key-value pair of the election's current leader, and marks it as reported to the observing client.
+    /// Returns `None` if the election has no leader. Also returns `None` if the same leader has already been reported
+    /// with the same value.
+    pub(super) fn take_leader_update(&mut self) -> Option<KeyValue> {
         let leader = self.keys.values().min_by_key(|kv| kv.create_revision)?;
-        let told = Some((leader.key.clone(), leader.mod_revision));
-        if self.told == told {
+        let reported = Some((leader.key.clone(), leader.mod_revision));
+        if self.last_reported == reported {
             return None;
         }
-        self.told = told;
+        self.last_reported = reported;
         Some(leader.clone())
     }
 }
@@ -76,15 +83,15 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_hears_of_each_leader_and_all_that_it_proclaims() {
-        let mut candidates = Candidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
-        assert_eq!(candidates.news(), Some(kv("b", 5, 6)));
-        assert_eq!(candidates.news(), None);
-        let told = candidates.follow(vec![
+    fn election_observe_stream_reports_every_new_leader_and_new_value() {
+        let mut candidates = ElectionServiceCandidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
+        assert_eq!(candidates.take_leader_update(), Some(kv("b", 5, 6)));
+        assert_eq!(candidates.take_leader_update(), None);
+        let reported = candidates.apply_events(vec![
             event(EventType::Put, kv("c", 8, 8)),
             event(EventType::Put, kv("b", 5, 9)),
             event(EventType::Put, kv("b", 5, 10)),
-            // One revision: nobody else leads in between.
+            // Both deletes have the same revision, so `a` is never reported as the leader.
             event(EventType::Delete, kv("a", 0, 11)),
             event(EventType::Delete, kv("b", 0, 11)),
             event(EventType::Delete, kv("c", 0, 12)),
@@ -96,6 +103,6 @@ mod tests {
             kv("c", 8, 8),
             kv("b", 13, 13),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(reported, expected);
     }
 }

@@ -1,92 +1,93 @@
-//! The Election service, but for Observe.
+//! The Election service, except for `Observe`.
 
 use super::super::Api;
-use super::super::call::Call;
-use super::super::error::{ApiError, QueueError, RequestError};
-use super::place::{created_at, queue};
-use super::turn::Wish;
+use super::super::call::CallContext;
+use super::super::error::{ApiError, LockOrElectionError, RequestError};
+use super::acquire::LockOrCampaignRequest;
+use super::entry::{created_at, queue_range};
 use crate::pb::etcdserverpb::{RangeRequest, ResponseHeader, range_request};
 use crate::pb::v3electionpb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{DeleteRange, Op, Put, RawRange, Response, Txn, TxnOp};
+use crate::state::{ApplyResponse, DeleteRange, Op, Put, RawRange, Txn, TxnOp};
 use range_request::{SortOrder, SortTarget};
 use std::sync::Arc;
 
 impl Api {
     pub(in crate::api) async fn campaign(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         message: pb::CampaignRequest,
     ) -> Result<pb::CampaignResponse, ApiError> {
         let pb::CampaignRequest { name, lease, value } = message;
-        let wish = Wish {
+        let request = LockOrCampaignRequest {
             name: name.clone(),
             value,
             lease,
         };
-        let turn = match self.turn(call, wish).await {
-            // Who has no session leads nothing.
-            Err(ApiError::Queue(QueueError::SessionExpired)) => {
-                return Err(QueueError::NotLeader.into());
+        let acquired = match self.acquire(call, request).await {
+            // A candidate whose session has expired is reported as not being the leader.
+            Err(ApiError::Queue(LockOrElectionError::SessionExpired)) => {
+                return Err(LockOrElectionError::NotLeader.into());
             }
-            turn => turn?,
+            acquired => acquired?,
         };
         let leader = pb::LeaderKey {
             name,
-            key: turn.key,
-            rev: turn.created,
-            lease: turn.lease,
+            key: acquired.key,
+            rev: acquired.create_revision,
+            lease: acquired.lease,
         };
         Ok(pb::CampaignResponse {
-            header: Some(turn.header),
+            header: Some(acquired.header),
             leader: Some(leader),
         })
     }
 
     pub(in crate::api) async fn proclaim(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::ProclaimRequest,
     ) -> Result<pb::ProclaimResponse, ApiError> {
-        let leader = known(message.leader)?;
+        let leader = validate_leader_key(message.leader)?;
         let put = TxnOp::Put(Put {
             key: leader.key.clone(),
             value: message.value,
             lease: leader.lease,
-            // Without a lease to name, the key stays on its own.
+            // If the request names no lease, the key keeps its current lease.
             ignore_lease: leader.lease == 0,
             ..Put::default()
         });
-        let (header, leads) = self.as_leader(call, &leader, put).await?;
-        if !leads {
-            return Err(QueueError::NotLeader.into());
+        let (header, is_leader) = self.execute_if_leader(call, &leader, put).await?;
+        if !is_leader {
+            return Err(LockOrElectionError::NotLeader.into());
         }
         let header = Some(header);
         Ok(pb::ProclaimResponse { header })
     }
 
-    /// Whoever does not lead any more has nothing to give up, and is told the same.
+    /// Handles the Resign RPC of etcd's Election service, with which a client gives up the leadership of an election.
+    /// If the client is no longer the leader, the call succeeds but has no effect.
     pub(in crate::api) async fn resign(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::ResignRequest,
     ) -> Result<pb::ResignResponse, ApiError> {
-        let leader = known(message.leader)?;
+        let leader = validate_leader_key(message.leader)?;
         let delete = TxnOp::DeleteRange(DeleteRange {
             range: RawRange::single(&leader.key),
             prev_kv: false,
         });
-        let (header, _) = self.as_leader(call, &leader, delete).await?;
+        let (header, _) = self.execute_if_leader(call, &leader, delete).await?;
         let header = Some(header);
         Ok(pb::ResignResponse { header })
     }
 
     pub(in crate::api) async fn leader(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaderRequest,
     ) -> Result<pb::LeaderResponse, ApiError> {
-        let RawRange { key, range_end } = queue(&message.name);
+        let RawRange { key, range_end } = queue_range(&message.name);
         let first = RangeRequest {
             key,
             range_end,
@@ -97,7 +98,7 @@ impl Api {
         };
         let found = self.range(call, first).await?;
         let Some(kv) = found.kvs.into_iter().next() else {
-            return Err(QueueError::NoLeader.into());
+            return Err(LockOrElectionError::NoLeader.into());
         };
         Ok(pb::LeaderResponse {
             header: found.header,
@@ -105,10 +106,12 @@ impl Api {
         })
     }
 
-    /// Does `op` if the leader's key is still the one with which it was elected, and says whether it is.
-    async fn as_leader(
+    /// Executes `op` only if `leader` is still the leader of its election in etcd's Election service. That is the case
+    /// if the leader's key still exists with the same create revision. The boolean in the result is true if `op` was
+    /// executed.
+    async fn execute_if_leader(
         &self,
-        call: &Call,
+        call: &CallContext,
         leader: &pb::LeaderKey,
         op: TxnOp,
     ) -> Result<(ResponseHeader, bool), ApiError> {
@@ -122,14 +125,14 @@ impl Api {
             failure: Vec::new(),
         };
         let (header, applied) = self.write(call, Op::Txn(txn)).await?;
-        let Response::Txn(done) = applied else {
-            unreachable!("a transaction was answered with {applied:?}")
+        let ApplyResponse::Txn(done) = applied else {
+            unreachable!("unexpected result for a transaction: {applied:?}")
         };
         Ok((header, done.succeeded))
     }
 }
 
-fn known(leader: Option<pb::LeaderKey>) -> Result<pb::LeaderKey, RequestError> {
+fn validate_leader_key(leader: Option<pb::LeaderKey>) -> Result<pb::LeaderKey, RequestError> {
     let leader = leader.ok_or(RequestError::NoLeaderKey)?;
     if leader.key.is_empty() {
         return Err(RequestError::EmptyKey);

@@ -1,9 +1,9 @@
 //! The Lock service.
 
 use super::super::Api;
-use super::super::call::Call;
+use super::super::call::CallContext;
 use super::super::error::ApiError;
-use super::turn::Wish;
+use super::acquire::LockOrCampaignRequest;
 use crate::pb::etcdserverpb::DeleteRangeRequest;
 use crate::pb::v3lockpb as pb;
 use bytes::Bytes;
@@ -12,22 +12,24 @@ use std::sync::Arc;
 impl Api {
     pub(in crate::api) async fn lock(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         message: pb::LockRequest,
     ) -> Result<pb::LockResponse, ApiError> {
         let pb::LockRequest { name, lease } = message;
         let value = Bytes::new();
-        let turn = self.turn(call, Wish { name, value, lease }).await?;
+        let acquired = self
+            .acquire(call, LockOrCampaignRequest { name, value, lease })
+            .await?;
         Ok(pb::LockResponse {
-            header: Some(turn.header),
-            key: turn.key,
+            header: Some(acquired.header),
+            key: acquired.key,
         })
     }
 
-    /// Deletes a key, whoever has written it.
+    /// Releases a lock by deleting its key, regardless of which client created the key.
     pub(in crate::api) async fn unlock(
         &self,
-        call: &Call,
+        call: &CallContext,
         message: pb::UnlockRequest,
     ) -> Result<pb::UnlockResponse, ApiError> {
         let delete = DeleteRangeRequest {

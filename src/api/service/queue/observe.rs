@@ -1,11 +1,11 @@
-//! Election's Observe: who leads, and what it proclaims, one after the other.
+//! The `Observe` RPC of the Election service, which streams each leader and each value that it proclaims.
 
 use super::super::Api;
-use super::super::call::{Call, Failure};
+use super::super::call::{CallContext, CallFailure};
 use super::super::error::ApiError;
-use super::super::watch::{Reason, Session};
-use super::candidates::Candidates;
-use super::place::queue;
+use super::super::watch::{WatchCancelReason, WatchStreamHandler};
+use super::candidates::ElectionServiceCandidates;
+use super::entry::queue_range;
 use crate::pb::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse, watch_request,
 };
@@ -18,35 +18,37 @@ use std::pin::Pin;
 use std::sync::Arc;
 use watch_request::RequestUnion;
 
-type Messages = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
-type Begin = Box<dyn Fn(&Api) -> Call + Send>;
+type WatchRequestStream = Pin<Box<dyn Stream<Item = Option<WatchRequest>> + Send>>;
+type CallFactory = Box<dyn Fn(&Api) -> CallContext + Send>;
 
-/// A client that observes an election.
-pub(in crate::api) struct Observation {
-    watch: Session<Messages, Begin>,
-    candidates: Candidates,
-    /// Where the last answer of the watch is from.
+/// Server-side state of one `Observe` stream of etcd's Election service. It holds a watch on the keys of the election,
+/// and the leader updates that have not been sent to the client yet.
+pub(in crate::api) struct ElectionServiceObserveStream {
+    watch: WatchStreamHandler<WatchRequestStream, CallFactory>,
+    candidates: ElectionServiceCandidates,
+    /// Header of the most recent watch response.
     header: ResponseHeader,
     ready: VecDeque<KeyValue>,
 }
 
 impl Api {
-    /// Begins to observe. The watch is one like every other, so it ends where its client's right ends.
+    /// Handles the `Observe` RPC of etcd's Election service, which streams the changes of an election's leader. The
+    /// stream is built on an ordinary watch, so it ends if the client loses the permission to read the election's keys.
     ///
     /// # Errors
-    /// Those of [`Api::range`].
+    /// Returns any error from [`Api::range`].
     pub(in crate::api) async fn observe(
         self: &Arc<Self>,
-        call: &Call,
+        call: &CallContext,
         message: pb::LeaderRequest,
-    ) -> Result<Observation, ApiError> {
-        let RawRange { key, range_end } = queue(&message.name);
-        let everybody = RangeRequest {
+    ) -> Result<ElectionServiceObserveStream, ApiError> {
+        let RawRange { key, range_end } = queue_range(&message.name);
+        let all_candidates = RangeRequest {
             key: key.clone(),
             range_end: range_end.clone(),
             ..Default::default()
         };
-        let found = self.range(call, everybody).await?;
+        let found = self.range(call, all_candidates).await?;
         let header = found.header.unwrap_or_default();
         let create = WatchCreateRequest {
             key,
@@ -57,25 +59,27 @@ impl Api {
         let create = WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(create)),
         };
-        let messages: Messages = Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
+        let messages: WatchRequestStream =
+            Box::pin(stream::iter([Some(create)]).chain(stream::pending()));
         let call = call.clone();
-        let begin: Begin = Box::new(move |_| call.clone());
-        let mut candidates = Candidates::new(found.kvs);
-        Ok(Observation {
-            watch: Session::new(Arc::clone(self), messages, begin),
-            ready: candidates.news().into_iter().collect(),
+        let begin: CallFactory = Box::new(move |_| call.clone());
+        let mut candidates = ElectionServiceCandidates::new(found.kvs);
+        Ok(ElectionServiceObserveStream {
+            watch: WatchStreamHandler::new(Arc::clone(self), messages, begin),
+            ready: candidates.take_leader_update().into_iter().collect(),
             candidates,
             header,
         })
     }
 }
 
-impl Observation {
-    /// The next leader, or what it proclaims next.
+impl ElectionServiceObserveStream {
+    /// Returns the next response for an `Observe` stream of etcd's Election service. A response is due when the
+    /// election has a new leader, or when its current leader proclaims a new value.
     ///
     /// # Errors
-    /// Why the client hears no more.
-    pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::LeaderResponse>, Failure> {
+    /// Returns an error if the underlying watch fails or is cancelled.
+    pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::LeaderResponse>, CallFailure> {
         loop {
             if let Some(kv) = self.ready.pop_front() {
                 let header = ResponseHeader {
@@ -87,10 +91,10 @@ impl Observation {
                     kv: Some(kv),
                 }));
             }
-            let Some(answer) = self.watch.next().await? else {
+            let Some(response) = self.watch.next().await? else {
                 return Ok(None);
             };
-            if let Some(Reason::Refused(failure)) = answer.reason {
+            if let Some(WatchCancelReason::Error(failure)) = response.reason {
                 return Err(*failure);
             }
             let WatchResponse {
@@ -98,16 +102,16 @@ impl Observation {
                 canceled,
                 events,
                 ..
-            } = answer.message;
+            } = response.message;
             if canceled {
-                // Nothing else ends it: the client was slower than compaction.
-                return Err(Failure {
+                // The only remaining cause of a cancellation is compaction: the client read too slowly.
+                return Err(CallFailure {
                     error: ApplyError::Compacted.into(),
                     request_id: String::new(),
                 });
             }
             self.header = header.unwrap_or(self.header);
-            self.ready.extend(self.candidates.follow(events));
+            self.ready.extend(self.candidates.apply_events(events));
         }
     }
 }

@@ -1,206 +1,245 @@
-//! What etcd's v2 API does, without its transport. There are no sessions: every request brings a password, or none, and is decided on
-//! its own.
+//! The logic of etcd's v2 API, independent of HTTP. There are no sessions: each request carries its own password, if
+//! any, and is authorised separately. There are two authorisation modes:
 //!
-//! - [`V2Auth::Apply`]: the password is compared here, and the log decides whether the comparison still counts and what the user may
-//!   do. Whoever reads is decided for, and answered, from one view behind a barrier.
-//! - [`V2Auth::Receiver`]: all is decided here, step by step on the newest state that this member has, and whatever changes later
-//!   changes nothing any more: etcd's way.
+//! - [`V2Auth::Apply`]: The password is verified here. When the log entry is applied, the state machine checks that the
+//!   password has not changed and that the user has permission. A read is checked and answered from one state snapshot
+//!   after a ReadIndex.
+//! - [`V2Auth::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
+//!   not affect the request. This is how etcd works.
 
-mod ask;
-mod decide;
+mod authorise;
 mod identify;
+mod request;
 pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
 use super::error::ApiError;
-use crate::node::View;
-use crate::observer::Observed;
+use crate::node::ReadView;
+use crate::observer::ObservedEvent;
 use crate::platform::rfc3339;
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{
-    AuthAnswer, AuthChange, Command as V2Command, Done, Event, KeyWrite, Op as V2Op, Refusal,
-    Scope, Shown, V2,
+    AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, NodeListing, Op as V2Op,
+    V2KeyEvent, V2KeyScope, V2Rejection, V2Response, V2State,
 };
-use crate::state::{Caller, Command, MemberRecord, Op, PasswordHash, Response};
-use crate::window::{self, Window};
-pub(in crate::api) use ask::{Ask, Presented, Stamp, V2Error};
+use crate::state::{ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash};
+use crate::window::{self, DelayWindow};
+pub(in crate::api) use request::{
+    V2Credentials, V2Error, V2RequestContext, V2ResponseHeaderValues,
+};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Longest body, whatever requests over v3 may have: that of etcd, which has no other limit here.
+/// Default limit on the size of a v2 request body, in bytes. If `--max-request-bytes` is larger, that flag is the limit
+/// instead. etcd has the same limit of 10 MiB, and does not limit the size of v2 requests in any other way.
 const BODY_BYTES_MAX: usize = 10 << 20;
 
-/// How often a request is looked at again because the password that it was compared with has changed meanwhile.
-const ROUNDS_MAX: usize = 8;
+/// Maximum number of attempts for one v2 request. A request needs another attempt if the user's password is changed at
+/// a particular moment: after the member has verified the password, but before the request is applied.
+const ATTEMPTS_MAX: usize = 8;
 
 impl Api {
-    /// A request that begins now.
-    pub(in crate::api) fn v2_ask(&self, auth: V2Auth, who: Presented, id: String) -> Ask {
-        Ask {
+    /// Creates the context of a v2 request that starts now.
+    pub(in crate::api) fn v2_request_context(
+        &self,
+        auth: V2Auth,
+        credentials: V2Credentials,
+        id: String,
+    ) -> V2RequestContext {
+        V2RequestContext {
             auth,
-            who,
+            credentials,
             id,
             deadline: self.v2_deadline(),
         }
     }
 
-    /// Deadline of a request that begins now.
+    /// Returns the deadline of a v2 request that starts now.
     pub(in crate::api) fn v2_deadline(&self) -> Instant {
         Instant::now() + self.node.config().request_timeout()
     }
 
-    /// Changes a key. Gives the change, and whether the client may know what was there before.
+    /// Writes or deletes a key through the v2 API. Returns three values:
+    ///
+    /// - the event that describes the change,
+    /// - whether the client is allowed to see the key's previous value,
+    /// - the v2 index, the raft index and the raft term, which go into the response headers.
     pub(in crate::api) async fn v2_write(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         write: KeyWrite,
-    ) -> Result<(Event, bool, Stamp), V2Error> {
-        match self.v2_propose(ask, V2Op::Write(write)).await? {
-            (Done::Written(event, reads), stamp) => Ok((event, reads, stamp)),
-            (other, _) => unreachable!("a change of a key was answered with {other:?}"),
+    ) -> Result<(V2KeyEvent, bool, V2ResponseHeaderValues), V2Error> {
+        match self.v2_propose(context, V2Op::Write(write)).await? {
+            (V2Response::Written(event, may_read_previous), indexes) => {
+                Ok((event, may_read_previous, indexes))
+            }
+            (other, _) => unreachable!("unexpected result for a v2 key write: {other:?}"),
         }
     }
 
-    /// Changes users, roles or the switch.
-    pub(in crate::api) async fn v2_change(
+    /// Changes the auth state of the v2 API. `change` either modifies a user or a role, or enables or disables auth.
+    pub(in crate::api) async fn v2_change_auth(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         change: AuthChange,
-    ) -> Result<AuthAnswer, V2Error> {
-        match self.v2_propose(ask, V2Op::Change(change)).await? {
-            (Done::Changed(answer), _) => Ok(answer),
-            (other, _) => unreachable!("a change of auth was answered with {other:?}"),
+    ) -> Result<AuthChangeResponse, V2Error> {
+        match self.v2_propose(context, V2Op::Change(change)).await? {
+            (V2Response::Changed(answer), _) => Ok(answer),
+            (other, _) => unreachable!("unexpected result for a v2 auth change: {other:?}"),
         }
     }
 
-    /// Reads a key or a directory; `quorum` asks for what no majority knows better, which others get as well unless the receiver
-    /// decides.
+    /// Reads a key or a directory through the v2 API.
+    ///
+    /// If `quorum` is true, the read is linearizable. `quorum` makes a difference only in the `V2Auth::Receiver` mode,
+    /// because every read is linearizable in the `V2Auth::Apply` mode.
     pub(in crate::api) async fn v2_read(
         &self,
-        ask: &Ask,
-        scope: &Scope,
+        context: &V2RequestContext,
+        scope: &V2KeyScope,
         quorum: bool,
-    ) -> Result<(Shown, Stamp), V2Error> {
-        let (caller, mut view) = self.v2_reader(ask, scope).await?;
-        if ask.auth == V2Auth::Receiver {
+    ) -> Result<(NodeListing, V2ResponseHeaderValues), V2Error> {
+        let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
+        if context.auth == V2Auth::Receiver {
             view = match quorum {
-                true => self.node.barrier(ask.deadline).await?,
+                true => self.node.barrier(context.deadline).await?,
                 false => self.node.view(),
             };
         }
-        view.state.check_sound()?;
-        self.v2_served(ask, &view);
-        let shown = view.state.v2().read(&caller, scope);
-        self.node.metrics().entries.v2.reads.count(shown.is_ok());
-        Ok((shown?, Stamp::of(&view)))
+        view.state.check_not_corrupt()?;
+        self.v2_report_served(context, &view);
+        let tree = view.state.v2().read(&caller, scope);
+        self.node.metrics().entries.v2.reads.count(tree.is_ok());
+        Ok((tree?, V2ResponseHeaderValues::of(&view)))
     }
 
-    /// Reads what administrators may read.
-    pub(in crate::api) async fn v2_look<T>(
+    /// Reads users or roles of the v2 API, which only administrators may see. The method first identifies the client.
+    /// It then calls the closure `read` with the v2 state and the client's identity.
+    pub(in crate::api) async fn v2_read_auth_state<T>(
         &self,
-        ask: &Ask,
-        look: impl Fn(&V2, &V2Caller) -> Result<T, Refusal>,
+        context: &V2RequestContext,
+        read: impl Fn(&V2State, &V2Caller) -> Result<T, V2Rejection>,
     ) -> Result<T, V2Error> {
-        let view = self.v2_view(ask).await?;
-        let caller = self.v2_identify(ask, &view).await?;
-        self.v2_served(ask, &view);
-        Ok(look(view.state.v2(), &caller)?)
+        let view = self.v2_view(context).await?;
+        let caller = self.v2_identify(context, &view).await?;
+        self.v2_report_served(context, &view);
+        Ok(read(view.state.v2(), &caller)?)
     }
 
-    /// The cluster's id.
+    /// Returns the cluster id.
     pub(in crate::api) fn v2_cluster_id(&self) -> u64 {
         self.node.config().cluster_id
     }
 
-    /// Longest body.
+    /// Returns the maximum size of a v2 request body, in bytes.
     pub(in crate::api) fn v2_body_bytes_max(&self) -> usize {
         BODY_BYTES_MAX.max(self.node.config().max_request_bytes)
     }
 
-    /// What has been done over this API since the member started, under etcd's names.
-    pub(in crate::api) fn v2_numbers(&self) -> Vec<(String, u64)> {
-        self.node.metrics().entries.v2.numbers()
+    /// Returns how many v2 operations of each kind have happened since the member started. Each count is paired with
+    /// the name that etcd uses for it, such as `setsSuccess`.
+    pub(in crate::api) fn v2_store_stats(&self) -> Vec<(String, u64)> {
+        self.node.metrics().entries.v2.named_values()
     }
 
-    /// Who the members are, by id.
+    /// Returns all members with their ids.
     pub(in crate::api) fn v2_members(&self) -> Vec<(u64, MemberRecord)> {
         let view = self.node.view();
         let members = view.state.members();
         members.map(|(id, member)| (id, member.clone())).collect()
     }
 
-    /// The ids of the leader, 0 if none is known, and of this member.
+    /// Returns two member ids: first the id of the leader, then the id of this member. The leader's id is 0 if no
+    /// leader is known.
     pub(in crate::api) fn v2_leader(&self) -> (u64, u64) {
         (self.node.status().leader, self.node.member_id())
     }
 
-    /// Whether users and roles decide.
-    pub(in crate::api) async fn v2_auth_enabled(&self, ask: &Ask) -> Result<bool, V2Error> {
-        Ok(self.v2_view(ask).await?.state.v2().auth_enabled())
+    /// Whether v2 auth is enabled.
+    pub(in crate::api) async fn v2_auth_enabled(
+        &self,
+        context: &V2RequestContext,
+    ) -> Result<bool, V2Error> {
+        Ok(self.v2_view(context).await?.state.v2().auth_enabled())
     }
 
-    /// What is stored of a password.
-    pub(in crate::api) async fn v2_hash(
+    /// Computes the hash under which the password of a v2 user is stored.
+    pub(in crate::api) async fn v2_hash_password(
         &self,
-        ask: &Ask,
+        context: &V2RequestContext,
         password: String,
     ) -> Result<PasswordHash, V2Error> {
-        let password = crate::credential::passwords::Secret::new(password);
-        Ok(self.passwords.hash(password, ask.deadline).await?)
+        let password = crate::credential::passwords::PlainPassword::new(password);
+        Ok(self.passwords.hash(password, context.deadline).await?)
     }
 
-    /// When something ends that is to live for so many seconds, nanoseconds since 1970.
-    pub(in crate::api) fn v2_end(&self, ttl_secs: u64) -> i64 {
+    /// Returns the time at which a key expires if its TTL of `ttl_secs` seconds starts now. The result is in
+    /// nanoseconds since the Unix epoch.
+    pub(in crate::api) fn v2_expiry_time(&self, ttl_secs: u64) -> i64 {
         let ttl = i64::try_from(ttl_secs).unwrap_or(i64::MAX);
         let now = self.clock.unix_nanos();
         now.saturating_add(ttl.saturating_mul(1_000_000_000))
     }
 
-    /// How many seconds are left until then, and when that is in words.
-    pub(in crate::api) fn v2_time_left(&self, end: i64) -> (i64, String) {
-        let left = end.saturating_sub(self.clock.unix_nanos());
+    /// Describes the expiry time `expiry` in two ways. The first result is the number of seconds until then, rounded
+    /// up. The second result is `expiry` in RFC 3339 format.
+    pub(in crate::api) fn v2_time_left(&self, expiry: i64) -> (i64, String) {
+        let left = expiry.saturating_sub(self.clock.unix_nanos());
         (
             left.div_euclid(1_000_000_000) + i64::from(left % 1_000_000_000 != 0),
-            rfc3339(end),
+            rfc3339(expiry),
         )
     }
 
-    /// A view to look at: one that is not older than the request, unless the receiver decides by what it knows.
-    async fn v2_view(&self, ask: &Ask) -> Result<Arc<View>, V2Error> {
-        match ask.auth {
-            V2Auth::Apply => Ok(self.node.barrier(ask.deadline).await?),
+    /// Returns the snapshot of the state that a v2 request reads from. In the `V2Auth::Apply` mode, the method first
+    /// waits for a ReadIndex, so the read is linearizable. In the `V2Auth::Receiver` mode, it returns the member's
+    /// local state, which may be stale.
+    async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<ReadView>, V2Error> {
+        match context.auth {
+            V2Auth::Apply => Ok(self.node.barrier(context.deadline).await?),
             V2Auth::Receiver => Ok(self.node.view()),
         }
     }
 
-    async fn v2_propose(&self, ask: &Ask, op: V2Op) -> Result<(Done, Stamp), V2Error> {
-        for _ in 0..ROUNDS_MAX {
-            match self.v2_proposed(ask, op.clone()).await {
-                Err(V2Error::Refused(Refusal::Again)) => {}
+    async fn v2_propose(
+        &self,
+        context: &V2RequestContext,
+        op: V2Op,
+    ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
+        for _ in 0..ATTEMPTS_MAX {
+            match self.v2_propose_once(context, op.clone()).await {
+                Err(V2Error::Refused(V2Rejection::Again)) => {}
                 answer => return answer,
             }
         }
         Err(ApiError::LoginContended.into())
     }
 
-    async fn v2_proposed(&self, ask: &Ask, op: V2Op) -> Result<(Done, Stamp), V2Error> {
-        // Whoever says no name needs no comparison, and the log knows best.
-        let view = match ask.who {
-            Presented::Nothing | Presented::Certificate(_) => self.node.view(),
-            Presented::Password(..) | Presented::Malformed => self.v2_view(ask).await?,
+    async fn v2_propose_once(
+        &self,
+        context: &V2RequestContext,
+        op: V2Op,
+    ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
+        // Without a password there is nothing to verify here, so the local view is enough.
+        let view = match context.credentials {
+            V2Credentials::Anonymous | V2Credentials::Certificate(_) => self.node.view(),
+            V2Credentials::Password(..) | V2Credentials::Malformed => self.v2_view(context).await?,
         };
-        let caller = self.v2_identify(ask, &view).await?;
-        let (command, answer) = match ask.auth {
+        let caller = self.v2_identify(context, &view).await?;
+        let (command, answer) = match context.auth {
             V2Auth::Apply => (V2Command { caller, op }, None),
-            V2Auth::Receiver => self.v2_decide(ask, &view, &caller, op).await?,
+            V2Auth::Receiver => {
+                self.v2_authorise_on_receiver(context, &view, &caller, op)
+                    .await?
+            }
         };
         drop(view);
-        window::pass(Window::TokenResolvedToProposed, self.node.member_id()).await;
+        window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
         let request_id = self.node.next_request_id();
-        self.node.observer().observe(Observed::Proposed {
-            call: &ask.id,
+        self.node.observer().observe(ObservedEvent::Proposed {
+            call: &context.id,
             request_id,
         });
         let command = Command {
@@ -208,27 +247,27 @@ impl Api {
             caller: Caller::ANONYMOUS,
             op: Op::V2(Box::new(command)),
         };
-        let outcome = self.node.propose(command, ask.deadline).await?;
+        let outcome = self.node.propose(command, context.deadline).await?;
         let done = match outcome.result? {
-            Response::V2(result) => result?,
-            other => unreachable!("a request of the v2 API was answered with {other:?}"),
+            ApplyResponse::V2(result) => result?,
+            other => unreachable!("unexpected result for a v2 request: {other:?}"),
         };
         let index = match &done {
-            Done::Written(event, _) => event.node.modified,
-            Done::Changed(_) | Done::Done => 0,
+            V2Response::Written(event, _) => event.node.modified,
+            V2Response::Changed(_) | V2Response::Done => 0,
         };
-        let stamp = Stamp {
+        let indexes = V2ResponseHeaderValues {
             index,
             raft_index: outcome.index,
             raft_term: outcome.term,
         };
-        // What the receiver has decided it also answers.
-        Ok((answer.map_or(done, Done::Changed), stamp))
+        // If the receiving member planned an auth change, it also supplies the response.
+        Ok((answer.map_or(done, V2Response::Changed), indexes))
     }
 
-    fn v2_served(&self, ask: &Ask, view: &View) {
-        self.node.observer().observe(Observed::Served {
-            call: &ask.id,
+    fn v2_report_served(&self, context: &V2RequestContext, view: &ReadView) {
+        self.node.observer().observe(ObservedEvent::Served {
+            call: &context.id,
             index: view.applied_index(),
         });
     }

@@ -1,74 +1,80 @@
-//! Watches over the v2 API: the next change of a key, or of all below it, from those that the state still tells.
+//! Watches of the v2 API. A watch returns the next changes of a key or subtree from the event history that the state
+//! retains.
 
-use super::ask::{Ask, Stamp, V2Error};
+use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
 use crate::node::Node;
-use crate::platform::Watched;
+use crate::platform::WatchedValue;
 use crate::state::v2::V2Auth;
-use crate::state::v2::{Caller, Event, Scope};
+use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
 
-/// An open watch.
-pub(in crate::api) struct Watch {
+/// An open watch of the v2 API.
+pub(in crate::api) struct V2Watch {
     node: Node,
-    /// Who watches; where the receiver has decided, somebody who may always go on.
+    /// Identity of the client that opened the watch. In the `V2Auth::Receiver` mode, permissions are checked only when
+    /// the watch is opened. The field then holds a special value that passes every later permission check.
     caller: Caller,
-    scope: Scope,
-    /// Number of the first change that has not been looked at.
+    scope: V2KeyScope,
+    /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch
+    /// has not examined yet.
     next: u64,
-    closing: Watched<bool>,
+    closing: WatchedValue<bool>,
 }
 
 impl Api {
-    /// Watches from change `index` on, or from now on.
+    /// Opens a watch of the v2 API. `index` is a value of the v2 API's change counter, and the watch reports changes
+    /// from that value on. If `index` is `None`, the watch starts with the next change.
     pub(in crate::api) async fn v2_watch(
         &self,
-        ask: &Ask,
-        scope: Scope,
+        context: &V2RequestContext,
+        scope: V2KeyScope,
         index: Option<u64>,
-    ) -> Result<(Watch, Stamp), V2Error> {
-        let (caller, view) = self.v2_reader(ask, &scope).await?;
-        let view = match ask.auth {
+    ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
+        let (caller, view) = self.v2_authorise_read(context, &scope).await?;
+        let view = match context.auth {
             V2Auth::Apply => view,
             V2Auth::Receiver => self.node.view(),
         };
-        view.state.check_sound()?;
-        self.v2_served(ask, &view);
-        let stamp = Stamp::of(&view);
-        let next = index.unwrap_or(stamp.index + 1);
-        // Whoever asks for what is told no more learns that at once.
-        view.state.v2().told(&caller, &scope, next)?;
-        self.node.metrics().entries.v2.watch();
-        let watch = Watch {
+        view.state.check_not_corrupt()?;
+        self.v2_report_served(context, &view);
+        let indexes = V2ResponseHeaderValues::of(&view);
+        let next = index.unwrap_or(indexes.index + 1);
+        // Fail immediately if the requested index is no longer in the event history.
+        view.state.v2().next_event(&caller, &scope, next)?;
+        self.node.metrics().entries.v2.watch_opened();
+        let watch = V2Watch {
             node: self.node.clone(),
             caller,
             scope,
             next,
             closing: self.closing.clone(),
         };
-        Ok((watch, stamp))
+        Ok((watch, indexes))
     }
 }
 
-impl Drop for Watch {
+impl Drop for V2Watch {
     fn drop(&mut self) {
         self.node.metrics().entries.v2.watch_ended();
     }
 }
 
-impl Watch {
-    /// The next change; `None` once the client may watch no more, has fallen behind what is told, or the member stops.
-    pub(in crate::api) async fn next(&mut self) -> Option<Event> {
+impl V2Watch {
+    /// Waits for the next change to the watched keys, and returns it. Returns `None` in three cases: the client has
+    /// lost its permission, the next change is so old that the server no longer keeps it, or the member stops.
+    pub(in crate::api) async fn next(&mut self) -> Option<V2KeyEvent> {
         loop {
             let next = self.next;
-            let enough = |view: &crate::node::View| view.state.v2().index() >= next;
+            let has_next_change = |view: &crate::node::ReadView| view.state.v2().index() >= next;
             let view = tokio::select! {
                 biased;
                 _ = self.closing.wait_for(|closing| *closing) => return None,
-                view = self.node.view_that(enough) => view?,
+                view = self.node.wait_for_view(has_next_change) => view?,
             };
             let v2 = view.state.v2();
-            // Decided on the state that has the change, whatever was allowed when the watch began.
-            match v2.told(&self.caller, &self.scope, next).ok()? {
+            // The permission is checked again on a state that contains the change, regardless of what was allowed when
+            // the watch was opened.
+            match v2.next_event(&self.caller, &self.scope, next).ok()? {
                 Some((index, event)) => {
                     self.next = index + 1;
                     return Some(event.clone());

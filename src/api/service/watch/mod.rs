@@ -1,163 +1,180 @@
-//! The Watch service: one session for each client's stream. It takes the client's messages and gives answers one by one, as
-//! the client fetches them, so that a slow client keeps nobody waiting but itself.
+//! The Watch service. Each client stream has one session, which handles the client's requests and produces responses
+//! only as the client reads them. A slow client therefore never blocks other clients.
 
-mod answers;
+mod responses;
 
-pub(in crate::api) use answers::{Answer, Reason};
+pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelReason};
 
 use super::Api;
-use super::call::{Call, Failure};
+use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
-use crate::node::{News, View, WatchStream};
+use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, RawRange};
-use answers::{Wishes, cancelled, created, told};
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
 use pb::watch_request::RequestUnion;
+use responses::{WatchOptions, cancelled, created, event_responses};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
-/// The id in answers that concern no watch, or all of a stream.
+/// Watch id that is used in responses that do not belong to one particular watch. There are two such responses: the
+/// rejection of a request to create a watch, and a progress notification for the whole stream.
 const NO_WATCH: i64 = -1;
 
-/// A client's stream.
-pub(in crate::api) struct Session<M, B> {
+/// Serves one client's watch stream. It holds the server-side state of the stream, including all watches that are open
+/// on the stream.
+pub(in crate::api) struct WatchStreamHandler<M, B> {
     api: Arc<Api>,
-    /// What the client asks; `None` once it has nothing more to ask, and the end when it has gone.
-    messages: M,
-    /// The client has nothing more to ask.
-    has_asked_all: bool,
-    /// Starts a call with the credential that opened the stream.
-    begin: B,
+    /// Stream of the client's requests. It yields the item `None` when the client half-closes the gRPC stream, that is,
+    /// stops sending but keeps receiving. The stream ends only when the client disconnects.
+    requests: M,
+    /// Whether the client has half-closed the stream and will send no more requests.
+    is_half_closed: bool,
+    /// Closure that creates a `CallContext` for each request on this watch stream. Every context carries the
+    /// credentials with which the client opened the stream.
+    begin_call: B,
     stream: WatchStream,
-    /// Open watches by the client's ids.
-    watches: BTreeMap<i64, Watch>,
-    /// The client's ids by our numbers.
+    /// Open watches, keyed by the watch id that the client sees.
+    watches: BTreeMap<i64, ActiveWatch>,
+    /// Maps the number by which the server identifies a watch internally to the watch id that the client sees.
     ids: BTreeMap<u64, i64>,
     next_id: i64,
-    /// Watches that read the store, each from a revision on.
-    behind: VecDeque<(i64, i64)>,
-    ready: VecDeque<Answer>,
-    /// The client wants to hear how far all its watches are.
+    /// Watches that are behind the current revision and must read past events from the store. Each item holds the id of
+    /// a watch and the next revision to read for that watch.
+    lagging: VecDeque<(i64, i64)>,
+    ready: VecDeque<WatchResponseWithCancelReason>,
+    /// Whether the client is still waiting for a progress notification that it requested. Such a notification covers
+    /// all watches on the stream.
     progress_wanted: bool,
     next_progress: Instant,
 }
 
-struct Watch {
+struct ActiveWatch {
     number: u64,
     range: RawRange,
-    wishes: Wishes,
-    /// First revision that the client asked for, or 0.
+    options: WatchOptions,
+    /// Start revision that the client requested, or 0 to start at the current revision.
     start_revision: i64,
-    /// Say how far it is when nothing happens.
+    /// Whether the client wants periodic progress notifications while the watch is idle.
     progress_notify: bool,
-    /// Whether it has been told something since the last round of progress.
-    told: bool,
-    /// Nothing after this revision is delivered, and why.
-    ended: Option<(i64, ApplyError)>,
+    /// Whether this watch has received any events during the current progress notification interval.
+    has_sent_events: bool,
+    /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
+    /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
+    pending_cancellation: Option<(i64, ApplyError)>,
 }
 
-impl<M, B> Session<M, B>
+impl<M, B> WatchStreamHandler<M, B>
 where
     M: Stream<Item = Option<pb::WatchRequest>> + Unpin,
-    B: Fn(&Api) -> Call,
+    B: Fn(&Api) -> CallContext,
 {
-    pub(in crate::api) fn new(api: Arc<Api>, messages: M, begin: B) -> Session<M, B> {
+    pub(in crate::api) fn new(
+        api: Arc<Api>,
+        requests: M,
+        begin_call: B,
+    ) -> WatchStreamHandler<M, B> {
         let next_progress = Instant::now() + api.node.config().watch.progress;
-        Session {
+        WatchStreamHandler {
             stream: api.node.watches().stream(),
             api,
-            messages,
-            has_asked_all: false,
-            begin,
+            requests,
+            is_half_closed: false,
+            begin_call,
             watches: BTreeMap::new(),
             ids: BTreeMap::new(),
             next_id: 0,
-            behind: VecDeque::new(),
+            lagging: VecDeque::new(),
             ready: VecDeque::new(),
             progress_wanted: false,
             next_progress,
         }
     }
 
-    /// The next answer; `None` once the client has gone, or there is nothing that it could still hear of.
+    /// Returns the next response to send on the watch stream. Returns `None` when the stream is finished. That happens
+    /// when the client disconnects, or when the client has half-closed the stream and no watch is open.
     ///
     /// # Errors
-    /// The store's.
-    pub(in crate::api) async fn next(&mut self) -> Result<Option<Answer>, Failure> {
-        let answer = self.answer().await;
-        answer.or_else(|error| {
-            let call = (self.begin)(&self.api);
+    /// Returns an error if reading from the store fails. Also returns an error if the member has installed a raft
+    /// snapshot and has thereby skipped over changes to the auth state.
+    pub(in crate::api) async fn next(
+        &mut self,
+    ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
+        let response = self.next_response().await;
+        response.or_else(|error| {
+            let call = (self.begin_call)(&self.api);
             self.api.finish(&call, Err(error))
         })
     }
 
-    async fn answer(&mut self) -> Result<Option<Answer>, ApiError> {
+    async fn next_response(&mut self) -> Result<Option<WatchResponseWithCancelReason>, ApiError> {
         loop {
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
             }
-            if let Some(answer) = self.ready.pop_front() {
-                return Ok(Some(answer));
+            if let Some(response) = self.ready.pop_front() {
+                return Ok(Some(response));
             }
-            if self.has_asked_all && self.watches.is_empty() {
+            if self.is_half_closed && self.watches.is_empty() {
                 return Ok(None);
             }
-            // Also while there is no end of news: one of these messages may want an end of it.
-            if let Some(message) = self.messages.next().now_or_never() {
+            // Poll for requests before events, so that a cancel request is handled even under a constant flow of
+            // events.
+            if let Some(message) = self.requests.next().now_or_never() {
                 match message {
-                    Some(message) => self.take(message).await,
+                    Some(message) => self.handle_request(message).await,
                     None => return Ok(None),
                 }
-            } else if let Some((number, news)) = self.stream.news() {
-                self.tell(number, news)?;
-            } else if let Some((id, from)) = self.behind.pop_front() {
-                self.read(id, from)?;
-            } else if self.progress_wanted && self.progress(NO_WATCH) {
+            } else if let Some((number, update)) = self.stream.news() {
+                self.handle_update(number, update)?;
+            } else if let Some((id, from)) = self.lagging.pop_front() {
+                self.catch_up_from_store(id, from)?;
+            } else if self.progress_wanted && self.send_progress(NO_WATCH) {
                 self.progress_wanted = false;
             } else {
                 tokio::select! {
                     biased;
-                    message = self.messages.next() => match message {
-                        Some(message) => self.take(message).await,
+                    message = self.requests.next() => match message {
+                        Some(message) => self.handle_request(message).await,
                         None => return Ok(None),
                     },
                     () = self.stream.wait() => {}
                     () = sleep(self.next_progress.saturating_duration_since(Instant::now())) => {
-                        self.progress_due();
+                        self.notify_idle_watches();
                     }
                 }
             }
         }
     }
 
-    async fn take(&mut self, message: Option<pb::WatchRequest>) {
+    async fn handle_request(&mut self, message: Option<pb::WatchRequest>) {
         let Some(message) = message else {
-            self.has_asked_all = true;
+            self.is_half_closed = true;
             return;
         };
         match message.request_union {
             Some(RequestUnion::CreateRequest(create)) => {
-                let call = (self.begin)(&self.api);
+                let call = (self.begin_call)(&self.api);
                 let opened = self.create(&call, create).await;
-                let answer = match self.api.finish(&call, opened) {
-                    Ok(answer) => answer,
-                    Err(failure) => self.refuse(Reason::Refused(Box::new(failure))),
+                let response = match self.api.finish(&call, opened) {
+                    Ok(response) => response,
+                    Err(failure) => self.reject_create(WatchCancelReason::Error(Box::new(failure))),
                 };
-                self.ready.push_back(answer);
+                self.ready.push_back(response);
             }
             Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id),
-            // Without a watch there is nobody to hear it.
+            // A progress request on a stream without watches is ignored.
             Some(RequestUnion::ProgressRequest(_)) => self.progress_wanted = !self.ids.is_empty(),
             None => {}
         }
     }
 
-    /// Ends a watch at its client's wish; what is unknown has no answer.
+    /// Cancels watch `id` at the client's request. If no watch has that id, the request is ignored and no response is
+    /// sent.
     fn cancel(&mut self, id: i64) {
         if self.close(id) {
             let header = self.api.view_header(&self.stream.view());
@@ -167,14 +184,14 @@ where
 
     async fn create(
         &mut self,
-        call: &Call,
+        call: &CallContext,
         message: pb::WatchCreateRequest,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<WatchResponseWithCancelReason, ApiError> {
         if message.start_revision < 0 {
             let text = "etcdserver: mvcc: required revision has been compacted";
-            return Ok(self.refuse(Reason::Text(text)));
+            return Ok(self.reject_create(WatchCancelReason::Text(text)));
         }
-        // Who asks is found out before the decision, which is taken on a view that is not older.
+        // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let key = if message.key.is_empty() {
             Bytes::from_static(b"\0")
@@ -187,31 +204,32 @@ where
         };
         let start = message.start_revision;
         let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
-        self.api.served(call, &view);
+        self.api.report_served(call, &view);
         let number = opened?;
-        let id = match self.id(&message, &range) {
+        let id = match self.assign_id(&message, &range) {
             Ok(id) => id,
             Err(text) => {
                 self.stream.close(number);
-                return Ok(self.refuse(Reason::Text(text)));
+                return Ok(self.reject_create(WatchCancelReason::Text(text)));
             }
         };
-        let watch = Watch {
+        let watch = ActiveWatch {
             number,
             range,
-            wishes: Wishes::of(&message),
+            options: WatchOptions::of(&message),
             start_revision: start,
             progress_notify: message.progress_notify,
-            told: false,
-            ended: None,
+            has_sent_events: false,
+            pending_cancellation: None,
         };
         self.watches.insert(id, watch);
         self.ids.insert(number, id);
         Ok(created(self.api.view_header(&view), id, None))
     }
 
-    /// The new watch's id, or why it can have none.
-    fn id(
+    /// Chooses the id for a new watch, or accepts the id that the client requested. Fails with etcd's error text if the
+    /// watch's key range is empty, or if the requested id is already in use.
+    fn assign_id(
         &mut self,
         message: &pb::WatchCreateRequest,
         range: &RawRange,
@@ -233,7 +251,7 @@ where
         Ok(self.next_id - 1)
     }
 
-    fn refuse(&self, reason: Reason) -> Answer {
+    fn reject_create(&self, reason: WatchCancelReason) -> WatchResponseWithCancelReason {
         let header = self.api.view_header(&self.stream.view());
         created(header, NO_WATCH, Some(reason))
     }
@@ -244,11 +262,11 @@ where
         };
         self.ids.remove(&watch.number);
         self.stream.close(watch.number);
-        self.behind.retain(|(behind, _)| *behind != id);
+        self.lagging.retain(|(behind, _)| *behind != id);
         true
     }
 
-    fn tell(&mut self, number: u64, news: News) -> Result<(), ApiError> {
+    fn handle_update(&mut self, number: u64, update: WatchUpdate) -> Result<(), ApiError> {
         let Some((id, watch)) = self
             .ids
             .get(&number)
@@ -256,41 +274,44 @@ where
         else {
             return Ok(());
         };
-        let News {
+        let WatchUpdate {
             changes,
             behind,
             ended,
             view,
-        } = news;
+        } = update;
         let header = self.api.view_header(&view);
-        let answers = told(&header, id, changes, &watch.wishes, &view)?;
-        watch.told |= !answers.is_empty();
-        watch.ended = ended;
-        self.deliver(answers);
+        let responses = event_responses(&header, id, changes, &watch.options, &view)?;
+        watch.has_sent_events |= !responses.is_empty();
+        watch.pending_cancellation = ended;
+        self.deliver(responses);
         if let Some(from) = behind {
-            self.behind.push_back((id, from));
-        } else if !self.behind.iter().any(|(behind, _)| *behind == id) {
-            self.end(id, &view);
+            self.lagging.push_back((id, from));
+        } else if !self.lagging.iter().any(|(behind, _)| *behind == id) {
+            self.cancel_if_pending(id, &view);
         }
         Ok(())
     }
 
-    fn deliver(&mut self, answers: Vec<Answer>) {
-        let events = answers.iter().map(|answer| answer.message.events.len());
+    fn deliver(&mut self, responses: Vec<WatchResponseWithCancelReason>) {
+        let events = responses
+            .iter()
+            .map(|response| response.message.events.len());
         let events = events.sum::<usize>() as u64;
         self.api.node.metrics().events.add(events);
-        self.ready.extend(answers);
+        self.ready.extend(responses);
     }
 
-    /// Reads the next changes for a watch from the store, or lets it go on with what comes.
-    fn read(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
+    /// Reads the next batch of past events from the store for watch `id`, starting at revision `from`. If the watch has
+    /// caught up with the current revision, it is instead switched to receiving new events as they happen.
+    fn catch_up_from_store(&mut self, id: i64, from: i64) -> Result<(), ApiError> {
         let Some(watch) = self.watches.get_mut(&id) else {
             return Ok(());
         };
         let view = match self.stream.caught_up(watch.number, from) {
             Ok(()) => {
                 let view = self.stream.view();
-                self.end(id, &view);
+                self.cancel_if_pending(id, &view);
                 return Ok(());
             }
             Err(view) => view,
@@ -300,51 +321,61 @@ where
         if from < compacted {
             self.close(id);
             self.ready
-                .push_back(answers::compacted(header, id, compacted));
+                .push_back(responses::compacted(header, id, compacted));
             return Ok(());
         }
         let newest = view.state.meta().kv_revision;
-        let last = watch.ended.as_ref().map_or(newest, |(last, _)| *last);
+        let last = watch
+            .pending_cancellation
+            .as_ref()
+            .map_or(newest, |(last, _)| *last);
         if from > last {
-            self.end(id, &view);
+            self.cancel_if_pending(id, &view);
             return Ok(());
         }
         let wanted = |key: &[u8]| watch.range.contains(key);
         let (changes, next) = view.values.changes(from, last.min(newest), wanted)?;
-        let answers = told(&header, id, changes, &watch.wishes, &view)?;
-        watch.told |= !answers.is_empty();
-        self.deliver(answers);
-        self.behind.push_back((id, next));
+        let responses = event_responses(&header, id, changes, &watch.options, &view)?;
+        watch.has_sent_events |= !responses.is_empty();
+        self.deliver(responses);
+        self.lagging.push_back((id, next));
         Ok(())
     }
 
-    /// Ends a watch that has been told everything that it may know.
-    fn end(&mut self, id: i64, view: &View) {
+    /// Cancels watch `id` if the server has already decided to cancel it, for example because the client has lost its
+    /// permission. That decision is stored in the watch's `ended` field.
+    ///
+    /// Call this method only after all events that the client may still see have been queued for sending.
+    fn cancel_if_pending(&mut self, id: i64, view: &ReadView) {
         let ended = self
             .watches
             .get_mut(&id)
-            .and_then(|watch| watch.ended.take());
+            .and_then(|watch| watch.pending_cancellation.take());
         if let Some((_, reason)) = ended {
             self.close(id);
-            let failure = Failure {
+            let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
             };
-            let reason = Reason::Refused(Box::new(failure));
+            let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
             self.ready.push_back(cancelled(header, id, Some(reason)));
         }
     }
 
-    /// Sends a progress notification for one watch, or for the whole stream with [`NO_WATCH`], if every event has been sent.
+    /// Queues a progress notification for watch `id`. If `id` is [`NO_WATCH`], the notification covers the whole
+    /// stream. Returns whether a notification was queued.
     ///
-    /// Clients resume a broken watch after the last revision that they were told. A notification below a watch's start revision
-    /// would therefore move the watch back, and is withheld.
-    fn progress(&mut self, id: i64) -> bool {
-        let Some(revision) = self.stream.progress().filter(|_| self.behind.is_empty()) else {
+    /// No notification is queued while there are events that have not been sent yet.
+    ///
+    /// No notification is queued either if the current revision is lower than the start revision of a watch that it
+    /// would cover. After a disconnect, a client resumes a watch from the last revision that it has received. Such a
+    /// notification would therefore make the client resume at too early a revision.
+    fn send_progress(&mut self, id: i64) -> bool {
+        let Some(revision) = self.stream.progress().filter(|_| self.lagging.is_empty()) else {
             return false;
         };
-        let starts_later = |watch: &Watch| watch.start_revision > revision;
+        let starts_later = |watch: &ActiveWatch| watch.start_revision > revision;
         let is_early = match id {
             NO_WATCH => self.watches.values().any(starts_later),
             id => self.watches.get(&id).is_some_and(starts_later),
@@ -354,19 +385,19 @@ where
         }
         let mut header = self.api.view_header(&self.stream.view());
         header.revision = revision + i64::from(planted(Bug::RequestOptionsD));
-        self.ready.push_back(answers::progress(header, id));
+        self.ready.push_back(responses::progress(header, id));
         true
     }
 
-    fn progress_due(&mut self) {
+    fn notify_idle_watches(&mut self) {
         self.next_progress = Instant::now() + self.api.node.config().watch.progress;
-        let quiet = |(id, watch): (&i64, &mut Watch)| {
-            let told = std::mem::take(&mut watch.told);
-            (watch.progress_notify && !told).then_some(*id)
+        let idle = |(id, watch): (&i64, &mut ActiveWatch)| {
+            let has_sent_events = std::mem::take(&mut watch.has_sent_events);
+            (watch.progress_notify && !has_sent_events).then_some(*id)
         };
-        let quiet: Vec<i64> = self.watches.iter_mut().filter_map(quiet).collect();
-        for id in quiet {
-            self.progress(id);
+        let idle: Vec<i64> = self.watches.iter_mut().filter_map(idle).collect();
+        for id in idle {
+            self.send_progress(id);
         }
     }
 }

@@ -1,51 +1,54 @@
-//! The register in a real file.
+//! The commit register, which holds the store's commit counter, implemented as a real file.
 
-use crate::platform::disk::file::{directory, named, private_file};
-use crate::platform::disk::slot::{REGISTER_BYTES, Slot};
+use crate::platform::disk::file::{directory, private_file, with_path_context};
+use crate::platform::disk::slot::{CommitRegisterSlot, REGISTER_BYTES};
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Where the second slot begins: on the next page, and the next sector of any disk.
-const SLOT_STEP: u64 = 4096;
+/// File offset of the second of the two copies of the commit counter. The first copy is at offset 0. At this distance,
+/// the two copies are in different pages, and in different sectors on any disk.
+const SECOND_COPY_OFFSET: u64 = 4096;
 
-/// Between two syncs: the disk has better things to do, and whoever waits for it would wait for these as well.
+/// Pause between two syncs of the file that holds the commit counter. Client requests do not wait for these syncs, but
+/// they do wait for other syncs on the same disk. The pause ensures that those other syncs are rarely delayed.
 #[cfg(not(simulated))]
-const PAUSE: Duration = Duration::from_millis(100);
+const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(in crate::platform::disk) struct FileRegister(Arc<Shared>);
+pub(in crate::platform::disk) struct CommitCounterFile(Arc<CommitCounterFileInner>);
 
 #[derive(Debug)]
-struct Shared {
+struct CommitCounterFileInner {
     path: PathBuf,
-    state: Mutex<State>,
+    state: Mutex<CommitCounterFileState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
-    /// Since [`FileRegister::replace`].
+struct CommitCounterFileState {
+    /// The open file that holds the commit counter. It is `None` until [`CommitCounterFile::replace`] has created the
+    /// file.
     file: Option<Arc<File>>,
-    /// Which slot is written next.
+    /// Selects which of the two copies of the commit counter in the file is overwritten next. The value is 0 or 1.
     next: u64,
     syncing: bool,
-    waiting: Option<Slot>,
+    queued: Option<CommitRegisterSlot>,
     failure: Option<io::Error>,
 }
 
-impl FileRegister {
-    pub(in crate::platform::disk) fn new(path: PathBuf) -> FileRegister {
-        FileRegister(Arc::new(Shared {
+impl CommitCounterFile {
+    pub(in crate::platform::disk) fn new(path: PathBuf) -> CommitCounterFile {
+        CommitCounterFile(Arc::new(CommitCounterFileInner {
             path,
             state: Mutex::default(),
         }))
     }
 
-    pub(in crate::platform::disk) fn read(&self) -> io::Result<Option<[Slot; 2]>> {
+    pub(in crate::platform::disk) fn read(&self) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         let path = &self.0.path;
-        named(path, || {
+        with_path_context(path, || {
             let mut file = match File::open(path) {
                 Ok(file) => file,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -53,52 +56,54 @@ impl FileRegister {
             };
             let mut slots = [[0; REGISTER_BYTES]; 2];
             for (at, slot) in (0..).zip(&mut slots) {
-                file.seek(SeekFrom::Start(at * SLOT_STEP))?;
+                file.seek(SeekFrom::Start(at * SECOND_COPY_OFFSET))?;
                 read_up_to(&mut file, slot)?;
             }
             Ok(Some(slots))
         })
     }
 
-    pub(in crate::platform::disk) fn replace(&self, content: Slot) -> io::Result<()> {
-        let file = named(&self.0.path, || replace(&self.0.path, content))?;
-        *self.0.state() = State {
+    pub(in crate::platform::disk) fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
+        let file = with_path_context(&self.0.path, || replace(&self.0.path, content))?;
+        *self.0.state() = CommitCounterFileState {
             file: Some(Arc::new(file)),
-            ..State::default()
+            ..CommitCounterFileState::default()
         };
         Ok(())
     }
 
-    pub(in crate::platform::disk) fn set(&self, content: Slot) -> io::Result<()> {
+    pub(in crate::platform::disk) fn set(&self, content: CommitRegisterSlot) -> io::Result<()> {
         {
             let mut state = self.0.state();
             if let Some(failure) = state.failure.take() {
-                return named(&self.0.path, || Err(failure));
+                return with_path_context(&self.0.path, || Err(failure));
             }
             if state.syncing {
-                state.waiting = Some(content);
+                state.queued = Some(content);
                 return Ok(());
             }
-            named(&self.0.path, || state.write(content))?;
+            with_path_context(&self.0.path, || state.write(content))?;
             state.syncing = true;
         }
-        behind(Arc::clone(&self.0));
+        sync_in_background(Arc::clone(&self.0));
         Ok(())
     }
 }
 
-/// A thread of the runtime's awaits the disk. Without a runtime there is none, and nobody who is in a hurry.
-fn behind(shared: Arc<Shared>) {
+/// Syncs the commit counter's file on one of tokio's blocking threads, so that the sync does not delay client requests.
+/// If no tokio runtime is running, there are no client requests either, so the sync runs on the current thread.
+fn sync_in_background(shared: Arc<CommitCounterFileInner>) {
     #[cfg(not(simulated))]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
-        handle.spawn_blocking(move || shared.sync(PAUSE));
+        handle.spawn_blocking(move || shared.sync(SYNC_INTERVAL));
         return;
     }
     shared.sync(Duration::ZERO);
 }
 
-impl Shared {
-    /// Syncs what has been written, and what was waiting for that, until nothing waits after a `pause`.
+impl CommitCounterFileInner {
+    /// Syncs the most recent write to the commit counter's file, and then sleeps for `pause`. If a new counter value
+    /// has been queued in the meantime, writes that value and starts over. Returns once no value is queued.
     fn sync(&self, pause: Duration) {
         loop {
             let file = self.state().file.clone();
@@ -107,7 +112,7 @@ impl Shared {
             let mut state = self.state();
             let written = synced.and_then(|()| {
                 state.next ^= 1;
-                let waiting = state.waiting.take();
+                let waiting = state.queued.take();
                 waiting.map(|content| state.write(content)).transpose()
             });
             match written {
@@ -125,32 +130,37 @@ impl Shared {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, CommitCounterFileState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
-    fn write(&self, content: Slot) -> io::Result<()> {
+impl CommitCounterFileState {
+    fn write(&self, content: CommitRegisterSlot) -> io::Result<()> {
         let file = self.file.as_deref();
-        let mut file = file.ok_or_else(|| io::Error::other("not created yet"))?;
-        file.seek(SeekFrom::Start(self.next * SLOT_STEP))?;
+        let mut file = file
+            .ok_or_else(|| io::Error::other("the commit counter file has not been created yet"))?;
+        file.seek(SeekFrom::Start(self.next * SECOND_COPY_OFFSET))?;
         file.write_all(&content)
     }
 }
 
-/// Written under another name and renamed, so that a crash leaves the old file or the new one.
-fn replace(path: &Path, content: Slot) -> io::Result<File> {
+/// Creates the commit counter's file under a temporary name and renames it, so that a crash leaves either the old or
+/// the new file.
+fn replace(path: &Path, content: CommitRegisterSlot) -> io::Result<File> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let mut file = private_file().open(&name)?;
     file.set_len(0)?;
-    // Its full length from the beginning: a later sync has only bytes to make durable.
-    file.set_len(2 * SLOT_STEP)?;
+    // Give the file its full length up front, so that later syncs need no metadata update.
+    file.set_len(2 * SECOND_COPY_OFFSET)?;
     for at in 0..2 {
-        file.seek(SeekFrom::Start(at * SLOT_STEP))?;
+        file.seek(SeekFrom::Start(at * SECOND_COPY_OFFSET))?;
         let mut page = content.to_vec();
-        page.resize(usize::try_from(SLOT_STEP).expect("a page is small"), 0);
+        page.resize(
+            usize::try_from(SECOND_COPY_OFFSET).expect("SLOT_STRIDE fits in usize"),
+            0,
+        );
         file.write_all(&page)?;
     }
     file.sync_all()?;
@@ -159,7 +169,7 @@ fn replace(path: &Path, content: Slot) -> io::Result<File> {
     Ok(file)
 }
 
-fn read_up_to(file: &mut File, slot: &mut Slot) -> io::Result<()> {
+fn read_up_to(file: &mut File, slot: &mut CommitRegisterSlot) -> io::Result<()> {
     let mut read = Vec::with_capacity(slot.len());
     file.take(slot.len() as u64).read_to_end(&mut read)?;
     slot[..read.len()].copy_from_slice(&read);
@@ -170,14 +180,14 @@ fn read_up_to(file: &mut File, slot: &mut Slot) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn slots(register: &FileRegister) -> [u8; 2] {
+    fn slots(register: &CommitCounterFile) -> [u8; 2] {
         register.read().unwrap().unwrap().map(|slot| slot[0])
     }
 
     #[test]
-    fn slots_are_written_in_turn() {
+    fn two_copies_of_the_commit_counter_are_written_alternately() {
         let directory = tempfile::tempdir().unwrap();
-        let register = FileRegister::new(directory.path().join("register"));
+        let register = CommitCounterFile::new(directory.path().join("register"));
         assert_eq!(register.read().unwrap(), None);
         register.replace([1; REGISTER_BYTES]).unwrap();
         assert_eq!(slots(&register), [1, 1]);
@@ -188,33 +198,38 @@ mod tests {
     }
 
     #[test]
-    fn while_a_sync_runs_only_the_newest_content_waits() {
+    fn only_the_newest_commit_counter_value_is_written_after_a_running_sync() {
         let directory = tempfile::tempdir().unwrap();
-        let register = FileRegister::new(directory.path().join("register"));
+        let register = CommitCounterFile::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
-        // As after a write whose sync has not finished.
+        // Simulate a write whose sync is still in progress.
         register.0.state().write([2; REGISTER_BYTES]).unwrap();
         register.0.state().syncing = true;
         for content in [3, 4] {
             register.set([content; REGISTER_BYTES]).unwrap();
-            assert_eq!(slots(&register), [2, 1], "one slot stays whole");
+            assert_eq!(slots(&register), [2, 1], "one slot stays intact");
         }
         register.0.sync(Duration::ZERO);
         assert_eq!(slots(&register), [2, 4]);
     }
 
     #[test]
-    fn a_short_file_reads_as_zeros_and_an_unusable_one_is_named() {
+    fn too_short_commit_counter_file_is_read_as_padded_with_zeros() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("register");
         std::fs::write(&path, [7; 10]).unwrap();
-        let [first, second] = FileRegister::new(path.clone()).read().unwrap().unwrap();
+        let [first, second] = CommitCounterFile::new(path.clone())
+            .read()
+            .unwrap()
+            .unwrap();
         assert_eq!(
             (&first[..11], second),
             (&[7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 0][..], [0; 64])
         );
         let below = path.join("below");
-        let error = FileRegister::new(below.clone()).replace(first).unwrap_err();
+        let error = CommitCounterFile::new(below.clone())
+            .replace(first)
+            .unwrap_err();
         assert!(
             error.to_string().contains(&below.display().to_string()),
             "{error}"

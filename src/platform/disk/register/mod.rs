@@ -1,23 +1,29 @@
-//! A small value beside the store, for what the store cannot say of itself.
+//! The commit register: a small durable value in a file next to the store. It holds facts that the store cannot verify
+//! by itself, such as its number of commits.
 //!
-//! Two slots are written in turn, each only once the sync of the other has finished: whatever is torn by a crash, one of
-//! them is whole. A slot's content, its checksum included, is the caller's.
+//! The file has two slots, each with one copy of the value. They are written alternately, each only after the sync of
+//! the other has completed, so a crash can tear at most one. The caller defines the contents of a slot, including its
+//! checksum.
 
 pub(super) mod file;
 
 #[cfg(simulated)]
 use super::sim_disk::SimDisk;
-use super::slot::Slot;
-use file::FileRegister;
+use super::slot::CommitRegisterSlot;
+use file::CommitCounterFile;
 use std::io;
 
-/// The open register of one boot.
+/// Handle to the small file next to the store that holds the commit counter. The counter records how many commits the
+/// store must have, so that a member can detect a store that has lost commits.
+///
+/// The file keeps two copies of the counter, which are called slots. They are written alternately, so that a crash can
+/// damage at most one of them. The handle is valid until the member stops or crashes.
 #[derive(Debug)]
-pub struct Register(pub(super) Medium);
+pub struct CommitRegister(pub(super) RealOrSimulatedCommitCounterFile);
 
 #[derive(Debug)]
-pub(super) enum Medium {
-    File(FileRegister),
+pub(super) enum RealOrSimulatedCommitCounterFile {
+    File(CommitCounterFile),
     #[cfg(simulated)]
     Simulated {
         disk: SimDisk,
@@ -25,42 +31,52 @@ pub(super) enum Medium {
     },
 }
 
-impl Register {
-    /// Both slots; `None` if there has never been a register. What is missing of a file that is too short is zero.
+impl CommitRegister {
+    /// Reads the commit counter's file, and returns both copies of the value that it stores. Returns `None` if the file
+    /// has never been created. If the file is too short, the missing bytes are read as zeros.
     ///
     /// # Errors
-    /// Name the file.
-    pub fn read(&self) -> io::Result<Option<[Slot; 2]>> {
+    /// Returns an I/O error that names the file.
+    pub fn read(&self) -> io::Result<Option<[CommitRegisterSlot; 2]>> {
         match &self.0 {
-            Medium::File(file) => file.read(),
+            RealOrSimulatedCommitCounterFile::File(file) => file.read(),
             #[cfg(simulated)]
-            Medium::Simulated { disk, epoch } => disk.read_register(*epoch),
+            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+                disk.read_register(*epoch)
+            }
         }
     }
 
-    /// Makes `content` what both slots hold, durably and at once, whatever there was before. To be called once in a boot,
-    /// before the first [`Register::set`].
+    /// Replaces the commit counter's file with one in which both copies of the value are `content`. The replacement is
+    /// atomic and durable. Call this once each time the member starts, before the first call of
+    /// [`CommitRegister::set`].
     ///
     /// # Errors
-    /// Name the file.
-    pub fn replace(&self, content: Slot) -> io::Result<()> {
+    /// Returns an I/O error that names the file.
+    pub fn replace(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            Medium::File(file) => file.replace(content),
+            RealOrSimulatedCommitCounterFile::File(file) => file.replace(content),
             #[cfg(simulated)]
-            Medium::Simulated { disk, epoch } => disk.replace_register(*epoch, content),
+            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+                disk.replace_register(*epoch, content)
+            }
         }
     }
 
-    /// Writes `content` and leaves its sync to run behind. While an earlier sync runs, the newest content waits for its
-    /// end; what it takes the place of is never written.
+    /// Writes `content` to the commit counter's file, and syncs the file in the background.
+    ///
+    /// If an earlier sync is still in progress, `content` is queued and written later. The queue holds only one value.
+    /// If a value is already queued, `content` replaces it, and the replaced value is never written.
     ///
     /// # Errors
-    /// This write failed, or the sync of an earlier one did.
-    pub fn set(&self, content: Slot) -> io::Result<()> {
+    /// Returns an error if this write or the sync of an earlier write failed.
+    pub fn set(&self, content: CommitRegisterSlot) -> io::Result<()> {
         match &self.0 {
-            Medium::File(file) => file.set(content),
+            RealOrSimulatedCommitCounterFile::File(file) => file.set(content),
             #[cfg(simulated)]
-            Medium::Simulated { disk, epoch } => disk.set_register(*epoch, content),
+            RealOrSimulatedCommitCounterFile::Simulated { disk, epoch } => {
+                disk.set_register(*epoch, content)
+            }
         }
     }
 }

@@ -1,72 +1,83 @@
-//! How a connection begins: it is closed if its client does not begin to speak, its first bytes tell which HTTP it speaks, and
-//! hosts are what HTTP/2 wants them to be.
+//! Handles the start of a connection: closes it if the client stays silent, detects the HTTP version from the first
+//! bytes, and rewrites an `:authority` that HTTP/2 would reject.
 
-mod hosts;
+mod authority_rewriter;
 
-pub(super) use hosts::Protocol;
-use hosts::{Hosts, PREFACE};
+pub(super) use authority_rewriter::HttpVersion;
+use authority_rewriter::{Http2AuthorityRewriter, PREFACE};
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-/// How much is read at a time while it is looked at.
-const PART_BYTES: usize = 4_096;
+/// Number of bytes read at a time while the stream is being inspected.
+const READ_CHUNK_BYTES: usize = 4_096;
 
-/// A stream that has begun; what was read of it to know that comes out again, through [`Hosts`].
-pub(super) struct FirstBytes<S> {
+/// A stream whose HTTP version has been detected by reading its first bytes. Those bytes are not lost: later reads
+/// return them again, after they have passed through the [`Http2AuthorityRewriter`].
+pub(super) struct StreamWithKnownHttpVersion<S> {
     stream: S,
-    /// `None` once nothing that comes needs a look.
-    hosts: Option<Hosts>,
+    /// The filter that rewrites the `:authority` header in the incoming bytes. It is `None` once the rest of the stream
+    /// can be passed on without inspection.
+    rewriter: Option<Http2AuthorityRewriter>,
 }
 
-impl<S: AsyncRead + Unpin> FirstBytes<S> {
-    /// Waits until the client's first bytes say what it speaks.
+impl<S: AsyncRead + Unpin> StreamWithKnownHttpVersion<S> {
+    /// Reads from `stream` until its first bytes identify the protocol.
     ///
-    /// hyper waits for HTTP/2's preface without limit, so one byte and then silence would hold a connection for ever. The
-    /// limit is on the whole preface, not on the pause between two bytes.
+    /// hyper has no timeout for receiving the HTTP/2 preface, so a client that sends only one byte could keep a
+    /// connection open forever. This function therefore waits at most `limit`. The limit applies to the whole preface,
+    /// not to the pause between two bytes.
     ///
     /// # Errors
-    /// The stream's own, and [`ErrorKind::TimedOut`].
-    pub(super) async fn of(mut stream: S, limit: Duration) -> Result<(Protocol, Self)> {
-        let mut hosts = Hosts::new();
-        let begun = tokio::time::timeout(limit, async {
+    /// Returns the stream's own error, or [`ErrorKind::TimedOut`].
+    pub(super) async fn detect_protocol(
+        mut stream: S,
+        limit: Duration,
+    ) -> Result<(HttpVersion, Self)> {
+        let mut rewriter = Http2AuthorityRewriter::new();
+        let detection = tokio::time::timeout(limit, async {
             loop {
-                if let Some(protocol) = hosts.protocol() {
+                if let Some(protocol) = rewriter.protocol() {
                     return Ok::<_, Error>(protocol);
                 }
                 let mut part = [0; PREFACE.len()];
                 let count = stream.read(&mut part).await?;
-                hosts.take(&part[..count]);
+                rewriter.feed(&part[..count]);
             }
         });
-        let silence = |_| Error::new(ErrorKind::TimedOut, "the client did not begin to speak");
-        let protocol = begun.await.map_err(silence)??;
-        let hosts = Some(hosts);
-        Ok((protocol, FirstBytes { stream, hosts }))
+        let timed_out = |_| {
+            Error::new(
+                ErrorKind::TimedOut,
+                "timed out waiting for the client's first bytes",
+            )
+        };
+        let protocol = detection.await.map_err(timed_out)??;
+        let rewriter = Some(rewriter);
+        Ok((protocol, StreamWithKnownHttpVersion { stream, rewriter }))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for StreamWithKnownHttpVersion<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<Result<()>> {
-        while let Some(mut hosts) = self.hosts.take() {
-            if hosts.hand_out(buffer) {
-                self.hosts = Some(hosts);
+        while let Some(mut rewriter) = self.rewriter.take() {
+            if rewriter.drain_into(buffer) {
+                self.rewriter = Some(rewriter);
                 return Poll::Ready(Ok(()));
             }
-            if !hosts.is_over() {
-                let mut part = [0; PART_BYTES];
+            if !rewriter.is_done() {
+                let mut part = [0; READ_CHUNK_BYTES];
                 let mut part = ReadBuf::new(&mut part);
                 let read = Pin::new(&mut self.stream).poll_read(cx, &mut part);
                 if read.is_ready() {
-                    hosts.take(part.filled());
+                    rewriter.feed(part.filled());
                 }
-                self.hosts = Some(hosts);
+                self.rewriter = Some(rewriter);
                 ready!(read)?;
             }
         }
@@ -74,7 +85,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstBytes<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for FirstBytes<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for StreamWithKnownHttpVersion<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

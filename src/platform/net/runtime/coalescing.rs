@@ -1,7 +1,7 @@
-//! Write coalescing: the answers of several calls of one HTTP/2 connection go to the socket together.
+//! Write coalescing: the responses to several calls on one HTTP/2 connection are written to the socket together.
 //!
-//! Each call has a task, which wakes the connection's task when it has a message. Tokio runs the task that was woken last
-//! before all others, so each message would cost a system call of its own, however many other calls are ready to answer.
+//! Each call has a task, which wakes the connection's task when it has a message. Tokio runs the most recently woken
+//! task first, so each message would otherwise cost its own system call, even if many other calls are ready to respond.
 
 use futures_util::FutureExt as _;
 use std::future::poll_fn;
@@ -9,18 +9,23 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// A connection with fewer open calls writes at once: it has little to gain, and its client waits.
+/// Minimum number of calls that must be open on a connection before their responses are combined into fewer socket
+/// writes. With fewer calls, the saved writes are not worth the added latency.
 const CALLS_MIN: usize = 8;
 
-/// Spawns and counts the calls of one connection.
+/// A hyper executor for the calls of one connection. It spawns a task for each call, and counts how many calls are
+/// open. While many calls are open, the connection combines their responses into fewer socket writes.
 #[derive(Clone, Default)]
-pub(in crate::platform::net) struct Coalescing {
-    /// Every open call holds a weak reference.
+pub(in crate::platform::net) struct WriteCoalescingExecutor {
+    /// Counts the open calls. Each call holds a weak reference to this `Arc`, so the `Arc`'s weak count equals the
+    /// number of open calls.
     calls: Arc<()>,
 }
 
-impl Coalescing {
-    /// Runs the connection. While it has many open calls, it lets the tasks that are ready go first whenever it is woken.
+impl WriteCoalescingExecutor {
+    /// Runs the future `connection` to completion. While many calls are open, the future yields to the scheduler once
+    /// each time it is woken. Other calls that are ready can then add their responses, so that a single socket write
+    /// sends them all.
     pub(in crate::platform::net) async fn drive<F: Future>(&self, connection: F) -> F::Output {
         let mut connection = pin!(connection);
         let mut has_yielded = false;
@@ -37,7 +42,7 @@ impl Coalescing {
     }
 }
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Coalescing {
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for WriteCoalescingExecutor {
     fn execute(&self, call: F) {
         let open = Arc::downgrade(&self.calls);
         tokio::spawn(call.map(move |()| drop(open)));
@@ -47,22 +52,22 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Coalesc
 #[cfg(test)]
 #[cfg(not(simulated))]
 mod tests {
-    use super::Coalescing;
+    use super::WriteCoalescingExecutor;
     use hyper::rt::Executor as _;
     use tokio::sync::mpsc;
 
     const CALLS: usize = 50;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn answers_that_are_ready_together_are_written_together() {
-        let coalescing = Coalescing::default();
+    async fn responses_ready_at_the_same_time_share_a_socket_write() {
+        let coalescing = WriteCoalescingExecutor::default();
         let executor = coalescing.clone();
         let connection = async move {
-            let (answer, mut answers) = mpsc::unbounded_channel();
-            for answer in std::iter::repeat_n(answer, CALLS) {
-                executor.execute(async move { answer.send(()).unwrap() });
+            let (sender, mut receiver) = mpsc::unbounded_channel();
+            for sender in std::iter::repeat_n(sender, CALLS) {
+                executor.execute(async move { sender.send(()).unwrap() });
             }
-            answers.recv_many(&mut Vec::new(), CALLS).await
+            receiver.recv_many(&mut Vec::new(), CALLS).await
         };
         let first_write = tokio::spawn(async move { coalescing.drive(connection).await });
         assert_eq!(first_write.await.unwrap(), CALLS);

@@ -1,37 +1,45 @@
-//! Bulk loading: a tree is built from its leaves upwards, and no node is copied or split.
+//! Bulk loading, which builds a tree from the leaves upwards without copying or splitting any node.
 
-use super::keys::Keys;
-use super::{BRANCH_MAX, Child, KEY_BYTES_MAX, LEAF_MAX, Node, Tree};
-use crate::state::kv::version::Latest;
+use super::keys::PackedKeys;
+use super::{BRANCH_MAX, KEY_BYTES_MAX, KeyTree, KeyTreeNode, LEAF_MAX, Subtree};
+use crate::state::kv::version::LatestKeyVersion;
 
-impl Tree {
-    /// The tree of keys that come in order, none twice.
+impl KeyTree {
+    /// Builds a tree from keys that are sorted and distinct.
     pub(in crate::state::kv) fn from_sorted<'k>(
-        keys: impl Iterator<Item = (&'k [u8], Latest)>,
-    ) -> Tree {
-        let mut nodes = level(keys, LEAF_MAX, |keys, latest| Node::Leaf { keys, latest });
+        keys: impl Iterator<Item = (&'k [u8], LatestKeyVersion)>,
+    ) -> KeyTree {
+        let mut nodes = build_level(keys, LEAF_MAX, |keys, latest| KeyTreeNode::Leaf {
+            keys,
+            latest,
+        });
         while nodes.len() > 1 {
-            nodes = level(nodes.into_iter(), BRANCH_MAX, |from, children| {
-                Node::Branch { from, children }
+            nodes = build_level(nodes.into_iter(), BRANCH_MAX, |separators, children| {
+                KeyTreeNode::Branch {
+                    separators,
+                    children,
+                }
             });
         }
         let root = nodes.pop().map(|(_, root)| root).unwrap_or_default();
-        Tree { root }
+        KeyTree { root }
     }
 }
 
-/// Packs `items` into nodes of at most `most`, and gives each node with its first key.
-fn level<'k, T>(
+/// Builds one level of the tree by packing `items` into nodes. Each node gets at most `most` items. Returns the nodes,
+/// each paired with its first key.
+fn build_level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,
-    node: impl Fn(Keys, Vec<T>) -> Node,
-) -> Vec<(&'k [u8], Child)> {
+    node: impl Fn(PackedKeys, Vec<T>) -> KeyTreeNode,
+) -> Vec<(&'k [u8], Subtree)> {
     let mut items = items.peekable();
     let mut nodes = Vec::new();
     while let Some(&(first, _)) = items.peek() {
         let (mut keys, mut packed) = (Vec::with_capacity(most), Vec::with_capacity(most));
         let mut bytes = 0;
-        // Two fit however long their keys are, so that each level is smaller than the one below it.
+        // A node always takes two items, however long their keys are, so that each level is smaller than the one below
+        // it.
         while keys.len() < most
             && let Some((key, item)) =
                 items.next_if(|(key, _)| keys.len() < 2 || bytes + key.len() <= KEY_BYTES_MAX)
@@ -41,7 +49,7 @@ fn level<'k, T>(
             packed.push(item);
         }
         packed.shrink_to_fit();
-        nodes.push((first, Child::new(node(Keys::new(&keys), packed))));
+        nodes.push((first, Subtree::new(node(PackedKeys::new(&keys), packed))));
     }
     nodes
 }

@@ -1,48 +1,48 @@
-//! Some keys in order, in one piece of memory: a million keys are a few ten thousand allocations, and a node that is copied
-//! shares the keys of the one that it came from.
+//! The sorted keys of a tree node, packed into one buffer. A million keys need only tens of thousands of allocations,
+//! and a copy of a node shares its keys with the original.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Keys in order, none twice. Clones share them.
+/// Sorted, distinct keys packed into one buffer. Clones share the buffer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Keys {
-    /// One behind the other.
+pub(super) struct PackedKeys {
+    /// The concatenated keys.
     bytes: Arc<[u8]>,
-    /// Where each one ends.
+    /// End offset of each key in `bytes`.
     ends: Arc<[u32]>,
 }
 
-impl Keys {
-    /// Copies keys that are in order.
-    pub(super) fn new(keys: &[&[u8]]) -> Keys {
+impl PackedKeys {
+    /// Packs a copy of `keys`, which must be sorted.
+    pub(super) fn new(keys: &[&[u8]]) -> PackedKeys {
         let mut end = 0;
         let ends = keys.iter().map(|key| {
             end += key.len();
             offset(end)
         });
-        Keys {
+        PackedKeys {
             bytes: keys.concat().into(),
             ends: ends.collect(),
         }
     }
 
-    /// How many there are.
+    /// Returns the number of keys.
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// How long all of them are together.
+    /// Returns the total size of the keys in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The key at this place.
-    pub(super) fn get(&self, place: usize) -> &[u8] {
-        &self.bytes[self.start(place)..self.start(place + 1)]
+    /// Returns the key at an index.
+    pub(super) fn get(&self, index: usize) -> &[u8] {
+        &self.bytes[self.start(index)..self.start(index + 1)]
     }
 
-    /// The place of `key`, or the one that it would get.
+    /// Binary search: returns `Ok` with the index of `key`, or `Err` with the index at which to insert it.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let (mut low, mut high) = (0, self.len());
         while low < high {
@@ -56,38 +56,39 @@ impl Keys {
         Err(low)
     }
 
-    /// These keys with those of `places` replaced by `key`, or by none.
-    pub(super) fn replaced(&self, places: Range<usize>, key: Option<&[u8]>) -> Keys {
-        let (start, end) = (self.start(places.start), self.start(places.end));
+    /// Returns a copy of these keys in which the keys at `indices` are replaced by the single `key`. If `key` is
+    /// `None`, the keys at `indices` are only removed.
+    pub(super) fn replaced(&self, indices: Range<usize>, key: Option<&[u8]>) -> PackedKeys {
+        let (start, end) = (self.start(indices.start), self.start(indices.end));
         let new = key.unwrap_or_default();
         let bytes = [&self.bytes[..start], new, &self.bytes[end..]].concat();
-        let behind = self.ends[places.end..].iter();
-        let behind = behind.map(|old| offset(*old as usize - end + start + new.len()));
-        let before = self.ends[..places.start].iter().copied();
+        let after = self.ends[indices.end..].iter();
+        let after = after.map(|old| offset(*old as usize - end + start + new.len()));
+        let before = self.ends[..indices.start].iter().copied();
         let ends = before.chain(key.map(|key| offset(start + key.len())));
-        Keys {
+        PackedKeys {
             bytes: bytes.into(),
-            ends: ends.chain(behind).collect(),
+            ends: ends.chain(after).collect(),
         }
     }
 
-    /// These keys and the `others`, which all lie behind them.
-    pub(super) fn joined(&self, others: &Keys) -> Keys {
-        let behind = others.ends.iter();
-        let behind = behind.map(|end| offset(*end as usize + self.bytes()));
-        Keys {
+    /// Returns these keys followed by `others`, which must all sort after them.
+    pub(super) fn joined(&self, others: &PackedKeys) -> PackedKeys {
+        let after = others.ends.iter();
+        let after = after.map(|end| offset(*end as usize + self.bytes()));
+        PackedKeys {
             bytes: [&self.bytes[..], &others.bytes].concat().into(),
-            ends: self.ends.iter().copied().chain(behind).collect(),
+            ends: self.ends.iter().copied().chain(after).collect(),
         }
     }
 
-    fn start(&self, place: usize) -> usize {
-        place
+    fn start(&self, index: usize) -> usize {
+        index
             .checked_sub(1)
             .map_or(0, |last| self.ends[last] as usize)
     }
 }
 
 fn offset(bytes: usize) -> u32 {
-    u32::try_from(bytes).expect("few keys, each shorter than a request")
+    u32::try_from(bytes).expect("the keys of one node total less than 4 GiB")
 }

@@ -1,126 +1,140 @@
-//! The newest version of every key, in order of keys: a B+ tree whose clones share what has not changed since. Each node knows
-//! how many live keys lie below it and when the last of them changed, so that a range is counted without a look at each of its keys.
+//! A copy-on-write B+ tree that holds the latest version of every key. Each node stores the number of live keys below
+//! it and the revision of their last change, so a range can be counted without visiting each key.
 
 mod bulk;
 mod keys;
 mod walk;
 
-use super::version::Latest;
-use keys::Keys;
+use super::version::LatestKeyVersion;
+use keys::PackedKeys;
 use std::sync::Arc;
 
-/// Most keys of a leaf. A change copies one leaf and the branches above it.
+/// Maximum number of keys in a leaf. The limit keeps changes cheap, because each change copies one leaf and the branch
+/// nodes above that leaf.
 const LEAF_MAX: usize = 64;
 
-/// Most children of a branch: each is one more place in memory to touch when it is copied.
+/// Maximum number of children of a branch node. It is kept small because copying a branch updates the reference count
+/// of every child.
 const BRANCH_MAX: usize = 32;
 
-/// A leaf whose keys are longer than this together is split as well, unless it has only one.
+/// Maximum total size of a node's keys in bytes. A larger node is split, unless it has only one key.
 const KEY_BYTES_MAX: usize = 16 << 10;
 
-/// A node that has lost keys, or children, is joined with its neighbour if both together have at most so many.
-const JOINED_MAX: usize = BRANCH_MAX / 2;
+/// Threshold for merging two neighbouring tree nodes after a removal. The nodes are merged if together they have at
+/// most this many items. The items are keys in a leaf and children in a branch node.
+const MERGE_MAX: usize = BRANCH_MAX / 2;
 
-/// Keys with their newest versions. Clones share structure.
+/// B+ tree that maps each key to its latest version. Cloning it is cheap, because clones share their nodes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tree {
-    root: Child,
+pub(super) struct KeyTree {
+    root: Subtree,
 }
 
-/// A node, and what is known of all that lies below it.
+/// A tree node with statistics about all keys below it.
 #[derive(Clone, Debug, Default)]
-struct Child {
-    node: Arc<Node>,
-    sum: Sum,
+struct Subtree {
+    node: Arc<KeyTreeNode>,
+    stats: SubtreeStats,
 }
 
 #[derive(Clone, Debug)]
-enum Node {
+enum KeyTreeNode {
     Leaf {
-        keys: Keys,
-        latest: Vec<Latest>,
+        keys: PackedKeys,
+        latest: Vec<LatestKeyVersion>,
     },
     Branch {
-        /// For each child a key that none of its own lies before, and all of the child before it do. The first one's is never
-        /// looked at.
-        from: Keys,
-        children: Vec<Child>,
+        /// One separator key for each child, used to find the child that holds a key. A child's separator is less than
+        /// or equal to the child's first key. It is also greater than every key of the previous child. The separator of
+        /// the first child is never used.
+        separators: PackedKeys,
+        children: Vec<Subtree>,
     },
 }
 
-impl Default for Node {
-    fn default() -> Node {
-        Node::Leaf {
-            keys: Keys::default(),
+impl Default for KeyTreeNode {
+    fn default() -> KeyTreeNode {
+        KeyTreeNode::Leaf {
+            keys: PackedKeys::default(),
             latest: Vec::new(),
         }
     }
 }
 
-/// What is known of some keys together.
+/// Aggregate statistics of the keys in a subtree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Sum {
+struct SubtreeStats {
     live: usize,
-    /// Keys whose newest version says that they are gone.
-    gone: usize,
-    /// Revision of the newest version.
-    changed: i64,
+    /// Number of keys whose latest version is a tombstone.
+    tombstones: usize,
+    /// Highest revision at which any key in the subtree changed.
+    last_changed: i64,
 }
 
-impl Sum {
-    fn and(self, other: Sum) -> Sum {
-        Sum {
+impl SubtreeStats {
+    fn combine(self, other: SubtreeStats) -> SubtreeStats {
+        SubtreeStats {
             live: self.live + other.live,
-            gone: self.gone + other.gone,
-            changed: self.changed.max(other.changed),
+            tombstones: self.tombstones + other.tombstones,
+            last_changed: self.last_changed.max(other.last_changed),
         }
     }
 
-    /// With `new` in the place of `previous`, which was older.
-    fn with(self, new: &Latest, previous: Option<&Latest>) -> Sum {
-        let previous = previous.map(Sum::of).unwrap_or_default();
-        let sum = self.and(Sum::of(new));
-        Sum {
-            live: sum.live - previous.live,
-            gone: sum.gone - previous.gone,
-            changed: sum.changed,
+    /// Returns these statistics as they are after one key has been written. `new` is the key's new latest version.
+    /// `previous` is the version that `new` replaces, or `None` if the key is new.
+    fn replace_version(
+        self,
+        new: &LatestKeyVersion,
+        previous: Option<&LatestKeyVersion>,
+    ) -> SubtreeStats {
+        let previous = previous.map(SubtreeStats::of).unwrap_or_default();
+        let stats = self.combine(SubtreeStats::of(new));
+        SubtreeStats {
+            live: stats.live - previous.live,
+            tombstones: stats.tombstones - previous.tombstones,
+            last_changed: stats.last_changed,
         }
     }
 
-    fn of(latest: &Latest) -> Sum {
-        let is_gone = latest.version.tombstone;
-        Sum {
-            live: usize::from(!is_gone),
-            gone: usize::from(is_gone),
-            changed: latest.at.main,
+    fn of(latest: &LatestKeyVersion) -> SubtreeStats {
+        let is_tombstone = latest.version.tombstone;
+        SubtreeStats {
+            live: usize::from(!is_tombstone),
+            tombstones: usize::from(is_tombstone),
+            last_changed: latest.at.main,
         }
     }
 }
 
-impl Tree {
-    /// How many keys are alive.
-    pub(super) fn live(&self) -> usize {
-        self.root.sum.live
+impl KeyTree {
+    /// Returns the number of live keys.
+    pub(super) fn live_count(&self) -> usize {
+        self.root.stats.live
     }
 
-    /// Takes note of the newest version of a key, which keeps the id that it has. Gives the one before it.
-    pub(super) fn insert(&mut self, key: &[u8], latest: Latest) -> Option<Latest> {
+    /// Sets the latest version of `key`, and returns the version that it replaces. If the key is already in the tree,
+    /// it keeps its numeric id.
+    pub(super) fn insert(
+        &mut self,
+        key: &[u8],
+        latest: LatestKeyVersion,
+    ) -> Option<LatestKeyVersion> {
         let (previous, split) = self.root.insert(key, latest);
-        if let Some((from, right)) = split {
+        if let Some((separator, right)) = split {
             let left = std::mem::take(&mut self.root);
-            let first = Keys::default().replaced(0..0, Some(&[]));
-            self.root = Child::new(Node::Branch {
-                from: first.replaced(1..1, Some(&from)),
+            let first = PackedKeys::default().replaced(0..0, Some(&[]));
+            self.root = Subtree::new(KeyTreeNode::Branch {
+                separators: first.replaced(1..1, Some(&separator)),
                 children: vec![left, right],
             });
         }
         previous
     }
 
-    /// Forgets a key.
+    /// Removes a key from the tree.
     pub(super) fn remove(&mut self, key: &[u8]) {
         self.root.remove(key);
-        while let Node::Branch { children, .. } = &*self.root.node
+        while let KeyTreeNode::Branch { children, .. } = &*self.root.node
             && children.len() <= 1
         {
             self.root = children.first().cloned().unwrap_or_default();
@@ -128,49 +142,58 @@ impl Tree {
     }
 }
 
-/// A new right neighbour, and the key that it begins from.
-type Split = Option<(Box<[u8]>, Child)>;
+/// Result of an insertion into a tree node. It is `None` if the node did not have to be split. Otherwise it holds the
+/// new right sibling, and the key that separates the two nodes.
+type NodeSplit = Option<(Box<[u8]>, Subtree)>;
 
-impl Child {
-    fn new(node: Node) -> Child {
-        let sum = node.sum();
+impl Subtree {
+    fn new(node: KeyTreeNode) -> Subtree {
+        let stats = node.sum();
         let node = Arc::new(node);
-        Child { node, sum }
+        Subtree { node, stats }
     }
 
-    fn insert(&mut self, key: &[u8], new: Latest) -> (Option<Latest>, Split) {
+    fn insert(
+        &mut self,
+        key: &[u8],
+        new: LatestKeyVersion,
+    ) -> (Option<LatestKeyVersion>, NodeSplit) {
         let node = Arc::make_mut(&mut self.node);
         let (previous, grown) = match node {
-            Node::Leaf { keys, latest } => match keys.search(key) {
-                Ok(place) => {
-                    let id = latest[place].id;
-                    let previous = std::mem::replace(&mut latest[place], Latest { id, ..new });
+            KeyTreeNode::Leaf { keys, latest } => match keys.search(key) {
+                Ok(index) => {
+                    let id = latest[index].id;
+                    let previous =
+                        std::mem::replace(&mut latest[index], LatestKeyVersion { id, ..new });
                     (Some(previous), None)
                 }
-                Err(place) => {
-                    *keys = keys.replaced(place..place, Some(key));
+                Err(index) => {
+                    *keys = keys.replaced(index..index, Some(key));
                     latest.reserve_exact(1);
-                    latest.insert(place, new);
-                    (None, Some(place))
+                    latest.insert(index, new);
+                    (None, Some(index))
                 }
             },
-            Node::Branch { from, children } => {
-                let place = child_of(from, key);
-                let (previous, split) = children[place].insert(key, new);
+            KeyTreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let index = child_of(separators, key);
+                let (previous, split) = children[index].insert(key, new);
                 let grown = split.map(|(first, right)| {
-                    let place = place + 1;
-                    *from = from.replaced(place..place, Some(&first));
+                    let index = index + 1;
+                    *separators = separators.replaced(index..index, Some(&first));
                     children.reserve_exact(1);
-                    children.insert(place, right);
-                    place
+                    children.insert(index, right);
+                    index
                 });
                 (previous, grown)
             }
         };
-        let split = grown.and_then(|place| node.split(place));
-        self.sum = match &split {
+        let split = grown.and_then(|index| node.split(index));
+        self.stats = match &split {
             Some(_) => node.sum(),
-            None => self.sum.with(&new, previous.as_ref()),
+            None => self.stats.replace_version(&new, previous.as_ref()),
         };
         (previous, split)
     }
@@ -178,45 +201,49 @@ impl Child {
     fn remove(&mut self, key: &[u8]) {
         let node = Arc::make_mut(&mut self.node);
         match node {
-            Node::Leaf { keys, latest } => {
-                if let Ok(place) = keys.search(key) {
-                    *keys = keys.replaced(place..place + 1, None);
-                    latest.remove(place);
+            KeyTreeNode::Leaf { keys, latest } => {
+                if let Ok(index) = keys.search(key) {
+                    *keys = keys.replaced(index..index + 1, None);
+                    latest.remove(index);
                 }
             }
-            Node::Branch { from, children } => {
-                let place = child_of(from, key);
-                children[place].remove(key);
-                if children[place].node.len() == 0 {
-                    *from = from.replaced(place..place + 1, None);
-                    children.remove(place);
+            KeyTreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let index = child_of(separators, key);
+                children[index].remove(key);
+                if children[index].node.len() == 0 {
+                    *separators = separators.replaced(index..index + 1, None);
+                    children.remove(index);
                 } else {
-                    let left = place.min(children.len().saturating_sub(2));
-                    join(from, children, left);
+                    let left = index.min(children.len().saturating_sub(2));
+                    merge_siblings(separators, children, left);
                 }
             }
         }
-        self.sum = node.sum();
+        self.stats = node.sum();
     }
 }
 
-/// Makes one of two neighbours if both are small.
-fn join(from: &mut Keys, children: &mut Vec<Child>, left: usize) {
+/// Merges the two child nodes at the indices `left` and `left + 1` into one node, if together they have at most
+/// `MERGE_MAX` items.
+fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left: usize) {
     let Some(right) = children.get(left + 1) else {
         return;
     };
-    if children[left].node.len() + right.node.len() > JOINED_MAX {
+    if children[left].node.len() + right.node.len() > MERGE_MAX {
         return;
     }
     let right = children.remove(left + 1);
-    let first = from.get(left + 1).to_owned();
-    *from = from.replaced(left + 1..left + 2, None);
+    let first = separators.get(left + 1).to_owned();
+    *separators = separators.replaced(left + 1..left + 2, None);
     let child = &mut children[left];
-    child.sum = child.sum.and(right.sum);
+    child.stats = child.stats.combine(right.stats);
     match (Arc::make_mut(&mut child.node), &*right.node) {
         (
-            Node::Leaf { keys, latest },
-            Node::Leaf {
+            KeyTreeNode::Leaf { keys, latest },
+            KeyTreeNode::Leaf {
                 keys: more,
                 latest: newer,
             },
@@ -225,78 +252,87 @@ fn join(from: &mut Keys, children: &mut Vec<Child>, left: usize) {
             latest.extend_from_slice(newer);
         }
         (
-            Node::Branch { from, children },
-            Node::Branch {
-                from: more,
+            KeyTreeNode::Branch {
+                separators,
+                children,
+            },
+            KeyTreeNode::Branch {
+                separators: more,
                 children: others,
             },
         ) => {
-            *from = from.joined(&more.replaced(0..1, Some(&first)));
+            *separators = separators.joined(&more.replaced(0..1, Some(&first)));
             children.extend_from_slice(others);
         }
-        _ => unreachable!("all leaves are equally deep"),
+        _ => unreachable!("all leaves are at the same depth"),
     }
 }
 
-impl Node {
+impl KeyTreeNode {
     fn len(&self) -> usize {
         match self {
-            Node::Leaf { latest, .. } => latest.len(),
-            Node::Branch { children, .. } => children.len(),
+            KeyTreeNode::Leaf { latest, .. } => latest.len(),
+            KeyTreeNode::Branch { children, .. } => children.len(),
         }
     }
 
-    fn sum(&self) -> Sum {
+    fn sum(&self) -> SubtreeStats {
         match self {
-            Node::Leaf { latest, .. } => latest.iter().map(Sum::of).fold(Sum::default(), Sum::and),
-            Node::Branch { children, .. } => {
-                let sums = children.iter().map(|child| child.sum);
-                sums.fold(Sum::default(), Sum::and)
+            KeyTreeNode::Leaf { latest, .. } => latest
+                .iter()
+                .map(SubtreeStats::of)
+                .fold(SubtreeStats::default(), SubtreeStats::combine),
+            KeyTreeNode::Branch { children, .. } => {
+                let sums = children.iter().map(|child| child.stats);
+                sums.fold(SubtreeStats::default(), SubtreeStats::combine)
             }
         }
     }
 
-    /// Halves a node that has grown too large at this place. Keys that come in order fill one node after the other, so behind the
-    /// last place nothing is left free.
-    fn split(&mut self, grown: usize) -> Split {
+    /// Splits the node in two if an insertion has made it too large. `grown` is the index at which the new item was
+    /// inserted.
+    ///
+    /// The node is normally split in half. If the new item is the last one, only that item moves to the new sibling.
+    /// Keys that are inserted in ascending order thus fill their nodes completely.
+    fn split(&mut self, grown: usize) -> NodeSplit {
         let len = self.len();
-        let (keys, most) = match self {
-            Node::Leaf { keys, .. } => (keys, LEAF_MAX),
-            Node::Branch { from, .. } => (from, BRANCH_MAX),
+        let (keys, max_len) = match self {
+            KeyTreeNode::Leaf { keys, .. } => (keys, LEAF_MAX),
+            KeyTreeNode::Branch { separators, .. } => (separators, BRANCH_MAX),
         };
         let is_long = len > 1 && keys.bytes() > KEY_BYTES_MAX;
-        if len <= most && !is_long {
+        if len <= max_len && !is_long {
             return None;
         }
         let at = if grown + 1 == len { len - 1 } else { len / 2 };
         let first = keys.get(at).into();
-        let behind = keys.replaced(0..at, None);
+        let tail = keys.replaced(0..at, None);
         *keys = keys.replaced(at..len, None);
         let right = match self {
-            Node::Leaf { latest, .. } => Node::Leaf {
-                keys: behind,
-                latest: halved(latest, at),
+            KeyTreeNode::Leaf { latest, .. } => KeyTreeNode::Leaf {
+                keys: tail,
+                latest: split_and_shrink(latest, at),
             },
-            Node::Branch { children, .. } => Node::Branch {
-                from: behind,
-                children: halved(children, at),
+            KeyTreeNode::Branch { children, .. } => KeyTreeNode::Branch {
+                separators: tail,
+                children: split_and_shrink(children, at),
             },
         };
-        Some((first, Child::new(right)))
+        Some((first, Subtree::new(right)))
     }
 }
 
-/// Place of the child below which `key` lies, if anywhere.
-fn child_of(from: &Keys, key: &[u8]) -> usize {
-    match from.search(key) {
-        Ok(place) => place,
-        Err(place) => place.saturating_sub(1),
+/// Returns the index of the child whose subtree would contain `key`.
+fn child_of(separators: &PackedKeys, key: &[u8]) -> usize {
+    match separators.search(key) {
+        Ok(index) => index,
+        Err(index) => index.saturating_sub(1),
     }
 }
 
-/// Takes off what lies from `at` on, and gives back the memory that it took.
-fn halved<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
-    let behind = list.split_off(at);
+/// Removes and returns the items from index `at` on, and frees the unused capacity of `list`.
+fn split_and_shrink<T>(list: &mut Vec<T>, at: usize) -> Vec<T> {
+    let tail = list.split_off(at);
     list.shrink_to_fit();
-    behind
+    tail
 }

@@ -1,130 +1,162 @@
-//! Walks over the keys of a range, and counts that need not walk.
+//! Lookups, range scans and range counts on the key tree.
 
-use super::{Child, Latest, Node, Tree, child_of};
-use crate::state::key_range::{KeyRange, UpperBound};
+use super::{KeyTree, KeyTreeNode, LatestKeyVersion, Subtree, child_of};
+use crate::state::key_range::{KeyRange, KeyUpperBound};
 use std::ops::ControlFlow;
 
-/// Where a walk begins and ends; none: with the first key, behind the last.
+/// Bounds of a scan: inclusive start and exclusive end. `None` means unbounded.
 #[derive(Clone, Copy, Debug, Default)]
-struct Ends<'k> {
+struct KeyScanBounds<'k> {
     start: Option<&'k [u8]>,
     end: Option<&'k [u8]>,
 }
 
-impl<'k> Ends<'k> {
-    fn of(range: &'k KeyRange) -> Ends<'k> {
-        Ends {
+impl<'k> KeyScanBounds<'k> {
+    fn of(range: &'k KeyRange) -> KeyScanBounds<'k> {
+        KeyScanBounds {
             start: Some(&range.start),
             end: match &range.end {
-                UpperBound::Before(end) => Some(end),
-                UpperBound::Open => None,
+                KeyUpperBound::Before(end) => Some(end),
+                KeyUpperBound::Open => None,
             },
         }
     }
 
-    /// The same for one of the children from `first` to `last`: those between them lie within as a whole.
-    fn of_child(self, place: usize, first: usize, last: usize) -> Ends<'k> {
-        Ends {
-            start: self.start.filter(|_| place == first),
-            end: self.end.filter(|_| place == last),
+    /// Returns the bounds for scanning one child of a branch node. The scan covers the children at the indices `first`
+    /// to `last`, and `index` is the child in question. The start bound applies only to the first child, and the end
+    /// bound applies only to the last child.
+    fn of_child(self, index: usize, first: usize, last: usize) -> KeyScanBounds<'k> {
+        KeyScanBounds {
+            start: self.start.filter(|_| index == first),
+            end: self.end.filter(|_| index == last),
         }
     }
 }
 
-impl Tree {
-    /// The newest version of a key.
-    pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&Latest> {
+impl KeyTree {
+    /// Returns the latest version of `key`, which may be a tombstone.
+    pub(in crate::state) fn get(&self, key: &[u8]) -> Option<&LatestKeyVersion> {
         let mut node = &*self.root.node;
         loop {
             match node {
-                Node::Leaf { keys, latest } => {
-                    return keys.search(key).ok().map(|place| &latest[place]);
+                KeyTreeNode::Leaf { keys, latest } => {
+                    return keys.search(key).ok().map(|index| &latest[index]);
                 }
-                Node::Branch { from, children } => node = &children[child_of(from, key)].node,
+                KeyTreeNode::Branch {
+                    separators,
+                    children,
+                } => node = &children[child_of(separators, key)].node,
             }
         }
     }
 
-    /// Calls `visit` with the keys of a range that is not empty, in order, until it breaks off.
+    /// Calls `visit` for each key of `range` in order, until `visit` returns `Break`. The range must not be empty.
     pub(in crate::state) fn visit(
         &self,
         range: &KeyRange,
-        mut visit: impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) {
-        let _ = self.root.visit(Ends::of(range), &mut visit);
+        let _ = self.root.visit(KeyScanBounds::of(range), &mut visit);
     }
 
-    /// Calls `visit` with every key.
-    pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &Latest)) {
-        let _ = self.root.visit(Ends::default(), &mut |key, latest| {
-            visit(key, latest);
-            ControlFlow::Continue(())
-        });
+    /// Calls `visit` for every key, in order.
+    pub(in crate::state) fn visit_all(&self, mut visit: impl FnMut(&[u8], &LatestKeyVersion)) {
+        let _ = self
+            .root
+            .visit(KeyScanBounds::default(), &mut |key, latest| {
+                visit(key, latest);
+                ControlFlow::Continue(())
+            });
     }
 
-    /// Counts the keys of a range that is not empty that were alive at a revision. `was_alive` is asked about those that have changed
-    /// since, and their neighbours.
+    /// Counts the keys of `range` that existed at `revision`. The range must not be empty.
+    ///
+    /// The callback `was_alive` decides whether one key existed at `revision`. It is called only for the keys in two
+    /// kinds of leaves: leaves that have changed since `revision`, and leaves at either end of the range. For all other
+    /// leaves, the counts stored in the tree are used.
     pub(in crate::state) fn count(
         &self,
         range: &KeyRange,
         revision: i64,
-        was_alive: &impl Fn(&Latest) -> bool,
+        was_alive: &impl Fn(&LatestKeyVersion) -> bool,
     ) -> usize {
-        self.root.count(Ends::of(range), revision, was_alive)
+        self.root
+            .count(KeyScanBounds::of(range), revision, was_alive)
     }
 
-    /// The keys whose newest version says that they are gone, and is no newer than a revision.
-    pub(in crate::state) fn gone_before(&self, revision: i64) -> Vec<(Box<[u8]>, Latest)> {
-        let mut gone = Vec::new();
-        self.root.collect_gone(revision, &mut gone);
-        gone
+    /// Returns the keys whose latest version is a tombstone written at or before `revision`.
+    pub(in crate::state) fn tombstones_up_to(
+        &self,
+        revision: i64,
+    ) -> Vec<(Box<[u8]>, LatestKeyVersion)> {
+        let mut tombstones = Vec::new();
+        self.root.collect_tombstones(revision, &mut tombstones);
+        tombstones
     }
 
-    /// Calls `visit` with the keys from `start` on, in order, until it breaks off. Skips the leaves that have no tombstone.
+    /// Calls `visit` for each key that is in a leaf with at least one tombstone. All other leaves are skipped. The keys
+    /// are visited in order, beginning at `start`. The scan stops early if `visit` returns `Break`.
     pub(in crate::state) fn visit_near_tombstones(
         &self,
         start: &[u8],
-        mut visit: impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        mut visit: impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         self.root.visit_near_tombstones(Some(start), &mut visit)
     }
 }
 
-impl Child {
+impl Subtree {
     fn visit(
         &self,
-        ends: Ends<'_>,
-        visit: &mut impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        bounds: KeyScanBounds<'_>,
+        visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
         match &*self.node {
-            Node::Leaf { keys, latest } => {
-                let (first, behind) = keys.places(ends);
-                (first..behind).try_for_each(|place| visit(keys.get(place), &latest[place]))
+            KeyTreeNode::Leaf { keys, latest } => {
+                let (first, past_last) = keys.index_range(bounds);
+                (first..past_last).try_for_each(|index| visit(keys.get(index), &latest[index]))
             }
-            Node::Branch { from, children } => {
-                let (first, last) = (first_child(from, ends), last_child(from, ends));
-                (first..=last).try_for_each(|place| {
-                    children[place].visit(ends.of_child(place, first, last), visit)
+            KeyTreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let (first, last) = (
+                    first_child(separators, bounds),
+                    last_child(separators, bounds),
+                );
+                (first..=last).try_for_each(|index| {
+                    children[index].visit(bounds.of_child(index, first, last), visit)
                 })
             }
         }
     }
 
-    fn count(&self, ends: Ends<'_>, revision: i64, was_alive: &impl Fn(&Latest) -> bool) -> usize {
-        if ends.start.is_none() && ends.end.is_none() && self.sum.changed <= revision {
-            return self.sum.live;
+    fn count(
+        &self,
+        bounds: KeyScanBounds<'_>,
+        revision: i64,
+        was_alive: &impl Fn(&LatestKeyVersion) -> bool,
+    ) -> usize {
+        if bounds.start.is_none() && bounds.end.is_none() && self.stats.last_changed <= revision {
+            return self.stats.live;
         }
         match &*self.node {
-            Node::Leaf { keys, latest } => {
-                let (first, behind) = keys.places(ends);
-                let within = latest[first..behind].iter();
+            KeyTreeNode::Leaf { keys, latest } => {
+                let (first, past_last) = keys.index_range(bounds);
+                let within = latest[first..past_last].iter();
                 within.filter(|latest| was_alive(latest)).count()
             }
-            Node::Branch { from, children } => {
-                let (first, last) = (first_child(from, ends), last_child(from, ends));
-                let of = |place: usize| {
-                    let ends = ends.of_child(place, first, last);
-                    children[place].count(ends, revision, was_alive)
+            KeyTreeNode::Branch {
+                separators,
+                children,
+            } => {
+                let (first, last) = (
+                    first_child(separators, bounds),
+                    last_child(separators, bounds),
+                );
+                let of = |index: usize| {
+                    let bounds = bounds.of_child(index, first, last);
+                    children[index].count(bounds, revision, was_alive)
                 };
                 (first..=last).map(of).sum()
             }
@@ -134,56 +166,67 @@ impl Child {
     fn visit_near_tombstones(
         &self,
         start: Option<&[u8]>,
-        visit: &mut impl FnMut(&[u8], &Latest) -> ControlFlow<()>,
+        visit: &mut impl FnMut(&[u8], &LatestKeyVersion) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        if self.sum.gone == 0 {
+        if self.stats.tombstones == 0 {
             return ControlFlow::Continue(());
         }
-        let ends = Ends { start, end: None };
-        let Node::Branch { from, children } = &*self.node else {
-            return self.visit(ends, visit);
+        let bounds = KeyScanBounds { start, end: None };
+        let KeyTreeNode::Branch {
+            separators,
+            children,
+        } = &*self.node
+        else {
+            return self.visit(bounds, visit);
         };
-        let first = first_child(from, ends);
-        (first..children.len()).try_for_each(|place| {
-            children[place].visit_near_tombstones(start.filter(|_| place == first), visit)
+        let first = first_child(separators, bounds);
+        (first..children.len()).try_for_each(|index| {
+            children[index].visit_near_tombstones(start.filter(|_| index == first), visit)
         })
     }
 
-    fn collect_gone(&self, revision: i64, gone: &mut Vec<(Box<[u8]>, Latest)>) {
-        if self.sum.gone == 0 {
+    fn collect_tombstones(
+        &self,
+        revision: i64,
+        tombstones: &mut Vec<(Box<[u8]>, LatestKeyVersion)>,
+    ) {
+        if self.stats.tombstones == 0 {
             return;
         }
         match &*self.node {
-            Node::Leaf { keys, latest } => {
-                for (place, latest) in latest.iter().enumerate() {
+            KeyTreeNode::Leaf { keys, latest } => {
+                for (index, latest) in latest.iter().enumerate() {
                     if latest.version.tombstone && latest.at.main <= revision {
-                        gone.push((keys.get(place).into(), *latest));
+                        tombstones.push((keys.get(index).into(), *latest));
                     }
                 }
             }
-            Node::Branch { children, .. } => {
+            KeyTreeNode::Branch { children, .. } => {
                 for child in children {
-                    child.collect_gone(revision, gone);
+                    child.collect_tombstones(revision, tombstones);
                 }
             }
         }
     }
 }
 
-impl super::Keys {
-    /// Places of the first key within, and of the first behind.
-    fn places(&self, ends: Ends<'_>) -> (usize, usize) {
-        let place = |key| self.search(key).unwrap_or_else(|place| place);
-        let first = ends.start.map_or(0, place);
-        (first, ends.end.map_or(self.len(), place).max(first))
+impl super::PackedKeys {
+    /// Returns the range of indices of the keys that lie within `bounds`, as `(start, end)`. The end is exclusive.
+    fn index_range(&self, bounds: KeyScanBounds<'_>) -> (usize, usize) {
+        let index = |key| self.search(key).unwrap_or_else(|index| index);
+        let first = bounds.start.map_or(0, index);
+        (first, bounds.end.map_or(self.len(), index).max(first))
     }
 }
 
-fn first_child(from: &super::Keys, ends: Ends<'_>) -> usize {
-    ends.start.map_or(0, |start| child_of(from, start))
+fn first_child(separators: &super::PackedKeys, bounds: KeyScanBounds<'_>) -> usize {
+    bounds.start.map_or(0, |start| child_of(separators, start))
 }
 
-fn last_child(from: &super::Keys, ends: Ends<'_>) -> usize {
-    ends.end
-        .map_or(from.len().saturating_sub(1), |end| child_of(from, end))
+fn last_child(separators: &super::PackedKeys, bounds: KeyScanBounds<'_>) -> usize {
+    bounds
+        .end
+        .map_or(separators.len().saturating_sub(1), |end| {
+            child_of(separators, end)
+        })
 }

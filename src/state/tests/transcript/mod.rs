@@ -1,89 +1,103 @@
-//! Runs the transcripts in `testdata/`: each row says who asks for what, and what comes of it.
+//! Runs the transcripts in `testdata/`. A transcript is a text file of test steps, in which each row has a caller, a
+//! command and the expected result.
 //!
 //! ```text
 //! CALLER  COMMAND → RESULT
 //! ```
 //!
-//! Callers: `anon`; `internal`; `alice@4`, named by a certificate and resolved at auth revision 4 (`alice@` at the
-//! current one); `alice#t@4`, named by the token that a `login … as t` row made; `alice$3@4`, named by a signed token
-//! with claim 3. Words are separated by spaces; `''` is the empty word, `\0` and `\xff` are those bytes.
+//! A caller is written as one of:
+//! - `anon` or `internal`;
+//! - `alice@4`: a user with a certificate, looked up at auth revision 4 (`alice@` means the current revision);
+//! - `alice#t@4`: a user with the simple token from a `login … as t` row;
+//! - `alice$3@4`: a user with a JWT that claims auth revision 3.
 //!
-//! After each row the runner claims what holds for every row: a refusal changed nothing, the state equals the one
-//! restored from its own image and from what the store was told to write.
+//! Words are separated by spaces. `''` is the empty word, and `\0` and `\xff` stand for those bytes.
+//!
+//! After each log entry, the runner asserts that a rejected entry changed nothing, and that the state can be restored
+//! both from `State::image` and from the writes sent to the store.
 
-mod language;
+mod parse;
 mod show;
 
-use super::folded_store::FoldedStore;
+use super::memory_store::MemoryStore;
 use crate::state::*;
-use language::{Login, Request, Row};
+use parse::{LoginCommand, TranscriptCommand, TranscriptRow};
 use std::collections::BTreeMap;
 
-/// A store and a state that follow one transcript.
-struct Runner {
+/// Runs one test transcript, which is a text file of commands and their expected results. It holds the state machine
+/// and the in-memory store that the commands run against.
+struct TranscriptRunner {
     state: State,
-    store: FoldedStore,
-    /// Tokens by the name that their row gave them, with the epoch they were issued under.
+    store: MemoryStore,
+    /// The tokens that have been issued so far. The map key is the `NAME` from the test's `login … as NAME` command.
+    /// The value holds the token's id and the user's credential epoch at the time of the login. The credential epoch is
+    /// the auth revision from which the user's credentials are valid.
     tokens: BTreeMap<String, (TokenKey, u64)>,
 }
 
-impl Runner {
-    fn new() -> Runner {
+impl TranscriptRunner {
+    fn new() -> TranscriptRunner {
         // The cluster is created with one member, which has not started.
         let first = MemberRecord {
             peer_urls: vec!["http://p1".to_owned()],
             ..MemberRecord::default()
         };
-        let image = Image {
+        let image = StateImage {
             members: BTreeMap::from([(1, first)]),
-            ..Image::default()
+            ..StateImage::default()
         };
-        Runner {
+        TranscriptRunner {
             state: State::restore(image.clone()),
-            store: FoldedStore::holding(image),
+            store: MemoryStore::from_image(image),
             tokens: BTreeMap::new(),
         }
     }
 
-    fn run(&mut self, row: &Row) -> String {
+    fn run(&mut self, row: &TranscriptRow) -> String {
         let caller = self.caller(&row.caller);
-        match language::request(&row.command) {
-            Request::Apply(op) => self.apply(caller, op),
-            Request::Login(login) => self.login(caller, login),
-            Request::Refresh(names) => {
+        match parse::request(&row.command) {
+            TranscriptCommand::Apply(op) => self.apply(caller, op),
+            TranscriptCommand::Login(login) => self.login(caller, login),
+            TranscriptCommand::Refresh(names) => {
                 let keys = names.iter().map(|name| self.tokens[name].0).collect();
                 self.apply(caller, Op::TokenRefresh(keys))
             }
-            Request::Expire(names) => {
+            TranscriptCommand::Expire(names) => {
                 let due = names
                     .iter()
                     .map(|(name, seen)| (self.tokens[name].0, *seen));
                 let due = due.collect();
                 self.apply(caller, Op::TokenExpire(due))
             }
-            Request::Tokens => self.live_tokens(),
-            Request::Get { range, detailed } => {
+            TranscriptCommand::Tokens => self.live_tokens(),
+            TranscriptCommand::Get { range, detailed } => {
                 match self.state.range(&caller, &range, &self.store) {
                     Ok(found) => show::found(&found, detailed),
                     Err(error) => error.to_string(),
                 }
             }
-            Request::ReadTxn(txn) => match self.state.read_txn(&caller, &txn, &self.store) {
-                Ok(response) => show::txn(&response),
-                Err(error) => error.to_string(),
-            },
-            Request::Lease(id, keys) => show::lease(self.state.lease(&caller, id, keys)),
-            Request::Members => show::members(&self.state),
-            Request::Alarms => show::alarms(&self.state),
-            Request::Leases => show::names(self.state.lease_ids(&caller)),
-            Request::UserGet(user) => show::names(self.state.user_get(&caller, &user)),
-            Request::UserList => show::names(self.state.user_list(&caller)),
-            Request::RoleGet(role) => show::permissions(self.state.role_get(&caller, &role)),
-            Request::RoleList => show::names(self.state.role_list(&caller)),
-            Request::LoginRecord(user) => show::login_record(self.state.login_record(&user)),
-            Request::CheckAdmin => show::check(self.state.check_admin(&caller)),
-            Request::CheckIdentity => show::check(self.state.check_identity(&caller)),
-            Request::Show => show::meta(&self.state),
+            TranscriptCommand::ReadTxn(txn) => {
+                match self.state.read_txn(&caller, &txn, &self.store) {
+                    Ok(response) => show::txn(&response),
+                    Err(error) => error.to_string(),
+                }
+            }
+            TranscriptCommand::Lease(id, keys) => show::lease(self.state.lease(&caller, id, keys)),
+            TranscriptCommand::Members => show::members(&self.state),
+            TranscriptCommand::Alarms => show::alarms(&self.state),
+            TranscriptCommand::Leases => show::names(self.state.lease_ids(&caller)),
+            TranscriptCommand::UserGet(user) => show::names(self.state.user_get(&caller, &user)),
+            TranscriptCommand::UserList => show::names(self.state.user_list(&caller)),
+            TranscriptCommand::RoleGet(role) => {
+                show::permissions(self.state.role_get(&caller, &role))
+            }
+            TranscriptCommand::RoleList => show::names(self.state.role_list(&caller)),
+            TranscriptCommand::LoginRecord(user) => {
+                show::login_record(self.state.login_record(&user))
+            }
+            TranscriptCommand::CheckAdmin => show::check(self.state.check_admin(&caller)),
+            TranscriptCommand::CheckIdentity => show::check(self.state.check_identity(&caller)),
+            TranscriptCommand::Show => show::meta(&self.state),
         }
     }
 
@@ -92,7 +106,7 @@ impl Runner {
             "anon" => return Caller::ANONYMOUS,
             "internal" => {
                 return Caller {
-                    identity: Identity::Internal,
+                    identity: CallerIdentity::Internal,
                     auth_revision: 0,
                 };
             }
@@ -115,7 +129,7 @@ impl Runner {
             (named, Credential::Certificate)
         };
         Caller {
-            identity: Identity::User(name.into(), credential),
+            identity: CallerIdentity::User(name.into(), credential),
             auth_revision,
         }
     }
@@ -124,12 +138,12 @@ impl Runner {
         let applied = self.commit(caller, op);
         let events = show::events(&applied.events);
         match &applied.result {
-            Err(refusal) => refusal.to_string(),
+            Err(error) => error.to_string(),
             Ok(response) => show::response(response, &self.state, &events),
         }
     }
 
-    /// The live tokens by name with their counts of reported uses, the longest unused first.
+    /// Formats the live tokens with their refresh counts, least recently refreshed first.
     fn live_tokens(&self) -> String {
         let name = |key: &TokenKey| {
             let named = self.tokens.iter().find(|(_, (named, _))| named == key);
@@ -145,8 +159,8 @@ impl Runner {
         live.join(" ")
     }
 
-    fn login(&mut self, caller: Caller, login: Login) -> String {
-        let Login {
+    fn login(&mut self, caller: Caller, login: LoginCommand) -> String {
+        let LoginCommand {
             name,
             epoch,
             kind,
@@ -167,9 +181,9 @@ impl Runner {
             limits,
         };
         let applied = self.commit(caller, Op::Authenticate(login));
-        assert!(applied.events.is_empty(), "a login changes no right");
+        assert!(applied.events.is_empty(), "a login must produce no events");
         match applied.result {
-            Ok(Response::Authenticated(key)) => {
+            Ok(ApplyResponse::Authenticated(key)) => {
                 assert_eq!(
                     key,
                     TokenKey {
@@ -177,22 +191,26 @@ impl Runner {
                         prefix_hash
                     }
                 );
-                let epoch = self.state.token(&key).expect("it was just issued").epoch;
+                let epoch = self
+                    .state
+                    .token(&key)
+                    .expect("the token was just issued")
+                    .epoch;
                 self.tokens.insert(token, (key, epoch));
                 format!("token of epoch {epoch}")
             }
-            Ok(Response::AuthenticateAgain) => "compare again".to_owned(),
-            Ok(Response::Admitted(revision)) => {
+            Ok(ApplyResponse::AuthenticateAgain) => "compare again".to_owned(),
+            Ok(ApplyResponse::Admitted(revision)) => {
                 assert_eq!(revision, self.state.auth_revision());
                 "ok".to_owned()
             }
-            Ok(response) => panic!("{response:?} is no answer to a login"),
-            Err(refusal) => refusal.to_string(),
+            Ok(response) => panic!("unexpected response to a login: {response:?}"),
+            Err(error) => error.to_string(),
         }
     }
 
-    /// Applies an entry, stores it, and claims what holds for every entry.
-    fn commit(&mut self, caller: Caller, op: Op) -> Applied {
+    /// Applies a log entry, stores its writes, and asserts the invariants that must hold after every entry.
+    fn commit(&mut self, caller: Caller, op: Op) -> AppliedEntry {
         let before = self.state.clone();
         let index = before.meta().applied_index + 1;
         let command = Command {
@@ -210,15 +228,19 @@ impl Runner {
         assert_ne!(meta.digest, before.meta().digest);
         if applied.result.is_err() {
             let mut image = before.image();
-            image.meta = Meta {
+            image.meta = StateMeta {
                 applied_index: index,
                 applied_term: 1,
                 digest: meta.digest,
                 ..image.meta
             };
-            assert_eq!(self.state.image(), image, "a refusal changed something");
+            assert_eq!(
+                self.state.image(),
+                image,
+                "a rejected entry changed the state"
+            );
         }
-        let auth_changed = applied.events.contains(&Event::AuthChanged);
+        let auth_changed = applied.events.contains(&StateEvent::AuthChanged);
         assert_eq!(auth_changed, meta.generation != before.meta().generation);
         assert_eq!(
             self.state,
@@ -228,7 +250,7 @@ impl Runner {
         assert_eq!(
             self.state,
             State::restore(self.store.image()),
-            "the store was told something else"
+            "the stored writes do not reproduce the state"
         );
         applied
     }
@@ -236,8 +258,8 @@ impl Runner {
 
 #[track_caller]
 fn check(transcript: &str) {
-    let mut runner = Runner::new();
-    for row in language::rows(transcript) {
+    let mut runner = TranscriptRunner::new();
+    for row in parse::rows(transcript) {
         let result = runner.run(&row);
         assert_eq!(
             result, row.result,
@@ -248,66 +270,66 @@ fn check(transcript: &str) {
 }
 
 #[test]
-fn users() {
+fn invalid_user_changes_fail_with_the_same_errors_as_in_etcd() {
     check(include_str!("../testdata/users.txt"));
 }
 
 #[test]
-fn roles() {
+fn invalid_role_changes_fail_with_the_same_errors_as_in_etcd() {
     check(include_str!("../testdata/roles.txt"));
 }
 
 #[test]
-fn switching() {
+fn disabling_auth_invalidates_all_tokens() {
     check(include_str!("../testdata/switching.txt"));
 }
 
 #[test]
-fn credentials() {
+fn tokens_become_invalid_after_password_change_or_user_deletion() {
     check(include_str!("../testdata/credentials.txt"));
 }
 
 #[test]
-fn tokens() {
+fn log_entries_control_the_lifetime_of_simple_tokens() {
     check(include_str!("../testdata/tokens.txt"));
 }
 
 #[test]
-fn ranges() {
+fn permission_grants_cover_exactly_their_key_ranges() {
     check(include_str!("../testdata/ranges.txt"));
 }
 
 #[test]
-fn data_requests() {
+fn put_delete_and_get_need_the_matching_permissions() {
     check(include_str!("../testdata/data_requests.txt"));
 }
 
 #[test]
-fn transactions() {
+fn transaction_is_fully_validated_before_it_changes_any_key() {
     check(include_str!("../testdata/transactions.txt"));
 }
 
 #[test]
-fn members() {
+fn membership_changes_follow_etcds_rules() {
     check(include_str!("../testdata/members.txt"));
 }
 
 #[test]
-fn alarms() {
+fn alarms_block_requests_until_they_are_cleared() {
     check(include_str!("../testdata/alarms.txt"));
 }
 
 #[test]
-fn leases() {
+fn lease_calls_need_permission_on_the_attached_keys() {
     check(include_str!("../testdata/leases.txt"));
 }
 
 #[test]
-fn compaction() {
+fn compaction_makes_older_revisions_unreadable() {
     check(include_str!("../testdata/compaction.txt"));
 }
 
 #[test]
-fn keys_and_revisions() {
+fn range_reads_honour_revision_limit_sort_and_filters() {
     check(include_str!("../testdata/keys_and_revisions.txt"));
 }

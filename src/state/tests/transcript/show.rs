@@ -1,51 +1,55 @@
-//! Writes results as transcripts state them.
+//! Formats results in the notation that test transcript files use for expected results.
 
 use crate::state::*;
 use bytes::Bytes;
 use std::fmt::Display;
 
-/// The answer to an entry, with what clients can tell from it.
-pub(super) fn response(response: &Response, state: &State, events: &str) -> String {
+/// Formats the response to an applied log entry as text. The text includes the revision and the watch events that a
+/// client would see.
+pub(super) fn response(response: &ApplyResponse, state: &State, events: &str) -> String {
     match response {
-        Response::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
-        Response::Put(previous) => {
+        ApplyResponse::Done => format!("ok, auth revision {}{events}", state.auth_revision()),
+        ApplyResponse::Put(previous) => {
             let previous = previous
                 .as_ref()
                 .map_or(String::new(), |kv| format!(", was {}", pair(kv)));
             format!("revision {}{previous}{events}", state.meta().kv_revision)
         }
-        Response::DeleteRange(deletion) => {
+        ApplyResponse::DeleteRange(deletion) => {
             format!(
                 "revision {}, {}{events}",
                 state.meta().kv_revision,
                 deleted(deletion)
             )
         }
-        Response::Txn(response) => {
+        ApplyResponse::Txn(response) => {
             format!(
                 "revision {}, {}{events}",
                 state.meta().kv_revision,
                 txn(response)
             )
         }
-        Response::Members(_) => members(state),
-        Response::V2(_) => panic!("transcripts have no v2 API"),
-        Response::ClusterVersion(version) => format!("version {version}"),
-        Response::LeaseGranted(LeaseGrant { id, ttl }) => format!("lease {id} for {ttl} s"),
-        Response::LeaseRenewed(Some(ttl)) => format!("renewed for {ttl} s"),
-        Response::LeaseRenewed(None) => "no such lease".to_owned(),
-        Response::Admitted(_) | Response::Authenticated(_) | Response::AuthenticateAgain => {
-            panic!("only logins are answered so")
+        ApplyResponse::Members(_) => members(state),
+        ApplyResponse::V2(_) => panic!("transcripts have no v2 API"),
+        ApplyResponse::ClusterVersion(version) => format!("version {version}"),
+        ApplyResponse::LeaseGranted(LeaseGrant { id, ttl }) => format!("lease {id} for {ttl} s"),
+        ApplyResponse::LeaseRenewed(Some(ttl)) => format!("renewed for {ttl} s"),
+        ApplyResponse::LeaseRenewed(None) => "no such lease".to_owned(),
+        ApplyResponse::Admitted(_)
+        | ApplyResponse::Authenticated(_)
+        | ApplyResponse::AuthenticateAgain => {
+            panic!("login responses are formatted by the runner's login method")
         }
     }
 }
 
-/// What watchers see of keys, as a part of the answer: nothing if there is nothing.
-pub(super) fn events(events: &[Event]) -> String {
-    let show = |event: &Event| match event {
-        Event::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
-        Event::Delete(key, revision) => Some(format!("-{}@{revision}", escape(key))),
-        Event::AuthChanged => None,
+/// Formats the put and delete events in `events` as text. The caller appends this text to a formatted response. Returns
+/// an empty string if there is no put or delete event.
+pub(super) fn events(events: &[StateEvent]) -> String {
+    let show = |event: &StateEvent| match event {
+        StateEvent::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
+        StateEvent::Delete(key, revision) => Some(format!("-{}@{revision}", escape(key))),
+        StateEvent::AuthChanged => None,
     };
     let shown: Vec<String> = events.iter().filter_map(show).collect();
     if shown.is_empty() {
@@ -72,7 +76,7 @@ pub(super) fn txn(response: &TxnResponse) -> String {
     }
 }
 
-pub(super) fn found(found: &Found, detailed: bool) -> String {
+pub(super) fn found(found: &RangeResult, detailed: bool) -> String {
     let show = |kv: &KeyValue| match detailed {
         true => format!(
             "{} (create {} mod {} version {} lease {})",
@@ -97,7 +101,7 @@ pub(super) fn found(found: &Found, detailed: bool) -> String {
     text.join(" ")
 }
 
-fn deleted(deleted: &Deleted) -> String {
+fn deleted(deleted: &DeleteResult) -> String {
     let mut text = format!("deleted {}", deleted.deleted);
     for kv in &deleted.prev_kvs {
         text += &format!(" {}", pair(kv));
@@ -107,7 +111,7 @@ fn deleted(deleted: &Deleted) -> String {
 
 pub(super) fn lease(lease: Result<Option<(LeaseRecord, Vec<Bytes>)>, ApplyError>) -> String {
     match lease {
-        Err(refusal) => refusal.to_string(),
+        Err(error) => error.to_string(),
         Ok(None) => "none".to_owned(),
         Ok(Some((lease, keys))) => {
             let LeaseRecord {
@@ -124,7 +128,7 @@ pub(super) fn lease(lease: Result<Option<(LeaseRecord, Vec<Bytes>)>, ApplyError>
     }
 }
 
-/// Who belongs to the cluster: id, role, name, where members and clients reach it.
+/// Formats the current members: id, role, name, peer URLs and client URLs.
 pub(super) fn members(state: &State) -> String {
     let show = |(id, member): (u64, &MemberRecord)| {
         let role = match member.role {
@@ -138,7 +142,7 @@ pub(super) fn members(state: &State) -> String {
     state.members().map(show).collect::<Vec<_>>().join("; ")
 }
 
-/// Every alarm, with the id that it is about.
+/// Formats the active alarms, each with its member id.
 pub(super) fn alarms(state: &State) -> String {
     let show = |(id, alarm)| match alarm {
         Alarm::NoSpace => format!("{id} nospace"),
@@ -175,15 +179,15 @@ fn list<T>(items: Result<Vec<T>, ApplyError>, show: impl Fn(&T) -> String) -> St
     match items {
         Ok(items) if items.is_empty() => "none".to_owned(),
         Ok(items) => items.iter().map(show).collect::<Vec<_>>().join(" "),
-        Err(refusal) => refusal.to_string(),
+        Err(error) => error.to_string(),
     }
 }
 
 pub(super) fn check(checked: Result<(), ApplyError>) -> String {
-    checked.map_or_else(|refusal| refusal.to_string(), |()| "ok".to_owned())
+    checked.map_or_else(|error| error.to_string(), |()| "ok".to_owned())
 }
 
-/// What a login would compare with. The hashes of transcripts are no secrets.
+/// Formats a login record, including the password hash. The hashes in these tests are not secret.
 pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     let Some(LoginRecord {
         password,
@@ -197,9 +201,9 @@ pub(super) fn login_record(record: Option<LoginRecord>) -> String {
     format!("{kind}hash '{}', epoch {epoch}", escape(&password.0))
 }
 
-/// The parts of the state that no client sees in an answer.
+/// Formats the metadata of the state, including internal counters that never appear in a response to a client.
 pub(super) fn meta(state: &State) -> String {
-    let Meta {
+    let StateMeta {
         auth_enabled,
         auth_revision,
         generation,

@@ -1,18 +1,21 @@
-//! The SHA-256 with which a backup ends. Before it stand whole blocks: by the length of a file, etcd's clients see that there is one.
+//! The SHA-256 checksum at the end of a backup. The length of the data before it is a multiple of 512 bytes, so etcd's
+//! clients can tell from the file length that a checksum is present.
 
 use sha2::{Digest as _, Sha256};
 use std::io::{self, BufReader, Read, Seek};
 
-/// What the length of the rest is a multiple of, bytes.
+/// Block size of a backup file, in bytes. The length of a backup, not counting its trailing checksum, is always a
+/// multiple of this size.
 pub(super) const BLOCK_BYTES: u64 = 512;
 
-/// Length of the checksum.
+/// Length of the SHA-256 checksum in bytes.
 pub(super) const CHECKSUM_BYTES: u64 = 32;
 
-/// Bytes that are read at a time.
+/// Size in bytes of the read buffer.
 const READ_BYTES: usize = 1 << 20;
 
-/// Whether a file of this length, which has one, is what was written.
+/// Returns whether the SHA-256 in the last 32 bytes of `file` matches the data before it. `length` is the size of the
+/// whole file in bytes.
 pub(super) fn matches(file: &mut (impl Read + Seek), length: u64) -> io::Result<bool> {
     file.rewind()?;
     let mut digest = Sha256::new();

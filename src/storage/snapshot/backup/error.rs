@@ -1,34 +1,36 @@
-//! Why a backup cannot be read.
+//! Error type for reading backups.
 
 use crate::bolt::BoltError;
 use crate::storage::tables::BACKUP_FORMAT;
 use std::io;
 
-/// Why a backup cannot be read.
+/// An error from reading a backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// The file cannot be read.
-    #[error("cannot read it: {0}")]
+    /// Reading the file failed with an I/O error.
+    #[error("cannot read the file: {0}")]
     Failed(#[from] io::Error),
-    /// It is something else.
-    #[error("it is no backup of a gatehouse cluster, and no snapshot of etcd")]
+    /// The file is in a foreign format. It is neither a Gatehouse backup nor an etcd snapshot.
+    #[error("the file is neither a gatehouse backup nor an etcd snapshot")]
     Foreign,
-    /// Another version wrote it.
-    #[error("it has format {found}, and this version reads format {BACKUP_FORMAT}")]
+    /// The backup has a format version that this Gatehouse version cannot read.
+    #[error("the backup has format {found}, but this version reads format {BACKUP_FORMAT}")]
     Format {
-        /// Its format.
+        /// Format version that the backup file declares.
         found: u32,
     },
-    /// Another version of etcd wrote it.
-    #[error("etcd {found} wrote it, and this version reads what etcd 3.4, 3.5 and 3.6 write")]
+    /// The snapshot was written by an unsupported version of etcd.
+    #[error(
+        "the snapshot was written by etcd {found}, but this version reads snapshots of etcd 3.4, 3.5 and 3.6"
+    )]
     Etcd {
-        /// The version of what etcd has stored.
+        /// The etcd version recorded in the snapshot.
         found: String,
     },
-    /// It is not what was written.
-    #[error("it is damaged: {0}")]
+    /// The file is corrupt. The text describes the damage.
+    #[error("the file is damaged: {0}")]
     Damaged(&'static str),
-    /// It is a snapshot of etcd, and not what was written.
+    /// The file is a bbolt database, but it is truncated or has a damaged page.
     #[error(transparent)]
     Database(BoltError),
 }

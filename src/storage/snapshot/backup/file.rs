@@ -1,66 +1,70 @@
-//! A backup that has been stored, whoever made it.
+//! Reads a backup file in any supported format, written by Gatehouse or by etcd.
 
 use super::error::BackupError;
-use super::etcd::EtcdFile;
-use super::parts::{self, PartsFile};
+use super::etcd::EtcdSnapshotFile;
+use super::legacy::{self, LegacyBackupFile};
 use super::status::BackupStatus;
-use crate::storage::snapshot::Row;
+use crate::storage::snapshot::EncodedSnapshotRow;
 use std::io::{Read, Seek, SeekFrom};
 
-/// A backup that has been stored.
-pub struct BackupFile<F>(Kind<F>);
+/// A backup file opened for reading, in etcd's snapshot format or the legacy Gatehouse format.
+pub struct BackupFile<F>(BackupReaderByFormat<F>);
 
-enum Kind<F> {
-    Parts(PartsFile<F>),
-    Etcd(Box<EtcdFile<F>>),
+enum BackupReaderByFormat<F> {
+    Legacy(LegacyBackupFile<F>),
+    Etcd(Box<EtcdSnapshotFile<F>>),
 }
 
 impl<F: Read + Seek> BackupFile<F> {
-    /// Reads all of `file` to see that it is whole.
+    /// Detects the format of `file` and verifies its checksum, which reads the whole file.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a [`BackupError`] if the file is unreadable, damaged or in an unsupported format.
     pub fn open(mut file: F) -> Result<BackupFile<F>, BackupError> {
         let length = file.seek(SeekFrom::End(0))?;
         file.rewind()?;
-        let kind = if parts::begins(&mut file)? {
-            Kind::Parts(PartsFile::open(file, length)?)
+        let kind = if legacy::has_magic(&mut file)? {
+            BackupReaderByFormat::Legacy(LegacyBackupFile::open(file, length)?)
         } else {
-            Kind::Etcd(Box::new(EtcdFile::open(file, length)?))
+            BackupReaderByFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length)?))
         };
         Ok(BackupFile(kind))
     }
 
-    /// What whoever restores it has to know, above all what no new cluster gets of it. Each is a sentence.
+    /// Returns warnings for the operator who restores the backup, one sentence each. They mainly list data that is not
+    /// restored.
     ///
     /// # Errors
-    /// As [`BackupFile::open`].
+    /// Fails in the same cases as [`BackupFile::open`].
     pub fn remarks(&mut self) -> Result<Vec<String>, BackupError> {
         match &mut self.0 {
-            Kind::Parts(_) => Ok(Vec::new()),
-            Kind::Etcd(file) => file.remarks(),
+            BackupReaderByFormat::Legacy(_) => Ok(Vec::new()),
+            BackupReaderByFormat::Etcd(file) => file.remarks(),
         }
     }
 
-    /// The next rows; `None` behind the last.
+    /// Returns the next batch of rows, or `None` after the last one.
     ///
     /// # Errors
-    /// As [`BackupFile::open`]: a checksum that matches says nothing of who made it.
-    pub(in crate::storage) fn rows(&mut self) -> Result<Option<Vec<Row>>, BackupError> {
+    /// Fails in the same cases as [`BackupFile::open`]. This can happen even after `open` has verified the file's
+    /// checksum, because a file with a correct checksum can still have invalid contents.
+    pub(in crate::storage) fn rows(
+        &mut self,
+    ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         match &mut self.0 {
-            Kind::Parts(file) => file.rows(),
-            Kind::Etcd(file) => file.rows(),
+            BackupReaderByFormat::Legacy(file) => file.rows(),
+            BackupReaderByFormat::Etcd(file) => file.rows(),
         }
     }
 
-    /// What it holds.
+    /// Reads the backup and returns its summary: hash, revision, key count and size.
     ///
     /// # Errors
-    /// As [`BackupFile::open`].
+    /// Fails in the same cases as [`BackupFile::open`].
     pub fn status(self) -> Result<BackupStatus, BackupError> {
         match self.0 {
-            Kind::Parts(file) => file.status(),
-            Kind::Etcd(file) => file.status(),
+            BackupReaderByFormat::Legacy(file) => file.status(),
+            BackupReaderByFormat::Etcd(file) => file.status(),
         }
     }
 }

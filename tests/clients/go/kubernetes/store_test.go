@@ -1,5 +1,5 @@
-// Package kubernetes tests the server as what Kubernetes keeps its objects in: with the API server's own storage layer, and with the
-// tests that Kubernetes has for whatever is behind it.
+// Package kubernetes tests the server as the storage backend of Kubernetes, using the API server's own storage layer
+// and Kubernetes' tests for storage backends.
 package kubernetes
 
 import (
@@ -28,13 +28,14 @@ import (
 )
 
 const (
-	// The key in which the API servers of a cluster agree on what is compacted.
+	// compactedKey is the key through which the API servers of a cluster coordinate compaction.
 	compactedKey = "compact_rev_key"
-	// How each value begins that goes through the transformer.
-	storedForm = "stored: "
+	// valuePrefix is the prefix that the transformer adds to every stored value.
+	valuePrefix = "stored: "
 )
 
-// All tests use one cluster with auth on: `apiserver` may do what an API server needs, `stranger` nothing of it.
+// members is the cluster that all tests share, with auth enabled. The user `apiserver` has the permissions that an API
+// server needs, and the user `stranger` has none of them.
 var members *cluster.Cluster
 
 func TestMain(m *testing.M) {
@@ -55,9 +56,9 @@ func connect(t *testing.T, user string) *kubernetes.Client {
 	return client
 }
 
-// patient is a context for all that a test asks for, also in parts that run beside each other.
-func patient(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), cluster.Patience)
+// testContext returns a context with the timeout for a whole test, including its parallel subtests.
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.TestTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -65,7 +66,7 @@ func patient(t *testing.T) context.Context {
 func newPod() runtime.Object     { return &example.Pod{} }
 func newPodList() runtime.Object { return &example.PodList{} }
 
-// newStore is a store for pods in a part of its own of the registry.
+// newStore returns a store for pods, under a registry prefix that is unique to the test.
 func newStore(t *testing.T, user string) *store {
 	t.Helper()
 	scheme := runtime.NewScheme()
@@ -78,8 +79,9 @@ func newStore(t *testing.T, user string) *store {
 	compactor := etcd3.NewCompactor(client.Client, 0, clock.RealClock{}, nil)
 	t.Cleanup(compactor.Stop)
 	transformer := &transformer{}
-	transformer.use(storagetesting.NewPrefixTransformer([]byte(storedForm), false))
-	// A lease serves the objects of a while, and the tests wait for its end: so that while is short.
+	transformer.use(storagetesting.NewPrefixTransformer([]byte(valuePrefix), false))
+	// Objects created within the reuse duration share a lease. The tests wait for leases to expire, so keep the duration
+	// short.
 	leases := etcd3.NewDefaultLeaseManagerConfig()
 	leases.ReuseDurationSeconds = 1
 	prefix := "/registry/" + t.Name()
@@ -94,7 +96,7 @@ func newStore(t *testing.T, user string) *store {
 	return &store{Interface: opened, client: client.Client, codec: codec, prefix: prefix, transformer: transformer}
 }
 
-// store is what Kubernetes' tests ask for, with the client that it uses.
+// store is the storage.Interface that Kubernetes' tests require, together with its underlying client.
 type store struct {
 	storage.Interface
 	client      *clientv3.Client
@@ -103,20 +105,21 @@ type store struct {
 	transformer *transformer
 }
 
-// isStored checks that an object lies in the server where an API server puts it, in the form that the transformer gave it.
-func (s *store) isStored(ctx context.Context, t *testing.T, key string) {
+// assertStored asserts that an object is stored under the key that an API server would use, with the transformer's prefix
+// on its value.
+func (s *store) assertStored(ctx context.Context, t *testing.T, key string) {
 	t.Helper()
 	found, err := s.client.Get(ctx, s.prefix+key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(found.Kvs) != 1 || !bytes.HasPrefix(found.Kvs[0].Value, []byte(storedForm)) {
-		t.Fatalf("%s: got %v, want one value that starts with %q", s.prefix+key, found.Kvs, storedForm)
+	if len(found.Kvs) != 1 || !bytes.HasPrefix(found.Kvs[0].Value, []byte(valuePrefix)) {
+		t.Fatalf("%s: got %v, want one value that starts with %q", s.prefix+key, found.Kvs, valuePrefix)
 	}
 }
 
-// write makes the cluster's revision larger by one.
-func (s *store) write(ctx context.Context, t *testing.T) int64 {
+// incrementRevision increments the cluster's revision and returns the new revision.
+func (s *store) incrementRevision(ctx context.Context, t *testing.T) int64 {
 	t.Helper()
 	written, err := s.client.Put(ctx, "/registry/revision", "")
 	if err != nil {
@@ -125,7 +128,7 @@ func (s *store) write(ctx context.Context, t *testing.T) int64 {
 	return written.Header.Revision
 }
 
-// compact does what an API server does every few minutes, as an administrator, and waits until the store has seen it.
+// compact runs the API server's periodic compaction once, as root, and waits until the store has observed it.
 func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion string) {
 	t.Helper()
 	wanted, err := s.Versioner().ParseResourceVersion(resourceVersion)
@@ -133,7 +136,7 @@ func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion strin
 		t.Fatal(err)
 	}
 	admin := connect(t, "root").Client
-	// Where others have compacted before, the first call only learns that.
+	// If there was an earlier compaction, the first call only returns the current version of the compaction key, so retry.
 	for version, compacted := int64(0), int64(0); compacted < int64(wanted); {
 		if version, _, compacted, err = etcd3.Compact(ctx, admin, version, int64(wanted)); err != nil {
 			t.Fatalf("compact: %v", err)
@@ -142,7 +145,7 @@ func (s *store) compact(ctx context.Context, t *testing.T, resourceVersion strin
 	for s.CompactRevision() < int64(wanted) {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("the store has not seen the compaction: %v", ctx.Err())
+			t.Fatalf("the store did not observe the compaction: %v", ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -1,39 +1,41 @@
-//! Compaction, defragmentation and snapshots that take long enough for something to happen meanwhile.
+//! Generates plans in which a compaction, defragmentation or snapshot is slow enough to overlap with other calls or
+//! with a fault.
 
-use super::steps::{
-    add_client, add_fault, add_small_calls, after, exactly, get, labelled, put, repeated, up_to,
-};
-use crate::chance::Rng;
-use crate::plan::{Direction, FaultKind, MemberName, Members, Plan, Step, Window};
-use gatehouse::window;
+use super::steps::{add_client, add_fault, add_small_calls, labelled, up_to};
+use crate::fuzz::ops::{add_user, plain_get, plain_put, plain_txn};
+use crate::fuzz::steps::{LEADER, after, after_pause, exactly, repeated, set_delay};
+use crate::plan::{FaultKind, LinkDirection, MemberRole, MemberSelector, Plan, PlanStep};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Keys that one transaction overwrites.
+/// Number of keys that one transaction overwrites.
 const KEYS: u64 = 6;
 
-/// Election timeout and heartbeat interval, milliseconds: short, so that few rows take longer.
+/// Election timeout and heartbeat interval, in milliseconds. The election timeout is short on purpose. A compaction of
+/// even a small number of database rows then takes longer than the election timeout.
 const TIMING_MS: (u64, u64) = (500, 50);
 
-/// A compaction of more rows than a member handles in an election timeout, beside other calls.
-pub(super) fn under_load(plan: &mut Plan, rng: &mut Rng) {
+/// Fills `plan` with a compaction that takes longer than the election timeout. Other calls run during the compaction.
+pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     plan.cluster.row_us = Some(up_to(rng.between(5_000, 6_000), 20));
     let rounds = rng.between(70, 90);
     let compact = Op::Compact {
         revision: revision_after(rounds),
     };
-    let mut steps = vec![overwrite(rounds), Step::plain(compact)];
+    let mut steps = vec![overwrite(rounds), PlanStep::plain(compact)];
     if rng.chance(0.3) {
-        let mut defragment = Step::plain(Op::Defragment {});
-        defragment.when.member = Some(Members::Named(MemberName::Follower));
+        let mut defragment = PlanStep::plain(Op::Defragment {});
+        defragment.when.member = Some(MemberSelector::Named(MemberRole::Follower));
         steps.push(defragment);
     }
-    steps.push(repeated(put("later", "1".to_owned()), 6, 600));
-    add_client(plan, "bulk", Members::Rotate(vec![1, 2, 3]), steps);
+    steps.push(repeated(plain_put("later", "1"), 6, 600));
+    add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2, 3]), steps);
     add_small_calls(plan, 4, 800);
 }
 
-/// A member crashes while it compacts to the newest revision, which is a deletion.
+/// Fills `plan` with a compaction during which the member crashes. The compaction is at the newest revision, which is
+/// the deletion of a key.
 pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(1_000));
@@ -48,14 +50,14 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     };
     let steps = vec![
         overwrite(rounds),
-        Step::plain(delete),
+        PlanStep::plain(delete),
         labelled(compact, "compacted"),
-        after(get("k1"), 800),
+        after(800, 800, plain_get("k1")),
     ];
-    add_client(plan, "bulk", Members::One(1), steps);
+    add_client(plan, "bulk", MemberSelector::One(1), steps);
     // Each version is examined in the index and then removed from the store.
     let at_ms = rng.between(0, 5 * rounds * KEYS / 2);
-    let member = Members::One(1);
+    let member = MemberSelector::One(1);
     add_fault(
         plan,
         FaultKind::Kill { member },
@@ -65,18 +67,18 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// A member crashes during or soon after a defragmentation.
+/// Fills `plan` with a defragmentation, and with a crash of the member during or soon after the defragmentation.
 pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(2_000));
     let steps = vec![
         overwrite(rng.between(1, 5)),
-        labelled(put("last", "1".to_owned()), "written"),
-        Step::plain(Op::Defragment {}),
-        after(get("last"), 500),
+        labelled(plain_put("last", "1"), "written"),
+        PlanStep::plain(Op::Defragment {}),
+        after(500, 500, plain_get("last")),
     ];
-    add_client(plan, "bulk", Members::One(1), steps);
-    let (member, at_ms) = (Members::One(1), rng.between(0, 80));
+    add_client(plan, "bulk", MemberSelector::One(1), steps);
+    let (member, at_ms) = (MemberSelector::One(1), rng.between(0, 80));
     add_fault(
         plan,
         FaultKind::Kill { member },
@@ -86,33 +88,35 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// A new leader sends a second snapshot while the first, which has rows that are gone since, is still in transit.
+/// Fills `plan` with a race between two snapshots. While one snapshot is still on its way to a lagging member, the
+/// leader changes, and the new leader sends a second snapshot. The first snapshot contains a user that was deleted
+/// before the second snapshot was taken.
 pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
     (plan.cluster.election_ms, plan.cluster.heartbeat_ms) = TIMING_MS;
     (
         plan.cluster.snapshot_count,
         plan.cluster.snapshot_part_bytes,
     ) = (4, 100);
-    let user = || "alice".into();
-    plan.setup.push(Step::plain(Op::UserAdd {
-        user: user(),
-        password: "alice-1".into(),
-    }));
+    let user = "alice";
+    plan.setup.push(PlanStep::plain(add_user(user)));
     let move_leader = |to, pause_ms| {
-        let mut step = after(Op::MoveLeader { to }, pause_ms);
-        step.when.member = Some(Members::Named(MemberName::Leader));
+        let mut step = after_pause(exactly(pause_ms), Op::MoveLeader { to });
+        step.when.member = Some(LEADER);
         step
     };
     let steps = vec![
         move_leader(1, 0),
-        labelled(put("first", "1".to_owned()), "begun"),
+        labelled(plain_put("first", "1"), "begun"),
         overwrite(8),
-        after(Op::UserDelete { user: user() }, rng.between(2_000, 3_000)),
+        after_pause(
+            exactly(rng.between(2_000, 3_000)),
+            Op::UserDelete { user: user.into() },
+        ),
         move_leader(2, rng.between(0, 200)),
-        after(get("first"), 500),
+        after(500, 500, plain_get("first")),
     ];
-    add_client(plan, "bulk", Members::Rotate(vec![1, 2]), steps);
-    let (member, direction) = (Members::One(3), Direction::Both);
+    add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2]), steps);
+    let (member, direction) = (MemberSelector::One(3), LinkDirection::Both);
     add_fault(
         plan,
         FaultKind::CutOff { member, direction },
@@ -120,26 +124,17 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         0,
         1_700,
     );
-    plan.windows.push(Window {
-        name: window::Window::SnapshotPartToNext.name().to_owned(),
-        member: None,
-        ms: up_to(200, 2),
-        chance: 1.0,
-    });
+    let name = gatehouse::window::DelayWindow::SnapshotPartToNext.name();
+    set_delay(&mut plan.windows, name, None, up_to(200, 2));
 }
 
-/// A step that overwrites the same keys in `rounds` transactions.
-fn overwrite(rounds: u64) -> Step {
-    let puts = (0..KEYS).map(|key| put(&format!("k{key}"), "v".to_owned()));
-    let txn = Op::Txn {
-        compare: Vec::new(),
-        success: puts.collect(),
-        failure: Vec::new(),
-    };
-    repeated(txn, rounds, 0)
+/// Returns a step that sends `rounds` transactions, each of which overwrites the same keys.
+fn overwrite(rounds: u64) -> PlanStep {
+    let puts = (0..KEYS).map(|key| plain_put(&format!("k{key}"), "v"));
+    repeated(plain_txn(puts.collect()), rounds, 0)
 }
 
-/// The revision of an empty store after so many writes.
+/// Returns the revision that an empty store reaches after `writes` writes.
 fn revision_after(writes: u64) -> i64 {
-    i64::try_from(writes).expect("a plan has few writes") + 1
+    i64::try_from(writes).expect("the number of writes in a plan fits in i64") + 1
 }

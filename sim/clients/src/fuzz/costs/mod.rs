@@ -1,29 +1,37 @@
-//! Plans in which bytes, syncs and rows take time. Some ordinary plans get moderate costs. A few small plans have costs as their
-//! topic: long links, narrow links, or maintenance on slow processors. Those without faults are healthy, so P22 and P23 apply.
+//! Generates plans for slow clusters, in which network transfers, disk syncs and the processing of database rows take
+//! time. These times are called costs.
+//!
+//! Some ordinary plans get moderate costs. A few small plans are dedicated to high latency, low bandwidth, or
+//! maintenance on slow CPUs. If such a plan has no faults, the cluster must keep its leader and answer every call
+//! (properties P22 and P23).
 
 mod links;
 mod maintenance;
 mod steps;
 
-use super::cast::{login_as, password};
-use super::profile::Profile;
-use crate::chance::Rng;
-use crate::plan::{Liveness, Plan, Step};
+use super::ops::{add_user, grant_role};
+use super::profile::FuzzProfile;
+use super::steps::login_step;
+use crate::plan::{LivenessCheck, Plan, PlanStep};
+use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 use steps::up_to;
 
-/// Share of the plans whose topic is costs.
-const TOPIC_SHARE: f64 = 0.06;
+/// Fraction of the generated plans that are dedicated to a slow network, slow disks or slow CPUs.
+const COST_PLAN_SHARE: f64 = 0.06;
 
-/// Share of the other plans that get moderate costs.
+/// Probability that a generated plan gets a moderately slow network, moderately slow disks and moderately slow CPUs.
+/// This does not apply to the plans that are dedicated to testing a slow cluster.
 const MODERATE_SHARE: f64 = 0.1;
 
-/// Decides whether a seed's plan has costs as its topic. Such plans use neither signed tokens nor the v2 API.
-pub(super) fn is_topic(profile: Profile, rng: &mut Rng) -> bool {
-    rng.chance(TOPIC_SHARE) && !matches!(profile, Profile::Jwt | Profile::V2)
+/// Decides at random whether to generate a plan that is dedicated to testing a cluster with a slow network, slow disks
+/// or slow CPUs. Always returns `false` for the `jwt` and `v2` fuzzing profiles.
+pub(super) fn is_slow_cluster_plan(profile: FuzzProfile, rng: &mut Rng) -> bool {
+    rng.chance(COST_PLAN_SHARE) && !matches!(profile, FuzzProfile::Jwt | FuzzProfile::V2)
 }
 
-/// Gives some plans costs that suit the shortest election timeout.
+/// In a random share of the plans, limits the network bandwidth and slows down the disk syncs and the CPUs. The
+/// slowdown is so small that even the shortest election timeout of a generated plan remains safe.
 pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     if rng.chance(MODERATE_SHARE) {
         plan.network.bandwidth_kbit = Some(rng.between(2_000, 20_000));
@@ -32,12 +40,14 @@ pub(super) fn add_moderate(plan: &mut Plan, rng: &mut Rng) {
     }
 }
 
-/// Fills an empty plan. `liveness` is for those that switch authentication on.
-pub(super) fn plan(mut plan: Plan, liveness: Liveness, rng: &mut Rng) -> Plan {
+/// Fills the empty `plan` with a test of a cluster that has a slow network, slow disks or slow CPUs. `liveness` holds
+/// the login with which the simulator checks the cluster at the end of the run. It is used only if the plan enables
+/// auth.
+pub(super) fn plan(mut plan: Plan, liveness: LivenessCheck, rng: &mut Rng) -> Plan {
     match rng.between(1, 10) {
-        1..=3 => links::long(&mut plan, rng),
-        4 | 5 => links::narrow(&mut plan, rng),
-        6 | 7 => maintenance::under_load(&mut plan, rng),
+        1..=3 => links::high_latency(&mut plan, rng),
+        4 | 5 => links::low_bandwidth(&mut plan, rng),
+        6 | 7 => maintenance::compaction_under_load(&mut plan, rng),
         8 => maintenance::crash_in_compaction(&mut plan, rng),
         9 => maintenance::crash_in_defragmentation(&mut plan, rng),
         _ => maintenance::replaced_snapshot(&mut plan, rng),
@@ -58,18 +68,12 @@ pub(super) fn plan(mut plan: Plan, liveness: Liveness, rng: &mut Rng) -> Plan {
 
 fn enable_auth(plan: &mut Plan) {
     let setup = [
-        Op::UserAdd {
-            user: "root".into(),
-            password: password("root", 1).into(),
-        },
-        Op::GrantRole {
-            user: "root".into(),
-            role: "root".into(),
-        },
+        add_user("root"),
+        grant_role("root", "root"),
         Op::AuthEnable {},
     ];
-    plan.setup.extend(setup.map(Step::plain));
+    plan.setup.extend(setup.map(PlanStep::plain));
     for client in &mut plan.clients {
-        client.steps.insert(0, Step::plain(login_as("root")));
+        client.steps.insert(0, login_step("root"));
     }
 }

@@ -1,37 +1,40 @@
-//! Single messages between members in drawn plans: in some seeds they are lost, late and doubled for a while.
+//! Message faults: for a while, individual messages between members are lost, delayed or duplicated.
 
-use crate::chance::Rng;
-use crate::plan::{Cluster, Fault, FaultKind, FaultTime, MessageFates, Span};
+use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::steps::exactly;
+use crate::plan::{ClusterSpec, Fault, FaultKind, FaultTime, MessageFaultRates, RandomRange};
+use crate::rng::Rng;
 
-/// Share of the seeds in which that happens.
-const SEEDS: f64 = 0.2;
+/// Probability that a broad plan (a generated test plan with many workloads) gets a fault that drops, delays or
+/// duplicates messages between members.
+const SEED_SHARE: f64 = 0.2;
 
-/// Shares of the messages with a fate of their own.
-const SHARES: [f64; 4] = [0.0, 0.02, 0.1, 0.3];
+/// Choices for the fraction of messages that are lost, duplicated or delayed.
+const FAULT_RATES: [f64; 4] = [0.0, 0.02, 0.1, 0.3];
 
-/// Latest start and longest duration, milliseconds: some of these faults last as long as the clients do.
+/// Latest start time of a fault that drops, delays or duplicates messages, in milliseconds after the clients have
+/// started.
 const AT_MS_MAX: u64 = 4_000;
+/// Longest duration of a fault that drops, delays or duplicates messages, in milliseconds. The value is so high that
+/// some of these faults last as long as the clients run.
 const FOR_MS_MAX: u64 = 6_000;
 
-/// Adds such a fault, or leaves everything as it is. It comes last, so that the others strike as they did.
-pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut Rng) {
-    if cluster.members == 1 || !rng.chance(SEEDS) {
+/// In a random share of the plans, adds a fault that drops, delays or duplicates messages. The new fault goes at the
+/// end of `faults`, so that the random choices for the other faults stay the same.
+pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &ClusterSpec, rng: &mut Rng) {
+    if cluster.members == 1 || !rng.chance(SEED_SHARE) {
         return;
     }
-    let mut share = || *rng.pick(&SHARES).expect("not empty");
+    let mut share = || rng.one_of(&FAULT_RATES);
     let (lost, twice, late) = (share(), share(), share());
-    let fates = MessageFates {
+    let fates = MessageFaultRates {
         lost,
         twice,
         late,
-        ms: Span {
+        ms: RandomRange {
             low: 0,
-            high: *rng.pick(&[20, 100, 800]).expect("not empty"),
+            high: rng.one_of(&[20, 100, 800]),
         },
-    };
-    let exactly = |number| Span {
-        low: number,
-        high: number,
     };
     faults.push(Fault {
         kind: FaultKind::Messages { fates },
@@ -41,4 +44,19 @@ pub(in crate::fuzz) fn add(faults: &mut Vec<Fault>, cluster: &Cluster, rng: &mut
             ..FaultTime::default()
         },
     });
+}
+
+/// Adds a fault that delays and reorders messages for the whole duration of a focused plan (a short generated test plan
+/// with one workload). In some plans, the fault also drops or duplicates messages.
+pub(super) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    let fates = MessageFaultRates {
+        lost: rng.one_of(&[0.0, 0.1]),
+        twice: rng.one_of(&[0.0, 0.3]),
+        late: rng.one_of(&[0.15, 0.4]),
+        ms: RandomRange {
+            low: 0,
+            high: rng.one_of(&[150, 500]),
+        },
+    };
+    builder.add_fault(FaultKind::Messages { fates }, 50, 2 * builder.duration_ms);
 }

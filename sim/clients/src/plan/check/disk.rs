@@ -1,73 +1,79 @@
-//! Checks what a plan says about disks.
+//! Validates a plan's disk faults.
 
-use super::value::{Checked, latency, wrong};
-use crate::plan::{FaultKind, Plan, Span};
+use super::value::{CheckResult, invalid, latency};
+use crate::plan::{FaultKind, Plan, RandomRange};
 
-/// Most operations until a power cut: some thousand commits.
+/// Maximum number of disk operations that a `power-cut` fault may let pass before it cuts the power. This many
+/// operations correspond to a few thousand commits to disk.
 const OPERATIONS_MAX: u64 = 100_000;
-/// Most bytes that rot at once.
+/// Maximum number of bytes that one fault corrupts.
 const ROT_BYTES_MAX: u64 = 4_096;
-/// Most operations that fail, if they are counted.
+/// Maximum number of disk operations that one `disk-error` fault can cause to fail. This is the upper limit for the
+/// fault's field `next`.
 const FAILING_MAX: u64 = 1_000_000;
-/// Most room on a full disk, bytes.
+/// Maximum free space that a `disk-full` fault can leave on a disk, in bytes.
 const ROOM_BYTES_MAX: u64 = 1 << 30;
 
 impl Plan {
-    /// A store that has rotted may have to stay closed, one that is gone stays away, and nobody replaces either: the others must be a
-    /// quorum. Whom a fault will hit is not known yet, so each counts as another member.
-    pub(super) fn check_rot(&self) -> Checked {
-        let takes = |kind: &FaultKind| {
+    /// Checks that a quorum of members remains after the plan's `disk-rot` and `disk-loss` faults. A member whose store
+    /// is corrupted or lost may never return, and no other member replaces it. It is not known in advance which member
+    /// a fault will hit, so the check assumes that each fault hits a different member.
+    pub(super) fn check_quorum_survives_data_loss(&self) -> CheckResult {
+        let loses_store = |kind: &FaultKind| {
             matches!(kind, FaultKind::DiskRot { .. } | FaultKind::DiskLoss { .. })
         };
-        let count = self.faults.iter().filter(|fault| takes(&fault.kind));
+        let count = self.faults.iter().filter(|fault| loses_store(&fault.kind));
         let count = count.count() as u64;
-        let most = (self.cluster.members - 1) / 2;
-        if count <= most {
+        let max = (self.cluster.members - 1) / 2;
+        if count <= max {
             return Ok(());
         }
         let members = self.cluster.members;
         let problem = format!(
-            "{count} times disk-rot or disk-loss; of {members} members at most {most} may lose their store"
+            "the plan has {count} disk-rot or disk-loss faults, but at most {max} of {members} members may lose their store"
         );
-        wrong("fault", problem)
+        invalid("fault", problem)
     }
 }
 
-/// How badly a disk may fail; other faults pass.
-pub(super) fn fault(field: &str, kind: &FaultKind) -> Checked {
+/// Validates the parameters of a disk fault. Returns `Ok` for any other kind of fault.
+pub(super) fn check_fault(field: &str, kind: &FaultKind) -> CheckResult {
     match kind {
         FaultKind::PowerCut { operations, .. } => {
-            within(&format!("{field}, operations"), *operations, OPERATIONS_MAX)
+            check_span(&format!("{field}, operations"), *operations, OPERATIONS_MAX)
         }
         FaultKind::DiskRot { bytes, .. } => {
-            count(&format!("{field}, bytes"), *bytes, ROT_BYTES_MAX)
+            check_count(&format!("{field}, bytes"), *bytes, ROT_BYTES_MAX)
         }
         FaultKind::DiskError {
             next: Some(next), ..
-        } => count(&format!("{field}, next"), *next, FAILING_MAX),
+        } => check_count(&format!("{field}, next"), *next, FAILING_MAX),
         FaultKind::DiskFull { room, .. } => {
-            within(&format!("{field}, room"), *room, ROOM_BYTES_MAX)
+            check_span(&format!("{field}, room"), *room, ROOM_BYTES_MAX)
         }
         FaultKind::DiskSlow { ms, .. } => latency(&format!("{field}, ms"), *ms),
         _ => Ok(()),
     }
 }
 
-fn count(field: &str, number: u64, most: u64) -> Checked {
-    if (1..=most).contains(&number) {
+fn check_count(field: &str, number: u64, max: u64) -> CheckResult {
+    if (1..=max).contains(&number) {
         Ok(())
     } else {
-        wrong(field, format!("1 to {most}, not {number}"))
+        invalid(field, format!("must be 1 to {max}, not {number}"))
     }
 }
 
-fn within(field: &str, span: Span, most: u64) -> Checked {
+fn check_span(field: &str, span: RandomRange, max: u64) -> CheckResult {
     if span.low > span.high {
-        let Span { low, high } = span;
-        return wrong(field, format!("[{low}, {high}] has its lowest number last"));
+        let RandomRange { low, high } = span;
+        return invalid(
+            field,
+            format!("the lower bound must come first in [{low}, {high}]"),
+        );
     }
-    if span.high > most {
-        return wrong(field, format!("at most {most}, not {}", span.high));
+    if span.high > max {
+        return invalid(field, format!("must be at most {max}, not {}", span.high));
     }
     Ok(())
 }

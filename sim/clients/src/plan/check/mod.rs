@@ -1,12 +1,13 @@
-//! Refuses plans that parse but that no run could make sense of: numbers out of range, members, labels, windows and
-//! bugs that do not exist, steps that wait for each other. Each refusal names the field and says what is allowed.
+//! Detects plans that parse but cannot be run. Validation rejects numbers out of range, steps that wait for each other,
+//! and unknown members, step labels, delay windows or planted bugs. Each error names the field and says what is
+//! allowed.
 
 mod clock;
 mod cost;
+mod credentials;
 mod disk;
 mod retention;
 mod sending;
-mod signed;
 mod snapshot;
 mod transaction;
 mod value;
@@ -15,49 +16,54 @@ mod waits;
 
 pub use value::PlanError;
 
-use super::nearest::no_such_bug;
-use super::{Client, Fault, FaultKind, Members, Plan, Step, VERSION};
+use super::suggestions::no_such_bug;
+use super::{ClientSpec, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
 use gatehouse::planted::Bug;
-use gatehouse::window::Window;
+use gatehouse::window::DelayWindow;
 use gatehouse_judge::marks::Mark;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
-use value::{Checked, latency, name, rate, span, time, wrong};
+use value::{CheckResult, invalid, latency, name, rate, span, time};
 
-/// Most members: etcd advises against more than 7.
+/// Maximum number of members. etcd advises against more than 7.
 pub const MEMBERS_MAX: u64 = 7;
-/// Most clients; each is a task with a connection to every member.
+/// Maximum number of clients. Each is a task with a connection to every member.
 pub(super) const CLIENTS_MAX: u64 = 64;
-/// Shortest lifetime of tokens: reports of use are sent four times in a lifetime, from tick to tick.
+/// Minimum TTL of simple tokens, in heartbeat intervals. A member proposes to refresh a token that is in use up to four
+/// times per TTL. It can propose only on a raft tick, so the TTL must span enough ticks.
 pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
-/// Most steps of a plan, repetitions counted; keeps a history within what the judge takes.
+/// Maximum number of steps in a plan. A repeated step counts once for each repetition. This limit keeps histories small
+/// enough for the checker.
 pub(super) const STEPS_MAX: u64 = 10_000;
-/// Most faults.
+/// Maximum number of faults in a plan.
 pub(super) const FAULTS_MAX: usize = 1_000;
 impl Plan {
-    /// Checks everything that the types do not.
+    /// Validates everything about the plan that its types do not enforce.
     ///
     /// # Errors
-    /// The first thing that is wrong.
-    pub fn check(&self) -> Checked {
+    /// Returns an error for the first invalid field.
+    pub fn check(&self) -> CheckResult {
         if self.version != VERSION {
-            return wrong(
+            return invalid(
                 "version",
-                format!("this build reads version {VERSION}, not {}", self.version),
+                format!(
+                    "this build supports only version {VERSION} of the plan format, not {}",
+                    self.version
+                ),
             );
         }
         name("name", &self.name)?;
         let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if !self.name.chars().all(plain) {
-            return wrong("name", "use lower-case letters, digits and hyphens only");
+            return invalid("name", "use lower-case letters, digits and hyphens only");
         }
         time("limit_ms", self.limit_ms)?;
         self.check_cluster()?;
         if let Some(bug) = &self.bug {
-            planted("bug", bug)?;
+            check_bug_name("bug", bug)?;
         }
         for (at, shown) in self.shows.iter().enumerate() {
-            planted(&format!("shows {}, bug", at + 1), &shown.bug)?;
+            check_bug_name(&format!("shows {}, bug", at + 1), &shown.bug)?;
         }
         self.check_windows()?;
         self.check_steps()?;
@@ -67,34 +73,34 @@ impl Plan {
         for (at, fault) in self.faults.iter().enumerate() {
             self.check_fault(&format!("fault {}", at + 1), fault)?;
         }
-        self.check_rot()?;
+        self.check_quorum_survives_data_loss()?;
         self.check_waits()
     }
 
-    fn check_cluster(&self) -> Checked {
+    fn check_cluster(&self) -> CheckResult {
         let cluster = &self.cluster;
         if !(1..=MEMBERS_MAX).contains(&cluster.members) {
-            return wrong(
+            return invalid(
                 "cluster.members",
-                format!("1 to {MEMBERS_MAX}, not {}", cluster.members),
+                format!("must be 1 to {MEMBERS_MAX}, not {}", cluster.members),
             );
         }
         if cluster.machines() > MEMBERS_MAX {
-            let problem = format!("with the members no more than {MEMBERS_MAX}");
-            return wrong("cluster.spares", problem);
+            let problem = format!("members and spares together must not exceed {MEMBERS_MAX}");
+            return invalid("cluster.spares", problem);
         }
         if !(1..=10_000).contains(&cluster.heartbeat_ms) {
-            return wrong(
+            return invalid(
                 "cluster.heartbeat_ms",
-                format!("1 to 10000, not {}", cluster.heartbeat_ms),
+                format!("must be 1 to 10000, not {}", cluster.heartbeat_ms),
             );
         }
         let least = cluster.heartbeat_ms * 5;
         if !(least..=60_000).contains(&cluster.election_ms) {
-            return wrong(
+            return invalid(
                 "cluster.election_ms",
                 format!(
-                    "five heartbeats ({least}) to 60000, not {}",
+                    "must be between five heartbeat intervals ({least} ms) and 60000 ms, not {}",
                     cluster.election_ms
                 ),
             );
@@ -108,52 +114,55 @@ impl Plan {
         self.check_snapshots()?;
         self.check_retention()?;
         self.check_tokens()?;
-        self.check_signed()?;
+        self.check_jwt_config()?;
         self.check_certificates()?;
         let clients = self.clients.iter().map(|client| client.copies.unwrap_or(1));
         let clients = clients.fold(0_u64, u64::saturating_add);
         if clients > CLIENTS_MAX {
-            return wrong(
+            return invalid(
                 "client",
-                format!("{clients} clients, the limit is {CLIENTS_MAX}"),
+                format!("the plan has {clients} clients, the limit is {CLIENTS_MAX}"),
             );
         }
         if self.faults.len() > FAULTS_MAX {
-            return wrong(
+            return invalid(
                 "fault",
-                format!("{} faults, the limit is {FAULTS_MAX}", self.faults.len()),
+                format!(
+                    "the plan has {} faults, the limit is {FAULTS_MAX}",
+                    self.faults.len()
+                ),
             );
         }
         Ok(())
     }
 
-    fn check_shows(&self) -> Checked {
+    fn check_shows(&self) -> CheckResult {
         let retries = self.clients.iter().any(|client| client.retry);
         if self.expect.max_gap_ms.is_some() && !retries {
-            return wrong(
+            return invalid(
                 "expect.max_gap_ms",
-                "only clients with retry = true are measured, and there is none",
+                "this limit applies only to clients that set retry = true, but the plan has no such client",
             );
         }
         let unknown = |name: &&String| !self.clients.iter().any(|client| client.is_called(name));
         for (at, shown) in self.shows.iter().enumerate() {
             if let Some(name) = shown.by.iter().find(unknown) {
                 let problem = format!("no client is called \"{name}\"");
-                return wrong(format!("shows {}, by", at + 1), problem);
+                return invalid(format!("shows {}, by", at + 1), problem);
             }
         }
         Ok(())
     }
 
-    fn check_tokens(&self) -> Checked {
+    fn check_tokens(&self) -> CheckResult {
         let tokens = &self.tokens;
         if tokens.ttl_ms < self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN {
             let least = self.cluster.heartbeat_ms * TOKEN_TTL_HEARTBEATS_MIN;
             let problem = format!(
-                "{TOKEN_TTL_HEARTBEATS_MIN} heartbeats ({least}) at least, not {}",
+                "must be at least {TOKEN_TTL_HEARTBEATS_MIN} heartbeat intervals ({least} ms), not {}",
                 tokens.ttl_ms
             );
-            return wrong("tokens.ttl_ms", problem);
+            return invalid("tokens.ttl_ms", problem);
         }
         time("tokens.ttl_ms", tokens.ttl_ms)?;
         for (field, most) in [
@@ -161,21 +170,28 @@ impl Plan {
             ("tokens.total_max", tokens.total_max),
         ] {
             if most == 0 {
-                return wrong(field, "1 at least, or nobody could log in");
+                return invalid(field, "must be at least 1, or no login could succeed");
             }
         }
         Ok(())
     }
 
-    fn check_windows(&self) -> Checked {
-        let known = |name: &str| Window::ALL.into_iter().any(|window| window.name() == name);
+    fn check_windows(&self) -> CheckResult {
+        let known = |name: &str| {
+            DelayWindow::ALL
+                .into_iter()
+                .any(|window| window.name() == name)
+        };
         for (at, window) in self.windows.iter().enumerate() {
             let field = format!("window {}", at + 1);
             if !known(&window.name) {
-                let names = Window::ALL.map(Window::name).join(", ");
-                return wrong(
+                let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
+                return invalid(
                     format!("{field}, name"),
-                    format!("there is no \"{}\", only {names}", window.name),
+                    format!(
+                        "unknown delay window \"{}\"; expected one of {names}",
+                        window.name
+                    ),
                 );
             }
             if let Some(member) = window.member {
@@ -188,42 +204,45 @@ impl Plan {
         let unknown = |name: &&String| !known(name) && !is_mark(name);
         match self.expect.marks.keys().find(unknown) {
             Some(name) => {
-                let names = Window::ALL.map(Window::name).join(", ");
+                let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
                 let marks = Mark::ALL.map(Mark::name).join(", ");
-                let problem = format!("there is no \"{name}\", only {names}, {marks}");
-                wrong("expect.marks", problem)
+                let problem = format!(
+                    "unknown delay window or coverage point \"{name}\"; expected one of {names}, {marks}"
+                );
+                invalid("expect.marks", problem)
             }
             None => Ok(()),
         }
     }
 
-    fn check_member(&self, field: &str, member: u64) -> Checked {
+    fn check_member(&self, field: &str, member: u64) -> CheckResult {
         let members = self.cluster.machines();
         if (1..=members).contains(&member) {
             Ok(())
         } else {
-            wrong(
+            invalid(
                 field,
-                format!("members are numbered 1 to {members}, there is no {member}"),
+                format!("there is no member {member}; members are numbered 1 to {members}"),
             )
         }
     }
 
-    fn check_members(&self, field: &str, members: &Members) -> Checked {
+    fn check_members(&self, field: &str, members: &MemberSelector) -> CheckResult {
         match members {
-            Members::One(member) => self.check_member(field, *member),
-            Members::Rotate(list) if list.is_empty() => {
-                wrong(field, "an empty list names no member")
+            MemberSelector::One(member) => self.check_member(field, *member),
+            MemberSelector::Rotate(list) if list.is_empty() => {
+                invalid(field, "the list of members must not be empty")
             }
-            Members::Rotate(list) => list
+            MemberSelector::Rotate(list) => list
                 .iter()
                 .try_for_each(|member| self.check_member(field, *member)),
-            Members::Named(_) => Ok(()),
+            MemberSelector::Named(_) => Ok(()),
         }
     }
 
-    /// Every step with a description of where it stands.
-    fn steps(&self) -> impl Iterator<Item = (String, &Step)> {
+    /// Returns every step of the plan. Each step comes with a description of its position for use in error messages,
+    /// such as `setup, step 2`.
+    fn steps(&self) -> impl Iterator<Item = (String, &PlanStep)> {
         let setup = self
             .setup
             .iter()
@@ -240,21 +259,21 @@ impl Plan {
         setup.chain(clients)
     }
 
-    fn check_steps(&self) -> Checked {
+    fn check_steps(&self) -> CheckResult {
         let mut names = BTreeSet::new();
         for (at, client) in self.clients.iter().enumerate() {
             let field = format!("client {}, name", at + 1);
             name(&field, &client.name)?;
             for name in client.names() {
                 if names.contains(&name) {
-                    return wrong(field, format!("two clients are called \"{name}\""));
+                    return invalid(field, format!("two clients are called \"{name}\""));
                 }
                 names.insert(name);
             }
             if client.name == "setup" || client.name.starts_with("liveness") {
-                return wrong(
+                return invalid(
                     field,
-                    format!("\"{}\" is a name of the simulator's own", client.name),
+                    format!("the name \"{}\" is reserved by the simulator", client.name),
                 );
             }
             self.check_members(
@@ -269,7 +288,10 @@ impl Plan {
                 )?;
             }
             if client.copies == Some(0) {
-                return wrong(format!("client \"{}\", copies", client.name), "1 at least");
+                return invalid(
+                    format!("client \"{}\", copies", client.name),
+                    "must be at least 1",
+                );
             }
         }
         for (at, step) in self.setup.iter().enumerate() {
@@ -280,13 +302,14 @@ impl Plan {
                 ("repeat", when.repeat.is_some()),
                 ("expect", when.expect.is_some()),
             ];
-            let said = others
+            let is_set = others
                 .into_iter()
-                .filter_map(|(field, said)| said.then_some(field));
+                .filter_map(|(field, is_set)| is_set.then_some(field));
             let awaited = step.waits().map(|(field, _)| field);
-            if let Some(field) = awaited.chain(said).next() {
-                let problem = "set-up steps run once, one after the other, until each is done";
-                return wrong(format!("setup, step {}, {field}", at + 1), problem);
+            if let Some(field) = awaited.chain(is_set).next() {
+                let problem =
+                    "not allowed in set-up steps, which run in order until each has succeeded once";
+                return invalid(format!("setup, step {}, {field}", at + 1), problem);
             }
         }
         for (field, step) in self.steps() {
@@ -294,15 +317,17 @@ impl Plan {
         }
         let total = (self.setup.len() as u64).saturating_add(self.calls());
         if total > STEPS_MAX {
-            return wrong(
+            return invalid(
                 "client, steps",
-                format!("{total} steps with repetitions, the limit is {STEPS_MAX}"),
+                format!(
+                    "the plan has {total} steps including repetitions, the limit is {STEPS_MAX}"
+                ),
             );
         }
         Ok(())
     }
 
-    fn check_step(&self, field: &str, step: &Step) -> Checked {
+    fn check_step(&self, field: &str, step: &PlanStep) -> CheckResult {
         let when = &step.when;
         if let Some(members) = &when.member {
             self.check_members(&format!("{field}, member"), members)?;
@@ -314,83 +339,89 @@ impl Plan {
             time(&format!("{field}, timeout_ms"), timeout)?;
         }
         if !(1..=STEPS_MAX).contains(&step.times()) {
-            return wrong(
+            return invalid(
                 format!("{field}, repeat"),
-                format!("1 to {STEPS_MAX}, not {}", step.times()),
+                format!("must be 1 to {STEPS_MAX}, not {}", step.times()),
             );
         }
         if step.times() > 1 && when.label.is_some() {
-            return wrong(
+            return invalid(
                 format!("{field}, label"),
-                "a repeated step has no single moment to wait for",
+                "a repeated step cannot have a label",
             );
         }
         if when.anonymous && (when.session.is_some() || when.use_token_of.is_some()) {
-            return wrong(
+            return invalid(
                 format!("{field}, anonymous"),
-                "a step without a token has no session",
+                "cannot be combined with `session` or `use_token_of` in one step",
             );
         }
         let is_login = matches!(step.op, Op::Login { .. });
-        for (name, said) in [
+        for (name, is_set) in [
             ("anonymous", when.anonymous),
             ("use_token_of", when.use_token_of.is_some()),
         ] {
-            if is_login && said {
-                return wrong(format!("{field}, {name}"), "a login presents no token");
+            if is_login && is_set {
+                return invalid(
+                    format!("{field}, {name}"),
+                    "cannot be used on a login, which sends no token",
+                );
             }
         }
         if when.session.is_some() && when.use_token_of.is_some() {
-            let problem = "a step presents one token: the session's or that of another login";
-            return wrong(format!("{field}, use_token_of"), problem);
+            let problem = "cannot be combined with `session` in one step";
+            return invalid(format!("{field}, use_token_of"), problem);
         }
-        self.check_change(field, &step.op)?;
-        self.check_issue(field, step)?;
+        self.check_target_member(field, &step.op)?;
+        self.check_external_jwt(field, step)?;
         transaction::check(field, &step.op, 1)
     }
 
-    /// Spares are added and promoted; members are removed, lead, or have no space.
-    fn check_change(&self, field: &str, op: &Op) -> Checked {
-        let field = format!("{field}, member");
+    /// Validates the member number in `op`. A call that adds or promotes a member must name a spare machine, that is, a
+    /// machine that is not a member at the start. A call that removes a member, transfers leadership, or raises or
+    /// disarms an alarm may name any machine.
+    fn check_target_member(&self, field: &str, op: &Op) -> CheckResult {
+        let path = |name: &str| format!("{field}, {name}");
         match op {
-            Op::MemberAdd { new, .. } | Op::MemberPromote { new } => self.check_spare(&field, *new),
-            Op::MemberRemove { old: member }
-            | Op::MoveLeader { to: member }
-            | Op::AlarmRaise { of: member }
-            | Op::AlarmDisarm { of: member } => self.check_member(&field, *member),
+            Op::MemberAdd { new, .. } | Op::MemberPromote { new } => {
+                self.check_spare(&path("new"), *new)
+            }
+            Op::MemberRemove { old } => self.check_member(&path("old"), *old),
+            Op::MoveLeader { to } => self.check_member(&path("to"), *to),
+            Op::AlarmRaise { of } | Op::AlarmDisarm { of } => self.check_member(&path("of"), *of),
             _ => Ok(()),
         }
     }
 
-    fn check_spare(&self, field: &str, member: u64) -> Checked {
+    fn check_spare(&self, field: &str, member: u64) -> CheckResult {
         let cluster = &self.cluster;
         if (cluster.members + 1..=cluster.machines()).contains(&member) {
             return Ok(());
         }
-        wrong(
+        invalid(
             field,
-            format!("no spare is called {member}: cluster.spares says how many there are"),
+            format!("machine {member} is not a spare; cluster.spares sets the number of spares"),
         )
     }
 
-    fn check_labels(&self) -> Checked {
-        let copied = |client: &&Client| {
+    fn check_labels(&self) -> CheckResult {
+        let copied = |client: &&ClientSpec| {
             client.copies.is_some() && client.steps.iter().any(|step| step.when.label.is_some())
         };
         if let Some(client) = self.clients.iter().find(copied) {
-            return wrong(
+            return invalid(
                 format!("client \"{}\", copies", client.name),
-                "a step with a label that several clients run has no single moment to wait for",
+                "a client that sets `copies` cannot have labelled steps",
             );
         }
-        let mut labels: BTreeMap<&str, &Step> = BTreeMap::new();
+        let mut labels: BTreeMap<&str, &PlanStep> = BTreeMap::new();
         for (field, step) in self.steps() {
             let Some(label) = &step.when.label else {
                 continue;
             };
             name(&format!("{field}, label"), label)?;
             if labels.insert(label, step).is_some() {
-                return wrong(
+                return invalid(
                     format!("{field}, label"),
                     format!("two steps are labelled \"{label}\""),
                 );
@@ -410,7 +441,10 @@ impl Plan {
             if let Some(label) = &step.when.use_token_of {
                 let field = format!("{field}, use_token_of");
                 if !known(field.clone(), label)?.gives_token() {
-                    return wrong(field, format!("the step labelled \"{label}\" is no login"));
+                    return invalid(
+                        field,
+                        format!("the step labelled \"{label}\" is not a login"),
+                    );
                 }
             }
         }
@@ -427,8 +461,9 @@ impl Plan {
         Ok(())
     }
 
-    /// A login of a user whom no step creates is a slip of the pen, unless the step says that it expects a refusal.
-    fn check_users(&self) -> Checked {
+    /// Checks that each user who logs in is created by some step of the plan. A login as a user that no step creates is
+    /// probably a typo, so the plan is rejected. The exception is a login step that sets `expect`.
+    fn check_users(&self) -> CheckResult {
         let created: BTreeSet<&str> = self
             .steps()
             .filter_map(|(_, step)| match &step.op {
@@ -442,40 +477,41 @@ impl Plan {
                 && step.when.expect.is_none()
             {
                 let problem = format!(
-                    "no step creates \"{user}\"; if that is meant, say expect = \"refused\""
+                    "no step creates the user \"{user}\"; if this is intended, set expect = \"refused\""
                 );
-                return wrong(format!("{field}, user"), problem);
+                return invalid(format!("{field}, user"), problem);
             }
         }
         match &self.liveness {
-            Some(liveness) if !created.contains(liveness.user.as_str()) => wrong(
+            Some(liveness) if !created.contains(liveness.user.as_str()) => invalid(
                 "liveness.user",
                 format!("no step creates \"{}\"", liveness.user),
             ),
-            None if self.steps().any(|(_, step)| step.op == Op::AuthEnable {}) => wrong(
+            None if self.steps().any(|(_, step)| step.op == Op::AuthEnable {}) => invalid(
                 "liveness",
-                "a plan that switches auth on must name a user with role root and its last password, or nobody could \
-                 show that the cluster works again",
+                "this section is required in a plan that enables auth, so that the simulator can log in at the end \
+                 and verify that the cluster has recovered; name a user with the role root and that user's final \
+                 password",
             ),
             _ => Ok(()),
         }
     }
 
-    fn check_fault(&self, field: &str, fault: &Fault) -> Checked {
+    fn check_fault(&self, field: &str, fault: &Fault) -> CheckResult {
         span(&format!("{field}, at_ms"), fault.when.at_ms)?;
         if let Some(duration) = fault.when.for_ms {
             span(&format!("{field}, for_ms"), duration)?;
             if !fault.kind.lasts() {
-                return wrong(
+                return invalid(
                     format!("{field}, for_ms"),
-                    "this kind of fault is over at once",
+                    "this kind of fault has no duration",
                 );
             }
         }
         if fault.when.wait_for.is_some() && fault.when.wait_for_start.is_some() {
-            return wrong(
+            return invalid(
                 format!("{field}, wait_for"),
-                "wait for the start or for the end of a step, not for both",
+                "cannot be used with wait_for_start",
             );
         }
         match &fault.kind {
@@ -487,13 +523,13 @@ impl Plan {
             | FaultKind::CutPeers { member }
             | FaultKind::Isolate { member } => {
                 self.check_members(&format!("{field}, member"), member)?;
-                versions::fault(field, &fault.kind)
+                versions::check_fault(field, &fault.kind)
             }
             FaultKind::Join { member } => self.check_spare(&format!("{field}, member"), *member),
-            FaultKind::Partition { a, b, .. } => self.check_sides(field, a, b),
+            FaultKind::Partition { a, b, .. } => self.check_groups(field, a, b),
             FaultKind::SlowLink { a, b, ms, .. } => {
                 latency(&format!("{field}, ms"), *ms)?;
-                self.check_sides(field, a, b)
+                self.check_groups(field, a, b)
             }
             FaultKind::Latency { ms } => latency(&format!("{field}, ms"), *ms),
             FaultKind::Messages { fates } => {
@@ -505,7 +541,7 @@ impl Plan {
             FaultKind::Loss { rate: share } => rate(&format!("{field}, rate"), *share, 0.9),
             FaultKind::ClockDrift { member, .. } | FaultKind::ClockJump { member, .. } => {
                 self.check_members(&format!("{field}, member"), member)?;
-                clock::fault(field, &fault.kind)
+                clock::check_fault(field, &fault.kind)
             }
             FaultKind::PowerCut { member, .. }
             | FaultKind::DiskRot { member, .. }
@@ -515,34 +551,34 @@ impl Plan {
             | FaultKind::DiskStall { member }
             | FaultKind::DiskSlow { member, .. } => {
                 self.check_members(&format!("{field}, member"), member)?;
-                disk::fault(field, &fault.kind)
+                disk::check_fault(field, &fault.kind)
             }
             FaultKind::Heal {} => Ok(()),
         }
     }
 
-    fn check_sides(&self, field: &str, a: &[u64], b: &[u64]) -> Checked {
+    fn check_groups(&self, field: &str, a: &[u64], b: &[u64]) -> CheckResult {
         for (name, side) in [("a", a), ("b", b)] {
             let field = format!("{field}, {name}");
             if side.is_empty() {
-                return wrong(field, "each side needs a member");
+                return invalid(field, "each of the two groups needs at least one member");
             }
             side.iter()
                 .try_for_each(|member| self.check_member(&field, *member))?;
         }
         match a.iter().find(|member| b.contains(member)) {
-            Some(both) => wrong(
+            Some(both) => invalid(
                 format!("{field}, b"),
-                format!("member {both} stands on both sides"),
+                format!("member {both} is in both groups"),
             ),
             None => Ok(()),
         }
     }
 }
 
-fn planted(field: &str, bug: &str) -> Checked {
+fn check_bug_name(field: &str, bug: &str) -> CheckResult {
     if Bug::named(bug).is_empty() {
-        return wrong(field, no_such_bug(bug));
+        return invalid(field, no_such_bug(bug));
     }
     Ok(())
 }

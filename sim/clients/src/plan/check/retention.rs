@@ -1,25 +1,32 @@
-//! What a plan says about compactions that nobody asks for.
+//! Validates a plan's automatic compaction.
 
-use super::value::{Checked, wrong};
+use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 use gatehouse_judge::record::Retention;
 
-/// Times that can be kept, milliseconds: members look ten times in one, and a run lasts an hour at most.
+/// Range of retention times that a plan may set for automatic compaction, in milliseconds. The time cannot be very
+/// short, because a member checks ten times per retention period whether to compact. The upper bound is one hour, the
+/// duration of the longest possible run.
 const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
-/// Most revisions that can be kept: as many as a history can name.
+/// Maximum number of revisions that a plan may tell automatic compaction to retain. The value equals the highest
+/// revision that a recorded test history can hold.
 const REVISIONS_MAX: u64 = u32::MAX as u64;
 
 impl Plan {
-    pub(super) fn check_retention(&self) -> Checked {
+    pub(super) fn check_retention(&self) -> CheckResult {
         match self.cluster.retention {
             Some(Retention::TimeMs(ms)) if !TIME_MS.contains(&ms) => {
-                let problem = format!("{} to {} ms, not {ms}", TIME_MS.start(), TIME_MS.end());
-                wrong("cluster.retention.time_ms", problem)
+                let problem = format!(
+                    "must be {} to {} ms, not {ms}",
+                    TIME_MS.start(),
+                    TIME_MS.end()
+                );
+                invalid("cluster.retention.time_ms", problem)
             }
             Some(Retention::Revisions(count)) if !(1..=REVISIONS_MAX).contains(&count) => {
-                let problem = format!("1 to {REVISIONS_MAX}, not {count}");
-                wrong("cluster.retention.revisions", problem)
+                let problem = format!("must be 1 to {REVISIONS_MAX}, not {count}");
+                invalid("cluster.retention.revisions", problem)
             }
             _ => Ok(()),
         }

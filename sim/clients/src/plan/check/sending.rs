@@ -1,51 +1,57 @@
 //! Validates the fields that say how a step is sent: `in_flight`, `resume` and `json`.
 
-use super::{Checked, wrong};
-use crate::plan::{Client, Step};
+use super::{CheckResult, invalid};
+use crate::plan::{ClientSpec, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Maximum number of calls that one step sends at once.
 const IN_FLIGHT_MAX: u64 = 1_000;
 
-/// Checks a step of `client`, or of the set-up.
-pub(super) fn check(field: &str, step: &Step, client: Option<&Client>) -> Checked {
+/// Validates the step's fields `in_flight`, `resume` and `json`. `client` is `None` for a set-up step.
+pub(super) fn check(field: &str, step: &PlanStep, client: Option<&ClientSpec>) -> CheckResult {
     let when = &step.when;
     if let Some(count) = when.in_flight {
         let field = format!("{field}, in_flight");
         if !(1..=IN_FLIGHT_MAX).contains(&count) {
-            return wrong(field, format!("1 to {IN_FLIGHT_MAX}, not {count}"));
+            return invalid(field, format!("must be 1 to {IN_FLIGHT_MAX}, not {count}"));
         }
         if client.is_none() {
-            return wrong(field, "set-up steps run one after the other");
+            return invalid(
+                field,
+                "not allowed in set-up steps, which run one at a time",
+            );
         }
         if !step.can_pipeline() {
-            return wrong(
+            return invalid(
                 field,
-                "only calls for keys, `lease-grant`, `lease-keep-alive` and `status` can be sent at once",
+                "only key-value calls, `lease-grant`, `lease-keep-alive` and `status` can be sent concurrently",
             );
         }
         if let Op::LeaseGrant { lease, .. } | Op::LeaseKeepAlive { lease } = step.op
             && (lease < 0 || lease.checked_add_unsigned(count).is_none())
         {
-            return wrong(
+            return invalid(
                 field,
-                format!("there are no {count} positive lease ids from {lease} on"),
+                format!(
+                    "the {count} consecutive lease IDs starting at {lease} must all be positive and fit in i64"
+                ),
             );
         }
     }
     if when.resume && !matches!(step.op, Op::Watch { .. } | Op::WatchWith { .. }) {
-        return wrong(format!("{field}, resume"), "only a watch can be resumed");
+        return invalid(format!("{field}, resume"), "only a watch can be resumed");
     }
     if when.json && !step.has_json_form() {
-        return wrong(
+        return invalid(
             format!("{field}, json"),
             "only `put`, `get` without `in_parts`, `status` and `member-list` can be sent as JSON",
         );
     }
     if when.json && client.is_some_and(|client| client.certificate.is_some()) {
-        return wrong(
+        return invalid(
             format!("{field}, json"),
-            "the JSON gateway refuses a certificate that names a user",
+            "cannot be used by a client that sets `certificate`, because the JSON gateway rejects a client \
+             certificate that names a user",
         );
     }
     Ok(())

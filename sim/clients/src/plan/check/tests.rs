@@ -1,4 +1,5 @@
-//! One row for each refusal: what is added to a plan that is otherwise right, and the message.
+//! Tests of plan validation. Each table row is an edit to a valid plan, with the error message that the edit must
+//! cause.
 
 use super::super::Plan;
 
@@ -17,13 +18,13 @@ steps = [
 ]
 "#;
 
-fn refusal(text: &str) -> String {
+fn validation_error(text: &str) -> String {
     let plan: Plan = toml::from_str(text).unwrap();
     plan.check().unwrap_err().to_string()
 }
 
 #[test]
-fn a_sound_plan_passes_and_survives_being_written() {
+fn valid_plan_passes_and_round_trips_through_toml() {
     let plan: Plan = toml::from_str(BASE).unwrap();
     plan.check().unwrap();
     assert_eq!(
@@ -32,21 +33,48 @@ fn a_sound_plan_passes_and_survives_being_written() {
     );
 }
 
-/// Replaces the first text by the second and expects the message.
-fn check(rows: &[(&str, &str, &str)]) {
+/// For each row `(from, to, message)`, replaces `from` with `to` in the base plan and asserts that validation fails
+/// with `message`.
+fn assert_errors(rows: &[(&str, &str, &str)]) {
     for (from, to, message) in rows {
         assert!(BASE.contains(from), "{from}");
-        assert_eq!(refusal(&BASE.replacen(from, to, 1)), *message);
+        assert_eq!(validation_error(&BASE.replacen(from, to, 1)), *message);
     }
 }
 
 #[test]
-fn values_out_of_range_are_refused_by_field() {
-    check(&[
+fn error_for_an_unknown_member_number_names_the_offending_field() {
+    assert_errors(&[
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"member-add\", new = 4",
+            "client \"alice\", step 2, new: machine 4 is not a spare; cluster.spares sets the number of spares",
+        ),
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"member-remove\", old = 4",
+            "client \"alice\", step 2, old: there is no member 4; members are numbered 1 to 3",
+        ),
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"move-leader\", to = 4",
+            "client \"alice\", step 2, to: there is no member 4; members are numbered 1 to 3",
+        ),
+        (
+            "do = \"put\", key = \"k\", value = \"v\"",
+            "do = \"alarm-raise\", of = 4",
+            "client \"alice\", step 2, of: there is no member 4; members are numbered 1 to 3",
+        ),
+    ]);
+}
+
+#[test]
+fn out_of_range_values_are_rejected_with_the_field_name() {
+    assert_errors(&[
         (
             "version = 1",
             "version = 9",
-            "version: this build reads version 1, not 9",
+            "version: this build supports only version 1 of the plan format, not 9",
         ),
         (
             "\"base\"",
@@ -56,110 +84,100 @@ fn values_out_of_range_are_refused_by_field() {
         (
             "members = 3",
             "members = 8",
-            "cluster.members: 1 to 7, not 8",
+            "cluster.members: must be 1 to 7, not 8",
         ),
         (
             "members = 3",
             "members = 3\nspares = 5",
-            "cluster.spares: with the members no more than 7",
-        ),
-        (
-            "do = \"put\", key = \"k\", value = \"v\"",
-            "do = \"member-add\", new = 4",
-            "client \"alice\", step 2, member: no spare is called 4: cluster.spares says how many there are",
-        ),
-        (
-            "do = \"put\", key = \"k\", value = \"v\"",
-            "do = \"member-remove\", old = 4",
-            "client \"alice\", step 2, member: members are numbered 1 to 3, there is no 4",
+            "cluster.spares: members and spares together must not exceed 7",
         ),
         (
             "members = 3",
             "members = 3\nheartbeat_ms = 0",
-            "cluster.heartbeat_ms: 1 to 10000, not 0",
+            "cluster.heartbeat_ms: must be 1 to 10000, not 0",
         ),
         (
             "members = 3",
             "members = 3\nelection_ms = 400",
-            "cluster.election_ms: five heartbeats (500) to 60000, not 400",
+            "cluster.election_ms: must be between five heartbeat intervals (500 ms) and 60000 ms, not 400",
         ),
         (
             "member = [1, 2]",
             "member = [1, 4]",
-            "client \"alice\", member: members are numbered 1 to 3, there is no 4",
+            "client \"alice\", member: there is no member 4; members are numbered 1 to 3",
         ),
         (
             "member = [1, 2]",
             "member = []",
-            "client \"alice\", member: an empty list names no member",
+            "client \"alice\", member: the list of members must not be empty",
         ),
         (
             "[1, 5]",
             "[5, 1]",
-            "client \"alice\", step 2, after_ms: [5, 1] has its lowest number last",
+            "client \"alice\", step 2, after_ms: the lower bound must come first in [5, 1]",
         ),
         (
             "repeat = 3",
             "repeat = 0",
-            "client \"alice\", step 2, repeat: 1 to 10000, not 0",
+            "client \"alice\", step 2, repeat: must be 1 to 10000, not 0",
         ),
         (
             "repeat = 3",
             "timeout_ms = 0",
-            "client \"alice\", step 2, timeout_ms: 1 to 3600000 ms, not 0",
+            "client \"alice\", step 2, timeout_ms: must be 1 to 3600000 ms, not 0",
         ),
     ]);
 }
 
 #[test]
-fn clocks_and_tokens_are_checked() {
-    check(&[
+fn invalid_cluster_and_token_settings_are_rejected() {
+    assert_errors(&[
         (
             "members = 3",
             "members = 3\ndrift_ppm = [1, 2, 3, 4]",
-            "cluster.drift_ppm: 4 clocks for 3 members",
+            "cluster.drift_ppm: lists 4 clock drifts, but there are only 3 members",
         ),
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"0.1\", \"0.2\", \"0.2\"]",
-            "cluster.versions: 4 versions for 3 members",
+            "cluster.versions: lists 4 versions, but there are only 3 members",
         ),
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"3.5\"]",
-            "cluster.versions: members can have 0.1.0, 0.2.0, 0.3.0, 0.4.0, not \"3.5\"",
+            "cluster.versions: must be one of 0.1.0, 0.2.0, 0.3.0, 0.4.0, not \"3.5\"",
         ),
         (
             "members = 3",
             "members = 3\nsnapshot_count = 0",
-            "cluster.snapshot_count: 1 at least, not 0",
+            "cluster.snapshot_count: must be at least 1, not 0",
         ),
         (
             "members = 3",
             "members = 3\nsnapshot_part_bytes = 1048577",
-            "cluster.snapshot_part_bytes: 1 to 1048576, not 1048577",
+            "cluster.snapshot_part_bytes: must be 1 to 1048576, not 1048577",
         ),
         (
             "members = 3",
             "members = 3\ndrift_ppm = [100001]",
-            "cluster.drift_ppm: -100000 to 100000, not 100001",
+            "cluster.drift_ppm: must be -100000 to 100000, not 100001",
         ),
         (
             "members = 3",
             "members = 3\n[tokens]\nttl_ms = 999",
-            "tokens.ttl_ms: 10 heartbeats (1000) at least, not 999",
+            "tokens.ttl_ms: must be at least 10 heartbeat intervals (1000 ms), not 999",
         ),
         (
             "members = 3",
             "members = 3\n[tokens]\ntotal_max = 0",
-            "tokens.total_max: 1 at least, or nobody could log in",
+            "tokens.total_max: must be at least 1, or no login could succeed",
         ),
     ]);
 }
 
 #[test]
-fn steps_that_nobody_could_run_are_refused() {
-    check(&[
+fn steps_with_invalid_references_or_conflicting_options_are_rejected() {
+    assert_errors(&[
         (
             "wait_for = \"in\"",
             "wait_for = \"out\"",
@@ -178,63 +196,63 @@ fn steps_that_nobody_could_run_are_refused() {
         (
             "wait_for = \"in\", repeat = 3",
             "label = \"me\", use_token_of = \"me\"",
-            "client \"alice\", step 2, use_token_of: the step labelled \"me\" is no login",
+            "client \"alice\", step 2, use_token_of: the step labelled \"me\" is not a login",
         ),
         (
             "wait_for = \"in\"",
             "use_token_of = \"in\", session = \"s\"",
-            "client \"alice\", step 2, use_token_of: a step presents one token: the session's or that of another login",
+            "client \"alice\", step 2, use_token_of: cannot be combined with `session` in one step",
         ),
         (
             "label = \"in\"",
             "label = \"in\", anonymous = true",
-            "client \"alice\", step 1, anonymous: a login presents no token",
+            "client \"alice\", step 1, anonymous: cannot be used on a login, which sends no token",
         ),
         (
             "label = \"in\"",
             "label = \"in\", use_token_of = \"in\"",
-            "client \"alice\", step 1, use_token_of: a login presents no token",
+            "client \"alice\", step 1, use_token_of: cannot be used on a login, which sends no token",
         ),
         (
             "password = \"r\" }]",
             "password = \"r\", wait_for = \"in\" }]",
-            "setup, step 1, wait_for: set-up steps run once, one after the other, until each is done",
+            "setup, step 1, wait_for: not allowed in set-up steps, which run in order until each has succeeded once",
         ),
         (
             "password = \"r\" }]",
             "password = \"r\", expect = \"ok\" }]",
-            "setup, step 1, expect: set-up steps run once, one after the other, until each is done",
+            "setup, step 1, expect: not allowed in set-up steps, which run in order until each has succeeded once",
         ),
         (
             "wait_for = \"in\"",
             "wait_for = \"me\", label = \"me\"",
-            "client \"alice\", step 2, label: a repeated step has no single moment to wait for",
+            "client \"alice\", step 2, label: a repeated step cannot have a label",
         ),
         (
             "wait_for = \"in\", repeat = 3",
             "wait_for = \"me\", label = \"me\"",
-            "client \"alice\", step 2, wait_for: \"me\" never comes: steps wait for each other and none can go on",
+            "client \"alice\", step 2, wait_for: the step labelled \"me\" is never reached, because steps wait for each other (deadlock)",
         ),
         (
             "\"login\", user = \"root\"",
             "\"login\", user = \"rot\"",
-            "client \"alice\", step 1, user: no step creates \"rot\"; if that is meant, say expect = \"refused\"",
+            "client \"alice\", step 1, user: no step creates the user \"rot\"; if this is intended, set expect = \"refused\"",
         ),
         (
             "name = \"alice\"",
             "name = \"setup\"",
-            "client 1, name: \"setup\" is a name of the simulator's own",
+            "client 1, name: the name \"setup\" is reserved by the simulator",
         ),
     ]);
 }
 
-/// A transaction that holds `inner`, as a field of a step.
+/// Returns the TOML fields of a transaction step whose success branch is `inner`.
 fn txn_of(inner: &str) -> String {
     format!("do = \"txn\", success = [{{ {inner} }}]")
 }
 
 #[test]
-fn transactions_nest_and_hold_data_calls_only() {
+fn transactions_that_nest_too_deeply_or_hold_invalid_ops_are_rejected() {
     let put = "do = \"put\", key = \"k\", value = \"v\"";
     let nested = |depth| (1..=depth).fold(put.to_owned(), |inner, _| txn_of(&inner));
     let plan = |step: &str| BASE.replacen(put, step, 1);
@@ -243,52 +261,52 @@ fn transactions_nest_and_hold_data_calls_only() {
     let rows = [
         (
             nested(9),
-            "client \"alice\", step 2: transactions nest at most 8 deep",
+            "client \"alice\", step 2: transactions must not nest more than 8 deep",
         ),
         (
             txn_of(&txn_of("do = \"user-list\"")),
-            "client \"alice\", step 2, success: a transaction holds put, get, delete and txn only",
+            "client \"alice\", step 2, success: a transaction can contain only put, get, delete and txn",
         ),
         (
             txn_of("do = \"get\", key = \"k\", revision = -1"),
-            "client \"alice\", step 2: a revision is not negative",
+            "client \"alice\", step 2: the revision must not be negative",
         ),
     ];
     for (step, message) in rows {
-        assert_eq!(refusal(&plan(&step)), message);
+        assert_eq!(validation_error(&plan(&step)), message);
     }
 }
 
 #[test]
-fn faults_and_windows_are_checked() {
+fn invalid_faults_and_delay_windows_are_rejected() {
     let rows = [
         (
             "[[window]]\nname = \"commit-to-publish\"\nms = [9, 3]",
-            "window 1, ms: [9, 3] has its lowest number last",
+            "window 1, ms: the lower bound must come first in [9, 3]",
         ),
         (
             "[[fault]]\nkind = \"kill\"\nmember = 9",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"join\"\nmember = 3",
-            "fault 1, member: no spare is called 3: cluster.spares says how many there are",
+            "fault 1, member: machine 3 is not a spare; cluster.spares sets the number of spares",
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = [1]\nb = [1, 2]",
-            "fault 1, b: member 1 stands on both sides",
+            "fault 1, b: member 1 is in both groups",
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = []\nb = [2]",
-            "fault 1, a: each side needs a member",
+            "fault 1, a: each of the two groups needs at least one member",
         ),
         (
             "[[fault]]\nkind = \"heal\"\nfor_ms = 5",
-            "fault 1, for_ms: this kind of fault is over at once",
+            "fault 1, for_ms: this kind of fault has no duration",
         ),
         (
             "[[fault]]\nkind = \"loss\"\nrate = 1.5",
-            "fault 1, rate: 0 to 0.9, not 1.5",
+            "fault 1, rate: must be 0 to 0.9, not 1.5",
         ),
         (
             "[[fault]]\nkind = \"heal\"\nwait_for = \"no\"",
@@ -300,87 +318,87 @@ fn faults_and_windows_are_checked() {
         ),
         (
             "[[fault]]\nkind = \"partition\"\na = [1]\nb = [4]",
-            "fault 1, b: members are numbered 1 to 3, there is no 4",
+            "fault 1, b: there is no member 4; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"clock-drift\"\nmember = 9\nppm = 1",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"clock-drift\"\nmember = 1\nppm = -100001",
-            "fault 1, ppm: -100000 to 100000, not -100001",
+            "fault 1, ppm: must be -100000 to 100000, not -100001",
         ),
         (
             "[[fault]]\nkind = \"clock-jump\"\nmember = 1\nms = 86400001",
-            "fault 1, ms: -86400000 to 86400000, not 86400001",
+            "fault 1, ms: must be -86400000 to 86400000, not 86400001",
         ),
     ];
     for (addition, message) in rows {
-        assert_eq!(refusal(&format!("{BASE}{addition}\n")), message);
+        assert_eq!(validation_error(&format!("{BASE}{addition}\n")), message);
     }
 }
 
 #[test]
-fn faults_of_disks_are_checked() {
+fn invalid_disk_faults_are_rejected() {
     let rows = [
         (
             "[[fault]]\nkind = \"cut-peers\"\nmember = 9",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"disk-stall\"\nmember = 9",
-            "fault 1, member: members are numbered 1 to 3, there is no 9",
+            "fault 1, member: there is no member 9; members are numbered 1 to 3",
         ),
         (
             "[[fault]]\nkind = \"power-cut\"\nmember = 1\noperations = [9, 3]",
-            "fault 1, operations: [9, 3] has its lowest number last",
+            "fault 1, operations: the lower bound must come first in [9, 3]",
         ),
         (
             "[[fault]]\nkind = \"power-cut\"\nmember = 1\noperations = 100001",
-            "fault 1, operations: at most 100000, not 100001",
+            "fault 1, operations: must be at most 100000, not 100001",
         ),
         (
             "[[fault]]\nkind = \"disk-error\"\nmember = 1\noperation = \"sync\"\nnext = 0",
-            "fault 1, next: 1 to 1000000, not 0",
+            "fault 1, next: must be 1 to 1000000, not 0",
         ),
         (
             "[[fault]]\nkind = \"disk-full\"\nmember = 1\nroom = 1073741825",
-            "fault 1, room: at most 1073741824, not 1073741825",
+            "fault 1, room: must be at most 1073741824, not 1073741825",
         ),
         (
             "[[fault]]\nkind = \"disk-slow\"\nmember = 1\nms = 0",
-            "fault 1, ms: 1 to 60000 ms, not 0",
+            "fault 1, ms: must be 1 to 60000 ms, not 0",
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\nbytes = 4097",
-            "fault 1, bytes: 1 to 4096, not 4097",
+            "fault 1, bytes: must be 1 to 4096, not 4097",
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\nrunning = true\nfor_ms = 5",
-            "fault 1, for_ms: this kind of fault is over at once",
+            "fault 1, for_ms: this kind of fault has no duration",
         ),
         (
             "[[fault]]\nkind = \"disk-rot\"\nmember = 1\n[[fault]]\nkind = \"disk-rot\"\nmember = 1",
-            "fault: 2 times disk-rot or disk-loss; of 3 members at most 1 may lose their store",
+            "fault: the plan has 2 disk-rot or disk-loss faults, but at most 1 of 3 members may lose their store",
         ),
     ];
     for (addition, message) in rows {
-        assert_eq!(refusal(&format!("{BASE}{addition}\n")), message);
+        assert_eq!(validation_error(&format!("{BASE}{addition}\n")), message);
     }
 }
 
 #[test]
-fn an_expected_mark_is_a_window_or_a_mark_of_histories() {
+fn unknown_name_in_expected_coverage_points_is_rejected() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
-    let message = refusal(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
-    let start = "expect.marks: there is no \"token-wait\", only password-checked-to-proposed, ";
+    let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
+    let start = "expect.marks: unknown delay window or coverage point \"token-wait\"; expected one of password-checked-to-proposed, ";
     assert!(message.starts_with(start), "{message}");
     assert!(message.contains("token-waited, "), "{message}");
 }
 
 #[test]
-fn the_judge_is_told_of_the_worst_clock() {
+fn checker_is_given_the_largest_clock_drift_in_the_plan() {
     let drift = |text: &str| {
         let plan: Plan = toml::from_str(text).unwrap();
         plan.check().unwrap();
@@ -389,12 +407,13 @@ fn the_judge_is_told_of_the_worst_clock() {
     assert_eq!(drift(BASE), 0);
     let drifting = BASE.replacen("members = 3", "members = 3\ndrift_ppm = [7, -9]", 1);
     assert_eq!(drift(&drifting), 9);
-    let struck = "[[fault]]\nkind = \"clock-drift\"\nmember = \"leader\"\nppm = -50\nfor_ms = 10\n";
-    assert_eq!(drift(&format!("{drifting}{struck}")), 50);
+    let drift_fault =
+        "[[fault]]\nkind = \"clock-drift\"\nmember = \"leader\"\nppm = -50\nfor_ms = 10\n";
+    assert_eq!(drift(&format!("{drifting}{drift_fault}")), 50);
 }
 
 #[test]
-fn a_parse_error_names_line_column_and_field() {
+fn parse_error_names_line_column_and_field() {
     let text = BASE.replacen("repeat = 3", "repaet = 3", 1);
     let error = toml::from_str::<Plan>(&text).unwrap_err().to_string();
     assert!(error.contains("line 12, column"), "{error}");
@@ -402,42 +421,42 @@ fn a_parse_error_names_line_column_and_field() {
 }
 
 #[test]
-fn clocks_tokens_copies_and_shown_bugs_are_checked() {
-    check(&[
+fn invalid_cluster_token_client_and_bug_settings_are_rejected() {
+    assert_errors(&[
         (
             "members = 3",
             "members = 3\ndrift_ppm = [0, 0, 0, 1]",
-            "cluster.drift_ppm: 4 clocks for 3 members",
+            "cluster.drift_ppm: lists 4 clock drifts, but there are only 3 members",
         ),
         (
             "members = 3",
             "members = 3\ndrift_ppm = [-100001]",
-            "cluster.drift_ppm: -100000 to 100000, not -100001",
+            "cluster.drift_ppm: must be -100000 to 100000, not -100001",
         ),
         (
             "[cluster]",
             "[tokens]\nttl_ms = 999\n[cluster]",
-            "tokens.ttl_ms: 10 heartbeats (1000) at least, not 999",
+            "tokens.ttl_ms: must be at least 10 heartbeat intervals (1000 ms), not 999",
         ),
         (
             "[cluster]",
             "[tokens]\nper_user_max = 0\n[cluster]",
-            "tokens.per_user_max: 1 at least, or nobody could log in",
+            "tokens.per_user_max: must be at least 1, or no login could succeed",
         ),
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 0",
-            "client \"alice\", copies: 1 at least",
+            "client \"alice\", copies: must be at least 1",
         ),
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 65",
-            "client: 65 clients, the limit is 64",
+            "client: the plan has 65 clients, the limit is 64",
         ),
         (
             "name = \"alice\"",
             "name = \"alice\"\ncopies = 2",
-            "client \"alice\", copies: a step with a label that several clients run has no single moment to wait for",
+            "client \"alice\", copies: a client that sets `copies` cannot have labelled steps",
         ),
         (
             "setup =",
@@ -460,7 +479,7 @@ fn clocks_tokens_copies_and_shown_bugs_are_checked() {
 }
 
 #[test]
-fn copies_have_names_of_their_own() {
+fn copies_of_a_plan_client_get_numbered_names() {
     let text = BASE.replacen(", label = \"in\"", "", 1);
     let text = text.replacen(", wait_for = \"in\"", "", 1);
     let text = text.replacen("name = \"alice\"", "name = \"alice\"\ncopies = 2", 1);
@@ -473,52 +492,55 @@ fn copies_have_names_of_their_own() {
 }
 
 #[test]
-fn signed_tokens_are_checked() {
+fn invalid_jwt_settings_are_rejected() {
     let with = |signed: &str| {
         let signed = format!("members = 3\nsigned_tokens = {signed}");
-        refusal(&BASE.replacen("members = 3", &signed, 1))
+        validation_error(&BASE.replacen("members = 3", &signed, 1))
     };
     let field = "cluster.signed_tokens";
     assert!(
-        with("{ method = \"none\" }").starts_with(&format!("{field}.method: there is no \"none\""))
+        with("{ method = \"none\" }")
+            .starts_with(&format!("{field}.method: unknown method \"none\""))
     );
     assert_eq!(
         with("{ ttl_s = 0 }"),
-        format!("{field}.ttl_s: 1 to 864000, not 0")
+        format!("{field}.ttl_s: must be 1 to 864000, not 0")
     );
     assert_eq!(
         with("{ method = \"HS256\", verify_only = [1] }"),
-        format!("{field}.verify_only: with HS256, whoever verifies can sign")
+        format!(
+            "{field}.verify_only: cannot be used with HS256, whose verification key can also sign"
+        )
     );
     assert_eq!(
         with("{ verify_only = [4] }"),
-        format!("{field}.verify_only: members are numbered 1 to 3, there is no 4")
+        format!("{field}.verify_only: there is no member 4; members are numbered 1 to 3")
     );
-    check(&[(
+    assert_errors(&[(
         "repeat = 3",
         "issue = { user = \"root\" }",
-        "client \"alice\", step 2, issue: only auth-status tells the auth revision",
+        "client \"alice\", step 2, issue: only allowed on an auth-status step, because the JWT needs the auth revision from its response",
     )]);
     let unsigned = BASE.replacen(
         "{ do = \"put\", key = \"k\", value = \"v\",",
         "{ do = \"auth-status\", issue = { user = \"root\" },",
         1,
     );
-    let refused = "client \"alice\", step 2, issue: the cluster has no signed tokens";
-    assert_eq!(refusal(&unsigned), refused);
+    let expected = "client \"alice\", step 2, issue: requires cluster.signed_tokens";
+    assert_eq!(validation_error(&unsigned), expected);
 }
 
 #[test]
-fn certificates_are_checked() {
-    check(&[(
+fn client_certificate_requires_tls_and_a_known_cn() {
+    assert_errors(&[(
         "member = [1, 2]",
         "certificate = \"alice\"",
-        "client \"alice\", certificate: the cluster does not speak TLS",
+        "client \"alice\", certificate: requires cluster.tls = true",
     )]);
     let secured = BASE.replacen("members = 3", "members = 3\ntls = true", 1);
     let unknown = secured.replacen("member = [1, 2]", "certificate = \"mallory\"", 1);
     assert_eq!(
-        refusal(&unknown),
-        "client \"alice\", certificate: there is none for \"mallory\", only for root, alice, bob, nobody"
+        validation_error(&unknown),
+        "client \"alice\", certificate: there is no certificate for \"mallory\"; expected one of root, alice, bob, nobody"
     );
 }

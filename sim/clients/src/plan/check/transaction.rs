@@ -1,25 +1,32 @@
-//! Refuses transactions that nest too deep, hold too much, or hold what is no data call; reads at negative revisions,
-//! which mean the newest or, in a transaction, one that is gone; leases without an id, which the server would choose; and
-//! watches of nothing.
+//! Validates the operations of steps. Rejects:
+//!
+//! - transactions that nest too deeply, are too large, or contain anything but key-value calls;
+//! - reads at negative revisions, which the server treats as the newest revision, or as a compacted one inside a
+//!   transaction;
+//! - lease ID 0, for which the server would choose the ID;
+//! - watches on empty ranges.
 
-use super::value::{Checked, wrong};
-use gatehouse_judge::Span;
+use super::value::{CheckResult, invalid};
+use gatehouse_judge::KeyRange;
 use gatehouse_judge::record::Op;
 
-/// Most operations in one branch of a transaction, and most comparisons: the server's own default.
+/// Maximum number of comparisons in a transaction. The same limit applies to the number of operations in each branch.
+/// The value equals the server's default limit.
 const TXN_OPS_MAX: usize = 128;
-/// Deepest nesting of transactions, the outermost counted: far beyond use, and far below what a message may nest.
+/// Maximum nesting depth of transactions, counting the outermost. It is far more than real clients use, and far less
+/// than the nesting limit of a protobuf message.
 const TXN_DEPTH_MAX: usize = 8;
 
-/// Longest time for which a client listens to a watch, milliseconds: a run takes no longer.
+/// Maximum duration of a watch, in milliseconds. No run lasts longer.
 const WATCH_MS_MAX: u64 = 3_600_000;
 
-/// Checks `op` if it is a transaction, a read, a grant of a lease or a watch. `depth` counts the transactions around it, itself included.
-pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
+/// Validates the arguments of `op`. Only transactions, reads, watches and calls that need a lease ID are checked.
+/// `depth` is the nesting depth of `op`, which is 1 for an operation that is not inside a transaction.
+pub(super) fn check(field: &str, op: &Op, depth: usize) -> CheckResult {
     if let Op::Get { revision, .. } | Op::GetWith { revision, .. } = op
         && *revision < 0
     {
-        return wrong(field, "a revision is not negative");
+        return invalid(field, "the revision must not be negative");
     }
     if let Op::LeaseGrant { lease: 0, .. }
     | Op::Lock { lease: 0, .. }
@@ -28,10 +35,10 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     | Op::Proclaim { lease: 0, .. }
     | Op::Resign { lease: 0, .. } = op
     {
-        return wrong(format!("{field}, lease"), "any number but 0");
+        return invalid(format!("{field}, lease"), "must not be 0");
     }
     if let Op::Watch { .. } | Op::WatchWith { .. } = op {
-        return watch(field, op);
+        return check_watch(field, op);
     }
     let Op::Txn {
         compare,
@@ -42,27 +49,27 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
         return Ok(());
     };
     if depth > TXN_DEPTH_MAX {
-        let problem = format!("transactions nest at most {TXN_DEPTH_MAX} deep");
-        return wrong(field, problem);
+        let problem = format!("transactions must not nest more than {TXN_DEPTH_MAX} deep");
+        return invalid(field, problem);
     }
     if compare.len() > TXN_OPS_MAX {
-        let problem = format!("at most {TXN_OPS_MAX} comparisons");
-        return wrong(format!("{field}, compare"), problem);
+        let problem = format!("must have at most {TXN_OPS_MAX} comparisons");
+        return invalid(format!("{field}, compare"), problem);
     }
     for (name, branch) in [("success", success), ("failure", failure)] {
         let branch_field = format!("{field}, {name}");
         if branch.len() > TXN_OPS_MAX {
-            let problem = format!("at most {TXN_OPS_MAX} operations in a branch");
-            return wrong(branch_field, problem);
+            let problem = format!("a branch must have at most {TXN_OPS_MAX} operations");
+            return invalid(branch_field, problem);
         }
         for op in branch {
             if let Op::Get { in_parts: true, .. } = op {
-                return wrong(branch_field, "a transaction has one answer, without parts");
+                return invalid(branch_field, "in_parts cannot be used inside a transaction");
             }
             if !op.is_data() {
-                return wrong(
+                return invalid(
                     branch_field,
-                    "a transaction holds put, get, delete and txn only",
+                    "a transaction can contain only put, get, delete and txn",
                 );
             }
             check(field, op, depth + 1)?;
@@ -71,7 +78,7 @@ pub(super) fn check(field: &str, op: &Op, depth: usize) -> Checked {
     Ok(())
 }
 
-fn watch(field: &str, op: &Op) -> Checked {
+fn check_watch(field: &str, op: &Op) -> CheckResult {
     let (Op::Watch {
         key,
         range_end,
@@ -88,21 +95,21 @@ fn watch(field: &str, op: &Op) -> Checked {
     else {
         return Ok(());
     };
-    if key.is_empty() || Span::new(key, range_end).is_empty() {
-        return wrong(
+    if key.is_empty() || KeyRange::new(key, range_end).is_empty() {
+        return invalid(
             format!("{field}, key"),
-            "a watch needs a range that holds keys",
+            "a watch needs a key or a non-empty range",
         );
     }
     if *start_revision < 0 {
-        return wrong(
+        return invalid(
             format!("{field}, start_revision"),
-            "a revision is not negative",
+            "the revision must not be negative",
         );
     }
     if !(1..=WATCH_MS_MAX).contains(for_ms) {
-        let problem = format!("1 to {WATCH_MS_MAX}, not {for_ms}");
-        return wrong(format!("{field}, for_ms"), problem);
+        let problem = format!("must be 1 to {WATCH_MS_MAX}, not {for_ms}");
+        return invalid(format!("{field}, for_ms"), problem);
     }
     Ok(())
 }

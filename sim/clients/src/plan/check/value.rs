@@ -1,76 +1,83 @@
-//! Checks of single values, and how a refusal is told.
+//! Validation of single values, and the error type of plan validation.
 
-use crate::plan::Span;
+use crate::plan::RandomRange;
 
-/// Longest time that a plan can name, and longest run, milliseconds of virtual time.
+/// Maximum value of every duration and every point in time in a plan, in milliseconds of virtual time. The limit also
+/// applies to the length of the whole run.
 const TIME_MS_MAX: u64 = 3_600_000;
-/// Longest name of anything, bytes.
+/// Maximum length of a name or label, in bytes.
 const NAME_BYTES_MAX: usize = 100;
 
-/// What is wrong, and where.
+/// A validation error: the invalid field of a plan, and the problem with it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}")]
 pub struct PlanError {
-    /// The field, e.g. `client "alice", step 3, wait_for`.
+    /// Path of the invalid field, such as `client "alice", step 3, wait_for`.
     pub field: String,
-    /// What is wrong and what would be right.
+    /// Description of the problem and of the allowed values.
     pub problem: String,
 }
 
-pub(super) type Checked = Result<(), PlanError>;
+pub(super) type CheckResult = Result<(), PlanError>;
 
-pub(super) fn wrong(field: impl Into<String>, problem: impl Into<String>) -> Checked {
+pub(super) fn invalid(field: impl Into<String>, problem: impl Into<String>) -> CheckResult {
     Err(PlanError {
         field: field.into(),
         problem: problem.into(),
     })
 }
 
-pub(super) fn name(field: &str, text: &str) -> Checked {
+pub(super) fn name(field: &str, text: &str) -> CheckResult {
     if text.is_empty() || text.len() > NAME_BYTES_MAX {
-        return wrong(
+        return invalid(
             field,
-            format!("1 to {NAME_BYTES_MAX} bytes, not {}", text.len()),
+            format!(
+                "must be 1 to {NAME_BYTES_MAX} bytes long, not {}",
+                text.len()
+            ),
         );
     }
     Ok(())
 }
 
-pub(super) fn time(field: &str, ms: u64) -> Checked {
+pub(super) fn time(field: &str, ms: u64) -> CheckResult {
     if ms == 0 || ms > TIME_MS_MAX {
-        return wrong(field, format!("1 to {TIME_MS_MAX} ms, not {ms}"));
+        return invalid(field, format!("must be 1 to {TIME_MS_MAX} ms, not {ms}"));
     }
     Ok(())
 }
 
-pub(super) fn span(field: &str, span: Span) -> Checked {
+pub(super) fn span(field: &str, span: RandomRange) -> CheckResult {
     if span.low > span.high {
-        return wrong(
+        return invalid(
             field,
-            format!("[{}, {}] has its lowest number last", span.low, span.high),
+            format!(
+                "the lower bound must come first in [{}, {}]",
+                span.low, span.high
+            ),
         );
     }
     if span.high > TIME_MS_MAX {
-        return wrong(
+        return invalid(
             field,
-            format!("at most {TIME_MS_MAX} ms, not {}", span.high),
+            format!("must be at most {TIME_MS_MAX} ms, not {}", span.high),
         );
     }
     Ok(())
 }
 
-pub(super) fn latency(field: &str, ms: Span) -> Checked {
+pub(super) fn latency(field: &str, ms: RandomRange) -> CheckResult {
     span(field, ms)?;
     if ms.high == 0 || ms.high > 60_000 {
-        return wrong(field, format!("1 to 60000 ms, not {}", ms.high));
+        return invalid(field, format!("must be 1 to 60000 ms, not {}", ms.high));
     }
     Ok(())
 }
 
-pub(super) fn rate(field: &str, share: f64, most: f64) -> Checked {
-    if (0.0..=most).contains(&share) {
+pub(super) fn rate(field: &str, share: f64, max: f64) -> CheckResult {
+    if (0.0..=max).contains(&share) {
         Ok(())
     } else {
-        wrong(field, format!("0 to {most}, not {share}"))
+        invalid(field, format!("must be 0 to {max}, not {share}"))
     }
 }

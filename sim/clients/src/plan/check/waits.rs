@@ -1,36 +1,42 @@
-//! Refuses plans whose steps wait for each other.
+//! Rejects plans whose steps deadlock by waiting for each other.
 
-use super::value::{Checked, wrong};
-use crate::plan::{Client, Plan, Step};
+use super::value::{CheckResult, invalid};
+use crate::plan::{ClientSpec, Plan, PlanStep};
 use std::collections::BTreeSet;
 
 impl Plan {
-    /// Plays the clients without their calls: if at some point nobody can go on, steps wait for each other.
-    pub(super) fn check_waits(&self) -> Checked {
+    /// Checks that the plan's steps cannot deadlock by waiting for each other. The check walks through each client's
+    /// steps without making any calls.
+    pub(super) fn check_waits(&self) -> CheckResult {
         let mut done: BTreeSet<&str> = self
             .setup
             .iter()
             .filter_map(|step| step.when.label.as_deref())
             .collect();
-        let mut at: Vec<(&Client, &[Step])> = self
+        let mut remaining: Vec<(&ClientSpec, &[PlanStep])> = self
             .clients
             .iter()
             .map(|client| (client, client.steps.as_slice()))
             .collect();
-        match advance(&mut at, &mut done) {
-            Some((field, label)) => wrong(
+        match advance(&mut remaining, &mut done) {
+            Some((field, label)) => invalid(
                 field,
-                format!("\"{label}\" never comes: steps wait for each other and none can go on"),
+                format!(
+                    "the step labelled \"{label}\" is never reached, because steps wait for each other (deadlock)"
+                ),
             ),
             None => Ok(()),
         }
     }
 }
 
-/// Takes steps off the clients for as long as one of them can go on; names the first field that cannot come true, and the
-/// label that it waits for.
+/// Simulates the clients' progress by removing each step that is not blocked from the front of its client's list. Stops
+/// when every client has finished or is blocked. The labels of the removed steps are added to `done`.
+///
+/// Returns `None` if all clients finish. On a deadlock, describes the first blocked step. The result then holds the
+/// location of the blocking field, such as `client "alice", step 2, wait_for`, and the label that the step waits for.
 fn advance<'p>(
-    clients: &mut Vec<(&'p Client, &'p [Step])>,
+    clients: &mut Vec<(&'p ClientSpec, &'p [PlanStep])>,
     done: &mut BTreeSet<&'p str>,
 ) -> Option<(String, &'p str)> {
     loop {

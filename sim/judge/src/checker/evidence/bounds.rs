@@ -1,83 +1,100 @@
-//! Real time: which part of the log each call may have seen, and whether every call's place in the log fits the order in
-//! which calls were sent and answered. One pass over the events.
+//! Computes, in one scan of a history's events, the range of log indices whose state each call may have seen. Also
+//! checks that the calls' log positions agree with the real-time order in which they were sent and returned.
 
 use super::describe;
-use super::log::Log;
-use super::run::{Call, Run};
-use crate::checker::findings::Findings;
-use crate::numbered::Numbered;
+use super::log::AgreedLog;
+use super::run::{ClientCall, ClientCallTable};
+use crate::checker::findings::CheckFindings;
+use crate::dense_map::DenseMap;
 use crate::record::{History, Op, Outcome, What};
 use std::collections::BTreeMap;
 
-/// The part of the log that a call may have seen.
+/// The lowest and highest raft log indices whose state one call may have seen. There are several lower bounds, because
+/// they depend on the kind of call.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Window {
-    /// Greatest index at which a call stands that had been answered before this one was sent. States before it are too
-    /// old for a call that must be linearizable.
+pub(crate) struct CallLogIndexBounds {
+    /// Lowest log index whose state this call may see if the call is linearizable. This is the highest log index among
+    /// the calls that had returned before this call was sent.
     pub(crate) low: u64,
-    /// What the call's own member had applied when it was sent, if that is less: a look-up without a barrier may be
-    /// as old as that.
+    /// Lowest log index whose state the call may see if the member answers it without a ReadIndex. It is the smaller of
+    /// two values: the field `low`, and the member's applied index when the call was sent.
     pub(crate) local_low: u64,
-    /// Lowest index that the call's member may answer from: the greatest one that it had answered from before the call was sent,
-    /// restarts included, and at least what the cluster had acknowledged when the member first started.
+    /// Lowest log index from which the member may answer this call, even if the call is serializable. It is the larger
+    /// of two values.
+    ///
+    /// The first value is the highest index that the member had served before the call was sent. A restart of the
+    /// member does not reset this value. The second value is the highest index that the cluster had acknowledged when
+    /// the member started for the first time.
     pub(crate) floor: u64,
-    /// Greatest index that any member had applied when the call was answered.
+    /// Highest index that any member had applied when the call returned.
     pub(crate) high: u64,
 }
 
-/// A call that stands before one that was answered before it was sent.
+/// A linearizable read that returned stale data. The read did not see the effect of a call that had returned before the
+/// read was sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Late {
-    /// The call that it should have seen.
+pub(crate) struct StaleLinearizableRead {
+    /// Call number of an earlier call whose effect the read should have seen but did not see.
     pub(crate) unseen: u64,
-    /// The index from whose view it was answered.
+    /// Log index of the state from which the read was answered.
     pub(crate) index: u64,
 }
 
-/// Every call's window.
+/// For each call, the range of log indices whose state the call may have seen. The range follows from the times at
+/// which the call was sent and returned.
+///
+/// The struct also lists the stale linearizable reads, which were served from a log index below their range.
 #[derive(Debug, Default)]
-pub(crate) struct Bounds {
-    windows: Numbered<Window>,
-    /// Reads from a view that is too old; the replay names the property.
-    pub(crate) late_reads: BTreeMap<u64, Late>,
+pub(crate) struct LogIndexBoundsByCall {
+    windows: DenseMap<CallLogIndexBounds>,
+    /// Linearizable reads that were answered from a stale state, by call number. Each of them is a violation. The
+    /// replay of the raft log later determines which correctness property it violates.
+    pub(crate) outdated_reads: BTreeMap<u64, StaleLinearizableRead>,
 }
 
-/// A place in the order of effects: an entry at `index`, or a look at the state just after it.
+/// A call's position in the linearization order. A call that has a log entry is positioned at that entry, whose log
+/// index is `index`. A read has no log entry, and is positioned just after the entry at `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct LinearizationPoint {
     pub(crate) index: u64,
     after: bool,
 }
 
-/// What has happened so far.
+/// The highest log indices that have been applied, served and acknowledged up to some point of a history. The checker
+/// updates them event by event, while it computes which log indices each call may have seen.
 #[derive(Default)]
-struct Progress {
-    /// The furthest place of a call that has been answered, and the call.
-    answered: Option<(Place, u64)>,
-    /// Greatest index that anyone has applied.
+struct HighestLogIndicesSoFar {
+    /// The call that is latest in the linearization order among the calls that have returned so far. The tuple holds
+    /// the call's position in this order and its call number.
+    answered: Option<(LinearizationPoint, u64)>,
+    /// Highest index that any member has applied.
     applied: u64,
-    /// The same for each member.
+    /// Applied index of each member.
     applied_by: BTreeMap<u64, u64>,
-    /// By member: the greatest index that it has answered from.
+    /// For each member, the highest log index whose state the member has shown to a client in a response.
     served_by: BTreeMap<u64, u64>,
-    /// By member: the greatest index that the cluster had acknowledged when the member first started.
+    /// For each member, how far the cluster had progressed when the member started for the first time. The value is the
+    /// highest log index that had been acknowledged to any client at that moment.
     joined_at: BTreeMap<u64, u64>,
 }
 
-impl Bounds {
-    /// Passes over the events.
+impl LogIndexBoundsByCall {
+    /// Scans the history and computes, for each call, the range of log indices whose state the call may have seen.
+    ///
+    /// The scan also reports a violation if the log order contradicts real time. This happens if a call is sent after
+    /// another call has returned, but comes before that call in the log.
     pub(crate) fn sweep(
         history: &History,
-        run: &Run<'_>,
-        log: &Log<'_>,
-        findings: &mut Findings,
-    ) -> Bounds {
-        let mut bounds = Bounds::default();
-        let mut progress = Progress::default();
+        run: &ClientCallTable<'_>,
+        log: &AgreedLog<'_>,
+        findings: &mut CheckFindings,
+    ) -> LogIndexBoundsByCall {
+        let mut bounds = LogIndexBoundsByCall::default();
+        let mut progress = HighestLogIndicesSoFar::default();
         for event in &history.events {
             match &event.what {
                 What::Invoke { call, .. } => {
-                    bounds.open(run.call(*call), log, &progress, findings);
+                    bounds.on_invoke(run.call(*call), log, &progress, findings);
                 }
                 What::Return { call, .. } => {
                     if let Some(window) = bounds.windows.get_mut(call) {
@@ -86,7 +103,7 @@ impl Bounds {
                         let joined_at = progress.joined_at.get(&run.call(*call).member);
                         window.floor = window.floor.max(joined_at.copied().unwrap_or(0));
                     }
-                    progress.end(run.call(*call), log);
+                    progress.on_return(run.call(*call), log);
                 }
                 What::Applied(applied) => {
                     progress.applied = progress.applied.max(applied.index);
@@ -109,74 +126,83 @@ impl Bounds {
         bounds
     }
 
-    /// The window of a call.
-    pub(crate) fn window(&self, call: u64) -> Window {
+    /// Returns the lowest and highest log indices whose state a call may have seen. `call` is the call's number.
+    pub(crate) fn of_call(&self, call: u64) -> CallLogIndexBounds {
         self.windows.get(&call).copied().unwrap_or_default()
     }
 
-    fn open(
+    fn on_invoke(
         &mut self,
-        call: &Call<'_>,
-        log: &Log<'_>,
-        progress: &Progress,
-        findings: &mut Findings,
+        call: &ClientCall<'_>,
+        log: &AgreedLog<'_>,
+        progress: &HighestLogIndicesSoFar,
+        findings: &mut CheckFindings,
     ) {
         let low = progress.acknowledged();
         let own = progress.applied_by.get(&call.member).copied().unwrap_or(0);
-        let window = Window {
+        let window = CallLogIndexBounds {
             low,
             local_low: low.min(own),
             floor: progress.served_by.get(&call.member).copied().unwrap_or(0),
             high: low,
         };
         self.windows.insert(call.number, window);
-        let (Some(place), Some((seen, unseen))) = (place(call, log), progress.answered) else {
+        let (Some(position), Some((seen, unseen))) = (log_position(call, log), progress.answered)
+        else {
             return;
         };
-        if place >= seen {
+        if position >= seen {
             return;
         }
-        if place.after {
-            let index = place.index;
-            self.late_reads.insert(call.number, Late { unseen, index });
+        if position.after {
+            let index = position.index;
+            self.outdated_reads
+                .insert(call.number, StaleLinearizableRead { unseen, index });
             return;
         }
-        let event = log.entry(place.index).map_or(0, |entry| entry.seen.event);
+        let event = log
+            .entry(position.index)
+            .map_or(0, |entry| entry.first_applied.event);
         let sentence = format!(
-            "{} took effect at index {}, although call {unseen}, which stands at index {}, had been answered before \
-             it was sent",
+            "{} took effect at index {}, although it was sent after call {unseen} had returned, and that call had \
+             seen or written the later index {}",
             describe::call(call),
-            place.index,
+            position.index,
             seen.index,
         );
         findings.violation(event, "LIN", &sentence, vec![call.number, unseen]);
     }
 }
 
-impl Progress {
-    /// Greatest index at which an answered call stands.
+impl HighestLogIndicesSoFar {
+    /// Returns the highest log index that has been acknowledged to a client so far. This is the highest log index among
+    /// the calls that have returned.
     fn acknowledged(&self) -> u64 {
-        self.answered.map_or(0, |(place, _)| place.index)
+        self.answered.map_or(0, |(position, _)| position.index)
     }
 
-    fn end(&mut self, call: &Call<'_>, log: &Log<'_>) {
-        if call.answer().is_none() {
+    fn on_return(&mut self, call: &ClientCall<'_>, log: &AgreedLog<'_>) {
+        if call.known_outcome().is_none() {
             return;
         }
         let last = self.served_by.entry(call.member).or_default();
         *last = revealed_index(call, log).max(*last);
-        let place = place(call, log).map(|place| (place, call.number));
-        // Of equal places the first call is the better witness.
-        if place.map(|(place, _)| place) > self.answered.map(|(place, _)| place) {
-            self.answered = place;
+        let position = log_position(call, log).map(|position| (position, call.number));
+        // For equal positions, keep the call that returned first. It makes the clearer counterexample.
+        if position.map(|(position, _)| position) > self.answered.map(|(position, _)| position) {
+            self.answered = position;
         }
     }
 }
 
-/// Greatest index whose state an answered call has shown to its client: that of its view, its entry, or its last watch event.
-fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
+/// Returns the highest log index whose state the client has seen through this call's response.
+///
+/// - For a read, this is the index from which the read was served.
+/// - For a call with a log entry, this is the index of that entry.
+/// - For a watch, this is the index of the last event that the watch delivered.
+fn revealed_index(call: &ClientCall<'_>, log: &AgreedLog<'_>) -> u64 {
     let view = call.served.map(|served| served.index);
-    let last_event = match call.answer() {
+    let last_event = match call.known_outcome() {
         Some((_, Outcome::Ok(reply))) => reply
             .watched
             .as_ref()
@@ -187,18 +213,22 @@ fn revealed_index(call: &Call<'_>, log: &Log<'_>) -> u64 {
         Some(event) => log
             .entries()
             .find(|entry| entry.applied.kv_revision >= event.revision),
-        None => log.decisive(call.number),
+        None => log.deciding_entry(call.number),
     };
     view.max(entry.map(|entry| entry.applied.index))
         .unwrap_or(0)
 }
 
-/// Where a call stands, if the order of effects binds it.
-pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
-    if let Some(entry) = log.decisive(call.number) {
+/// Returns the call's position in the linearization order, which follows from its log index. Returns `None` if the call
+/// has no log index, or if the call need not be linearizable.
+pub(crate) fn log_position(
+    call: &ClientCall<'_>,
+    log: &AgreedLog<'_>,
+) -> Option<LinearizationPoint> {
+    if let Some(entry) = log.deciding_entry(call.number) {
         let is_login = matches!(call.op, Op::Login { .. });
         let index = entry.applied.index;
-        return (!is_login || entry.is_ok()).then_some(Place {
+        return (!is_login || entry.is_ok()).then_some(LinearizationPoint {
             index,
             after: false,
         });
@@ -207,11 +237,11 @@ pub(crate) fn place(call: &Call<'_>, log: &Log<'_>) -> Option<Place> {
     let index = served.index;
     let is_local = match call.op {
         Op::Login { .. } => true,
-        // With authentication on, a member needs a quorum to hand out a backup.
+        // With auth enabled, a member needs a quorum to serve a backup.
         Op::Snapshot {} => !log
             .entry(index)
             .is_some_and(|entry| entry.applied.auth_enabled),
         _ => call.is_serializable(),
     };
-    (call.tells_of_state() && !is_local).then_some(Place { index, after: true })
+    (call.reveals_state() && !is_local).then_some(LinearizationPoint { index, after: true })
 }

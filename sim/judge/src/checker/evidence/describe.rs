@@ -1,27 +1,32 @@
-//! Words for calls and their times, as the verdict's sentence uses them.
+//! Formats calls and times for violation messages.
 
-use super::run::{Call, Moment, Run};
+use super::run::{ClientCall, ClientCallTable, EventPosition};
 use crate::record::{Op, Outcome};
 use crate::words;
 
-/// What a member did wrong with a call.
+/// The way in which a member mishandled a call. It determines the short summary at the start of the violation message.
 #[derive(Clone, Copy)]
-pub(crate) enum Mistake {
+pub(crate) enum ViolationKind {
     Allowed,
     Refused,
     AcceptedToken,
     RejectedToken,
-    Outdated,
-    Answer,
+    OutdatedState,
+    WrongResponse,
 }
 
-/// `n3 rejected alice's valid token`: the mistake without indexes and numbers, with which a verdict begins.
-fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
+/// Formats the short summary that starts a violation message, such as `n3 rejected alice's valid token`. It contains no
+/// log indices or call numbers.
+fn headline(
+    run: &ClientCallTable<'_>,
+    call: &ClientCall<'_>,
+    violation_kind: ViolationKind,
+) -> String {
     let user = match call.op {
         Op::Login { user, .. } => user,
         _ => run.user_of(call),
     };
-    let whose = match user {
+    let possessive = match user {
         "" => "an anonymous client's".to_owned(),
         user => format!("{}'s", user.escape_debug()),
     };
@@ -29,23 +34,32 @@ fn mistake(run: &Run<'_>, call: &Call<'_>, mistake: Mistake) -> String {
         call.member,
         words::op_name(call.op).trim_end_matches("-with"),
     );
-    match mistake {
-        Mistake::Allowed => format!("n{member} wrongly allowed {whose} {kind}"),
-        Mistake::Refused => format!("n{member} wrongly refused {whose} {kind}"),
-        Mistake::AcceptedToken => format!("n{member} accepted {whose} invalid token"),
-        Mistake::RejectedToken => format!("n{member} rejected {whose} valid token"),
-        Mistake::Outdated => format!("n{member} answered {whose} {kind} from an outdated state"),
-        Mistake::Answer => format!("n{member} gave a wrong answer to {whose} {kind}"),
+    match violation_kind {
+        ViolationKind::Allowed => format!("n{member} wrongly allowed {possessive} {kind}"),
+        ViolationKind::Refused => format!("n{member} wrongly refused {possessive} {kind}"),
+        ViolationKind::AcceptedToken => format!("n{member} accepted {possessive} invalid token"),
+        ViolationKind::RejectedToken => format!("n{member} rejected {possessive} valid token"),
+        ViolationKind::OutdatedState => {
+            format!("n{member} answered {possessive} {kind} from an outdated state")
+        }
+        ViolationKind::WrongResponse => {
+            format!("n{member} gave a wrong answer to {possessive} {kind}")
+        }
     }
 }
 
-/// The mistake, and then the call that the rest of the sentence is about.
-pub(crate) fn wronged(run: &Run<'_>, wronged: &Call<'_>, how: Mistake) -> String {
-    format!("{}: {}", mistake(run, wronged, how), call(wronged))
+/// Formats the start of a violation message. The text consists of a short summary of the violation, a colon, and a
+/// description of the call `affected`.
+pub(crate) fn headline_with_call(
+    run: &ClientCallTable<'_>,
+    affected: &ClientCall<'_>,
+    kind: ViolationKind,
+) -> String {
+    format!("{}: {}", headline(run, affected, kind), call(affected))
 }
 
-/// `call 41 (mallory put /app/x on n2 at 6.120 s)`.
-pub(crate) fn call(call: &Call<'_>) -> String {
+/// Formats a call: `call 41 (mallory put /app/x on n2 at 6.120 s)`.
+pub(crate) fn call(call: &ClientCall<'_>) -> String {
     format!(
         "call {} ({} {} on n{} at {})",
         call.number,
@@ -56,19 +70,19 @@ pub(crate) fn call(call: &Call<'_>) -> String {
     )
 }
 
-/// `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
-pub(crate) fn call_with_end(ended: &Call<'_>) -> String {
+/// Formats a call with its outcome: `call 33 (root change-password alice on n1 at 5.100 s, acknowledged at 5.310 s)`.
+pub(crate) fn call_with_outcome(ended: &ClientCall<'_>) -> String {
     let end = match ended.returned {
         Some((at, Outcome::Ok(_))) => format!(", acknowledged at {}", time(at)),
         Some((at, Outcome::Refused { .. })) => format!(", refused at {}", time(at)),
-        Some((at, Outcome::Unknown { .. })) => format!(", given up at {}", time(at)),
+        Some((at, Outcome::Unknown { .. })) => format!(", outcome unknown at {}", time(at)),
         None => ", never answered".to_owned(),
     };
     let text = call(ended);
     format!("{}{end})", text.trim_end_matches(')'))
 }
 
-/// `6.120 s`.
-pub(crate) fn time(moment: Moment) -> String {
+/// Formats the time of an event: `6.120 s`.
+pub(crate) fn time(moment: EventPosition) -> String {
     words::seconds(moment.at_us)
 }

@@ -1,18 +1,23 @@
-//! The agreed log, joined from what each member says that it applied. Where members disagree (P9), or apply an entry
-//! twice or not at all (P11), it ends, because nothing behind that point is known.
+//! Merges the log entries that the members reported as applied into one raft log, called the agreed log.
+//!
+//! The agreed log ends at the first missing entry or at the first entry on which members disagree (P9), because the
+//! states after it are unknown. A member that skips an entry or applies it twice violates P11.
 
 use super::describe;
-use super::run::{Moment, Run};
-use crate::checker::findings::Findings;
-use crate::numbered::Numbered;
+use super::run::{ClientCallTable, EventPosition};
+use crate::checker::findings::CheckFindings;
+use crate::dense_map::DenseMap;
 use crate::record::{Applied, Event, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
 
-/// Entries that no call asks for: reports of tokens' use, and the end of those that nobody uses; the end of leases that
-/// nobody renews, and what is left of others; what a member says of itself when it has joined; the end of what is older than
-/// the cluster is to remember; which version all members understand. What is asked over v2 concerns nothing of v3, and is judged by itself.
-pub(crate) const OWN_KINDS: [&str; 8] = [
+/// Kinds of log entries that do not come from a client's call to the v3 API.
+///
+/// The cluster proposes most of them by itself: token refreshes, token expiries, lease expiries, lease checkpoints,
+/// automatic compactions, updates of the cluster version, and the attributes that a member publishes after it joins.
+///
+/// Requests to the v2 API are listed too. They do not affect the v3 state, and they are checked separately.
+pub(crate) const INTERNAL_KINDS: [&str; 8] = [
     "token-refresh",
     "token-expire",
     "lease-expire",
@@ -23,84 +28,93 @@ pub(crate) const OWN_KINDS: [&str; 8] = [
     "v2",
 ];
 
-/// One entry of the agreed log.
+/// One entry of the raft log, as reconstructed from the records of all members.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry<'h> {
-    /// As the first member said it.
+pub(crate) struct AgreedLogEntry<'h> {
+    /// The description of this log entry that was recorded by the first member to apply it.
     pub(crate) applied: &'h Applied,
-    /// When that was.
-    pub(crate) seen: Moment,
-    /// The call that it is for; `None` for raft's own and the cluster's own.
+    /// The history event in which the first member applied this log entry.
+    pub(crate) first_applied: EventPosition,
+    /// Number of the client call that proposed this log entry. `None` for entries that raft or the cluster created
+    /// itself.
     pub(crate) call: Option<u64>,
 }
 
-impl Entry<'_> {
-    /// Whether it was accepted, so that it has taken effect.
+impl AgreedLogEntry<'_> {
+    /// Whether the request in this log entry was accepted when it was applied, and so took effect.
     pub(crate) fn is_ok(&self) -> bool {
         self.applied.decision == "ok"
     }
 }
 
-/// The agreed log.
+/// The raft log as reconstructed from the records of all members.
 #[derive(Debug, Default)]
-pub(crate) struct Log<'h> {
-    entries: Numbered<Entry<'h>>,
-    /// Index before the first entry: that of the empty state.
+pub(crate) struct AgreedLog<'h> {
+    entries: DenseMap<AgreedLogEntry<'h>>,
+    /// Log index of the cluster's initial, empty state. The first log entry has the next index.
     pub(crate) base: u64,
-    /// Last index up to which the log is whole and agreed.
+    /// Last log index that can be checked. Up to this index, the log has no gaps and all members agree on every entry.
     pub(crate) end: u64,
-    /// Index of each call's first entry.
-    by_call: Numbered<u64>,
-    /// Indices of all entries of the few calls that have more than one.
+    /// Index of each call's first log entry, by call number.
+    by_call: DenseMap<u64>,
+    /// Log indices of the calls that appear more than once in the raft log. The map's key is the call number, and the
+    /// value lists the indices of all entries of that call.
     repeated: BTreeMap<u64, Vec<u64>>,
 }
 
-impl<'h> Log<'h> {
-    /// Joins the members' records.
-    pub(crate) fn agree(history: &'h History, run: &Run<'h>, findings: &mut Findings) -> Log<'h> {
-        let mut log = Log {
+impl<'h> AgreedLog<'h> {
+    /// Builds one raft log by merging the entries that each member reported as applied. Reports a problem to `findings`
+    /// if members disagree about an entry, if an entry is missing, or if an entry is applied twice.
+    pub(crate) fn merge(
+        history: &'h History,
+        run: &ClientCallTable<'h>,
+        findings: &mut CheckFindings,
+    ) -> AgreedLog<'h> {
+        let mut log = AgreedLog {
             end: u64::MAX,
-            ..Log::default()
+            ..AgreedLog::default()
         };
-        let mut members = Members::default();
+        let mut members = ApplyOrderChecker::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {
-            let seen = Moment {
+            let position = EventPosition {
                 event,
                 at_us: *at_us,
             };
             match what {
                 What::Applied(applied) => {
-                    members.apply(seen, applied, findings);
-                    log.add(seen, applied, run, findings);
+                    members.apply(position, applied, findings);
+                    log.add(position, applied, run, findings);
                 }
-                What::Installed(installed) => members.install(seen, installed, findings),
+                What::Installed(installed) => members.install(position, installed, findings),
                 What::Started { member, index } => members.start(*member, *index),
                 What::Served {
                     member,
                     call,
                     index,
-                } => members.serve(seen, *member, *call, *index, findings),
+                } => members.serve(position, *member, *call, *index, findings),
                 _ => {}
             }
         }
-        log.close(members.first_start.unwrap_or(0), findings);
-        log.check_once(run, findings);
+        log.find_extent(members.first_start.unwrap_or(0), findings);
+        log.check_at_most_once(run, findings);
         log
     }
 
-    /// The entry at an index, whether agreed or not.
-    pub(crate) fn entry(&self, index: u64) -> Option<&Entry<'h>> {
+    /// Returns the log entry at `index`, even if it comes after a gap or a disagreement between members.
+    pub(crate) fn entry(&self, index: u64) -> Option<&AgreedLogEntry<'h>> {
         self.entries.get(&index)
     }
 
-    /// Every entry in order, whether agreed or not.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry<'h>> {
+    /// Returns all log entries in index order, including those after a gap or a disagreement between members.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &AgreedLogEntry<'h>> {
         self.entries.values()
     }
 
-    /// The entry that decided a call: the accepted one, else the last refused one. A login that was told to start over
-    /// has not been decided by that.
-    pub(crate) fn decisive(&self, call: u64) -> Option<&Entry<'h>> {
+    /// Returns the log entry that determined the outcome of the call numbered `call`.
+    ///
+    /// A call can have several log entries. If one of them was accepted, that entry is returned. Otherwise the last
+    /// rejected entry is returned. An entry that only made a login start again is ignored.
+    pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedLogEntry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {
             Some(indices) => indices,
@@ -112,7 +126,13 @@ impl<'h> Log<'h> {
         accepted.or_else(|| decided.next_back())
     }
 
-    fn add(&mut self, seen: Moment, applied: &'h Applied, run: &Run<'h>, findings: &mut Findings) {
+    fn add(
+        &mut self,
+        position: EventPosition,
+        applied: &'h Applied,
+        run: &ClientCallTable<'h>,
+        findings: &mut CheckFindings,
+    ) {
         if let Some(first) = self.entries.get(&applied.index) {
             if let Some(difference) = difference(first.applied, applied) {
                 let (one, other) = (first.applied.member, applied.member);
@@ -123,26 +143,26 @@ impl<'h> Log<'h> {
                 });
                 let sentence =
                     format!("n{one} and n{other} differ at index {index}{of}: {difference}");
-                findings.violation(seen.event, "P9", &sentence, calls);
+                findings.violation(position.event, "P9", &sentence, calls);
                 self.end = self.end.min(index.saturating_sub(1));
             }
             return;
         }
-        let call = self.join(seen, applied, run, findings);
+        let call = self.match_call(position, applied, run, findings);
         if let Some(call) = call {
-            self.note_entry(call, applied.index);
+            self.index_by_call(call, applied.index);
         }
         self.entries.insert(
             applied.index,
-            Entry {
+            AgreedLogEntry {
                 applied,
-                seen,
+                first_applied: position,
                 call,
             },
         );
     }
 
-    fn note_entry(&mut self, call: u64, index: u64) {
+    fn index_by_call(&mut self, call: u64, index: u64) {
         if let Some(first) = self.by_call.get(&call) {
             let indices = self.repeated.entry(call).or_insert_with(|| vec![*first]);
             indices.push(index);
@@ -151,13 +171,16 @@ impl<'h> Log<'h> {
         }
     }
 
-    /// Finds the call that an entry is for.
-    fn join(
+    /// Returns the number of the call that proposed the log entry `applied`.
+    ///
+    /// If the entry matches no proposal in the history, the function reports this to `findings`. It also marks the log
+    /// as uncheckable from this entry on.
+    fn match_call(
         &mut self,
-        seen: Moment,
+        position: EventPosition,
         applied: &Applied,
-        run: &Run<'h>,
-        findings: &mut Findings,
+        run: &ClientCallTable<'h>,
+        findings: &mut CheckFindings,
     ) -> Option<u64> {
         let Applied {
             index,
@@ -165,57 +188,62 @@ impl<'h> Log<'h> {
             kind,
             ..
         } = applied;
-        if (*request_id == 0 && kind.is_empty()) || OWN_KINDS.contains(&kind.as_str()) {
+        if (*request_id == 0 && kind.is_empty()) || INTERNAL_KINDS.contains(&kind.as_str()) {
             return None;
         }
         let proposal = run.proposals.get(request_id);
-        let doubt = match proposal {
+        let problem = match proposal {
             None => Some(format!(
                 "the `{kind}` entry at index {index} belongs to no call that was proposed"
             )),
-            Some((call, proposed)) if seen < *proposed => Some(format!(
-                "call {call} is applied at index {index} before it is proposed"
+            Some((call, proposed)) if position < *proposed => Some(format!(
+                "call {call} was applied at index {index} before it was proposed"
             )),
             Some((call, _)) if !has_kind(run.call(*call).op, kind) => Some(format!(
-                "the entry at index {index} says `{kind}`, but is for {}",
+                "the entry at index {index} has kind `{kind}`, but belongs to {}",
                 describe::call(run.call(*call))
             )),
             Some(_) => None,
         };
-        if let Some(doubt) = doubt {
-            findings.doubt(seen.event, doubt, Vec::new());
+        if let Some(problem) = problem {
+            findings.undecided(position.event, problem, Vec::new());
             self.end = self.end.min(index.saturating_sub(1));
         }
         proposal.map(|(call, _)| *call)
     }
 
-    /// Finds where the log begins and up to where it has no holes.
-    fn close(&mut self, first_start: u64, findings: &mut Findings) {
+    /// Determines the range of log indices that can be checked, and stores it in the fields `base` and `end`.
+    ///
+    /// The range starts at `first_start`. It ends before the first missing index, or before the first entry whose term
+    /// is lower than the term of the previous entry.
+    fn find_extent(&mut self, first_start: u64, findings: &mut CheckFindings) {
         self.base = first_start;
-        let mut whole = self.base;
+        let mut contiguous = self.base;
         let mut last_term = 0;
         for (index, entry) in self.entries.iter() {
             if entry.applied.term < last_term {
                 let term = entry.applied.term;
-                let doubt =
-                    format!("index {index} is of term {term}, after one of term {last_term}");
-                findings.doubt(entry.seen.event, doubt, Vec::new());
+                let problem = format!(
+                    "index {index} has term {term}, but the previous entry has term {last_term}"
+                );
+                findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
             last_term = entry.applied.term;
-            let missing = whole.saturating_add(1);
+            let missing = contiguous.saturating_add(1);
             if index > missing {
-                let doubt = format!("no member's record of index {missing} is in the history");
-                findings.doubt(entry.seen.event, doubt, Vec::new());
+                let problem = format!("the log has a gap: no member recorded index {missing}");
+                findings.undecided(entry.first_applied.event, problem, Vec::new());
                 break;
             }
-            whole = whole.max(index);
+            contiguous = contiguous.max(index);
         }
-        self.end = self.end.min(whole);
+        self.end = self.end.min(contiguous);
     }
 
-    /// Each call takes effect once, under whatever request ids.
-    fn check_once(&self, run: &Run<'_>, findings: &mut Findings) {
+    /// Checks that each call takes effect at most once. This must hold even if the call was proposed to raft several
+    /// times under different request ids.
+    fn check_at_most_once(&self, run: &ClientCallTable<'_>, findings: &mut CheckFindings) {
         for (call, indices) in &self.repeated {
             let entries = indices.iter().map(|index| &self.entries[index]);
             let mut effects = entries.filter(|entry| entry.is_ok());
@@ -226,28 +254,30 @@ impl<'h> Log<'h> {
                     first.applied.index,
                     second.applied.index
                 );
-                findings.violation(second.seen.event, "P11", &sentence, vec![*call]);
+                findings.violation(second.first_applied.event, "P11", &sentence, vec![*call]);
             }
         }
     }
 }
 
-/// How far each member is.
+/// Checks that each member applies the log entries in order, without skipping or repeating one. To do so, it tracks
+/// each member's applied index.
 #[derive(Debug, Default)]
-struct Members {
+struct ApplyOrderChecker {
     applied: BTreeMap<u64, u64>,
-    /// Lowest index that a member had on disk when it first started.
+    /// Applied index at which the cluster began. Each member has an applied index on disk when it starts for the first
+    /// time, and this is the lowest of those values.
     first_start: Option<u64>,
 }
 
-impl Members {
+impl ApplyOrderChecker {
     fn start(&mut self, member: u64, index: u64) {
         if self.applied.insert(member, index).is_none() {
             self.first_start = Some(self.first_start.map_or(index, |first| first.min(index)));
         }
     }
 
-    fn apply(&mut self, seen: Moment, applied: &Applied, findings: &mut Findings) {
+    fn apply(&mut self, position: EventPosition, applied: &Applied, findings: &mut CheckFindings) {
         let Applied { member, index, .. } = applied;
         let Some(last) = self.applied.insert(*member, *index) else {
             return;
@@ -256,39 +286,51 @@ impl Members {
             return;
         }
         let sentence = if *index > last {
-            format!(
-                "n{member} went on to index {index} from index {last} and left out what is between"
-            )
+            format!("n{member} skipped entries between index {last} and index {index}")
         } else {
             format!("n{member} applied index {index} again after index {last}, without a restart")
         };
-        findings.violation(seen.event, "P11", &sentence, Vec::new());
+        findings.violation(position.event, "P11", &sentence, Vec::new());
     }
 
-    /// A snapshot takes a member forward over entries that it never applies, and only forward.
-    fn install(&mut self, seen: Moment, installed: &Installed, findings: &mut Findings) {
+    /// Records that a member installed a raft snapshot. The snapshot may make the member skip log entries. Reports a
+    /// violation if the snapshot does not raise the member's applied index.
+    fn install(
+        &mut self,
+        position: EventPosition,
+        installed: &Installed,
+        findings: &mut CheckFindings,
+    ) {
         let Installed { member, index, .. } = installed;
         let last = self.applied.insert(*member, *index);
         if let Some(last) = last.filter(|last| last >= index) {
             let sentence = format!(
-                "n{member} installed a snapshot of index {index} over the state of index {last}"
+                "n{member} installed a snapshot of index {index}, although it had already applied index {last}"
             );
-            findings.violation(seen.event, "P11", &sentence, Vec::new());
+            findings.violation(position.event, "P11", &sentence, Vec::new());
         }
     }
 
-    fn serve(&self, seen: Moment, member: u64, call: u64, index: u64, findings: &mut Findings) {
+    fn serve(
+        &self,
+        position: EventPosition,
+        member: u64,
+        call: u64,
+        index: u64,
+        findings: &mut CheckFindings,
+    ) {
         let applied = self.applied.get(&member).copied().unwrap_or(0);
         if index > applied {
             let sentence = format!(
-                "n{member} answered call {call} from index {index}, but had applied no more than {applied}"
+                "n{member} answered call {call} from the state at index {index}, but had applied only up to index {applied}"
             );
-            findings.violation(seen.event, "P4", &sentence, vec![call]);
+            findings.violation(position.event, "P4", &sentence, vec![call]);
         }
     }
 }
 
-/// What two members' records of one index differ in, in words.
+/// Compares what two members recorded for the same log entry. Returns a description of the first field that differs, or
+/// `None` if the records are equal.
 fn difference(one: &Applied, other: &Applied) -> Option<String> {
     if is_same(one, other) {
         return None;
@@ -348,7 +390,7 @@ fn difference(one: &Applied, other: &Applied) -> Option<String> {
     Some(format!("{name} `{one}` and `{other}`"))
 }
 
-/// Whether two members' records of one index are equal.
+/// Whether two members recorded the same data for one log entry.
 fn is_same(one: &Applied, other: &Applied) -> bool {
     let Applied {
         member: _,
@@ -383,7 +425,10 @@ fn is_same(one: &Applied, other: &Applied) -> bool {
         && *lease == other.lease
 }
 
-/// Whether an entry's kind is that of the operation: its tag in histories and plans, or, for a login, etcd's name.
+/// Whether a log entry of the kind `kind` can belong to a call with the operation `op`.
+///
+/// Normally `kind` must equal the name that history files use for the operation. The entry of a login can also have
+/// etcd's name `authenticate`.
 fn has_kind(op: &Op, kind: &str) -> bool {
     words::op_name(op) == kind
         || matches!(

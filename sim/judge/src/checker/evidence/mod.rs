@@ -1,72 +1,82 @@
-//! What a history tells before any rule is asked: [`run`] makes calls of events, [`log`] joins the members' records into one
-//! agreed log, [`bounds`] holds every call's place in that log against real time, and [`reach`] knows how far each member was.
-//! Where these contradict each other, or an answer has nothing behind it, no model is needed to say so.
+//! Indexes a history, and runs the checks that do not need the reference model.
+//!
+//! [`run`] assembles events into calls, [`log`] merges the members' records into one raft log, [`bounds`] checks each
+//! call's log position against real-time order, and [`applied_indices`] tracks each member's applied index. This module
+//! reports contradictions between them, and responses for which no member recorded a log index.
 
-mod backing;
+mod applied_indices;
 mod bounds;
+mod decision_records;
 pub(crate) mod describe;
 mod log;
 mod probes;
-mod reach;
 mod run;
 mod snapshots;
-mod standstill;
+mod stalls;
 
-pub(crate) use bounds::{Bounds, Window, place};
-pub(crate) use log::{Entry, Log, OWN_KINDS};
-pub(crate) use reach::Reach;
-pub(crate) use run::{Call, Moment, Run};
+pub(crate) use applied_indices::AppliedIndices;
+pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
+pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
+pub(crate) use run::{ClientCall, ClientCallTable, EventPosition};
 
-use crate::checker::findings::Findings;
-use crate::clocks::Clocks;
+use crate::checker::findings::CheckFindings;
+use crate::clocks::MemberClocks;
 use crate::record::{History, Op, TokenRules};
 
-/// All that is known of a run, for those who judge it. Nobody changes it.
+/// A history together with the read-only lookup structures that all checks share.
+///
+/// These structures are the table of calls, the raft log merged from all members, the range of log indices that each
+/// call may have seen, and the members' clocks.
 #[derive(Debug)]
-pub(crate) struct Evidence<'h> {
+pub(crate) struct IndexedHistory<'h> {
     pub(crate) history: &'h History,
-    pub(crate) run: &'h Run<'h>,
-    pub(crate) log: Log<'h>,
-    pub(crate) bounds: Bounds,
-    pub(crate) reach: Reach,
-    pub(crate) clocks: Clocks,
+    pub(crate) run: &'h ClientCallTable<'h>,
+    pub(crate) log: AgreedLog<'h>,
+    pub(crate) bounds: LogIndexBoundsByCall,
+    pub(crate) applied_indices: AppliedIndices,
+    pub(crate) clocks: MemberClocks,
 }
 
-impl<'h> Evidence<'h> {
-    /// Puts together what the history tells, and reports what does not fit.
+impl<'h> IndexedHistory<'h> {
+    /// Builds the lookup structures for `history`. Any inconsistency that is found in the history on the way is
+    /// reported to `findings`.
     pub(crate) fn gather(
         history: &'h History,
-        run: &'h Run<'h>,
-        findings: &mut Findings,
-    ) -> Evidence<'h> {
-        let log = Log::agree(history, run, findings);
-        let bounds = Bounds::sweep(history, run, &log, findings);
-        backing::check(run, &log, findings);
+        run: &'h ClientCallTable<'h>,
+        findings: &mut CheckFindings,
+    ) -> IndexedHistory<'h> {
+        let log = AgreedLog::merge(history, run, findings);
+        let bounds = LogIndexBoundsByCall::sweep(history, run, &log, findings);
+        decision_records::check(run, &log, findings);
         probes::check(history, &log, findings);
         snapshots::check(history, &log, findings);
-        let reach = Reach::of(history);
-        standstill::check(history, run, &log, &reach, findings);
-        Evidence {
+        let applied_indices = AppliedIndices::of(history);
+        stalls::check(history, run, &log, &applied_indices, findings);
+        IndexedHistory {
             history,
             run,
             log,
             bounds,
-            reach,
-            clocks: Clocks::of(&history.events),
+            applied_indices,
+            clocks: MemberClocks::of(&history.events),
         }
     }
 
-    /// How long tokens live, and how many there may be.
-    pub(crate) fn rules(&self) -> TokenRules {
+    /// Returns the token TTL and the limits on the number of tokens.
+    pub(crate) fn token_rules(&self) -> TokenRules {
         self.history.header.tokens
     }
 
-    /// The index from whose view a call was answered, if the state there says what the answer must be.
-    pub(crate) fn view(&self, call: &Call<'_>) -> Option<u64> {
-        if self.log.decisive(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
+    /// Returns the log index of the state from which a member answered `call`, for a call that has no log entry. The
+    /// checker can then compare the response with this state.
+    ///
+    /// Returns `None` if the call has a log entry. Also returns `None` if the state does not determine the expected
+    /// response, as for a login.
+    pub(crate) fn view_index(&self, call: &ClientCall<'_>) -> Option<u64> {
+        if self.log.deciding_entry(call.number).is_some() || matches!(call.op, Op::Login { .. }) {
             return None;
         }
-        let decided_there = call.tells_of_state() && (call.is_read() || !call.is_ok());
+        let decided_there = call.reveals_state() && (call.is_read() || !call.is_ok());
         decided_there.then_some(call.served?.index)
     }
 }

@@ -1,22 +1,27 @@
-//! Members' states as they were read at the end and at checkpoints: equal index, equal hashes (P9).
+//! Checks the state hashes that the simulator reads from the members during a run and at its end. Members at the same
+//! applied index must have equal hashes (P9).
 
-use super::log::Log;
-use crate::checker::findings::Findings;
+use super::log::AgreedLog;
+use crate::checker::findings::CheckFindings;
 use crate::record::{Event, History, What};
 use std::collections::BTreeMap;
 
-/// What a probe saw.
+/// Hashes of one member's state at one applied index.
 #[derive(Clone, Copy)]
-struct Seen {
+struct MemberStateHashes {
     member: u64,
     kv_hash: u32,
     auth_hash: u64,
     digest: u64,
 }
 
-/// Compares the probes with each other and with the log's running hash.
-pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
-    let mut first: BTreeMap<u64, Seen> = BTreeMap::new();
+/// Checks the hashes that the simulator read from the members during the run. Two members at the same applied index
+/// must have equal state hashes.
+///
+/// Each member also keeps a running hash of the entries that it has applied. This hash must equal the hash that was
+/// recorded with the log entry at the same index.
+pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
+    let mut first: BTreeMap<u64, MemberStateHashes> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         let What::Probe {
             member,
@@ -28,17 +33,20 @@ pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
         else {
             continue;
         };
-        let seen = Seen {
+        let probe = MemberStateHashes {
             member,
             kv_hash,
             auth_hash,
             digest,
         };
-        let other = *first.entry(index).or_insert(seen);
+        let other = *first.entry(index).or_insert(probe);
         let hashes = [
-            ("keys and values", seen.kv_hash == other.kv_hash),
-            ("users, roles and tokens", seen.auth_hash == other.auth_hash),
-            ("applied entries", seen.digest == other.digest),
+            ("keys and values", probe.kv_hash == other.kv_hash),
+            (
+                "users, roles and tokens",
+                probe.auth_hash == other.auth_hash,
+            ),
+            ("applied entries", probe.digest == other.digest),
         ];
         if let Some((what, _)) = hashes.into_iter().find(|(_, equal)| !equal) {
             let one = other.member;
@@ -51,7 +59,8 @@ pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
         {
             let one = entry.applied.member;
             let sentence = format!(
-                "n{member} is at index {index} with another running hash than n{one} had when it applied that index"
+                "n{member}'s running hash of applied entries at index {index} differs from the hash that n{one} \
+                 had at the same index"
             );
             findings.violation(event, "P9", &sentence, Vec::new());
         }

@@ -1,94 +1,111 @@
-//! Calls, made of the events that tell of them. What makes a history unfit for judging is a fault of the harness, not of
-//! the server, so it is never a violation.
+//! Assembles the events of a history into calls. A malformed history indicates a bug in the test harness and not in the
+//! server, so it is never reported as a violation.
 
+use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
-use crate::numbered::Numbered;
 use crate::record::{Compare, Event, History, Op, Operand, Outcome, Signed, What};
-use crate::sequence::Sequence;
+use crate::validation::EventValidator;
 use std::collections::BTreeMap;
 
-/// Where in the history something stands. Events at equal times keep their order, so the number is what is compared.
+/// Position of an event in the history. Positions are ordered by event number, because several events may have the same
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment {
-    /// Number of the event, from 0.
+pub(crate) struct EventPosition {
+    /// Index of the event in the history, counted from 0.
     pub(crate) event: usize,
-    /// Its time, microseconds.
+    /// Virtual time of the event, in microseconds.
     pub(crate) at_us: u64,
 }
 
-/// An answer from a member's published view.
+/// The member that answered a call from its own state, and the log index that this state had.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServingMemberAndLogIndex {
     pub(crate) member: u64,
     pub(crate) index: u64,
-    /// Applied index in the member's store at its last start.
+    /// Applied index that the member had on disk when it last started.
     pub(crate) start_index: u64,
 }
 
-/// One call.
+/// One call from a client. It holds the request, the outcome, and what the members recorded while they handled the
+/// call.
 #[derive(Clone, Debug)]
-pub(crate) struct Call<'h> {
+pub(crate) struct ClientCall<'h> {
     pub(crate) number: u64,
     pub(crate) client: &'h str,
     pub(crate) member: u64,
-    /// The login whose token was presented.
+    /// The token that the call presented, if any. A token is identified by the call number of the login that issued it.
     pub(crate) token: Option<u64>,
-    /// What says who asks: the token, or else the certificate of the client's connection.
+    /// Id of the caller's credential, or `None` for an anonymous caller. If the call presents a token, the id is the
+    /// call number of the login that issued the token. Otherwise it is the number that the checker assigned to the
+    /// client's certificate.
     pub(crate) credential: Option<u64>,
-    /// Whether that token is signed.
-    pub(crate) is_signed: bool,
+    /// Whether the presented token is a JWT.
+    pub(crate) has_jwt: bool,
     pub(crate) op: &'h Op,
-    pub(crate) invoked: Moment,
-    /// `None`: the history ends first, which says as little as an unknown outcome.
-    pub(crate) returned: Option<(Moment, &'h Outcome)>,
-    /// The last view that it was answered from.
-    pub(crate) served: Option<Served>,
-    /// How often it was decided in a view.
-    pub(crate) decisions: u64,
-    /// Whether it was ever proposed.
+    pub(crate) invoked: EventPosition,
+    /// The history event in which the call returned, and the call's outcome. It is `None` if the history ends before
+    /// the call returns. The outcome is then unknown.
+    pub(crate) returned: Option<(EventPosition, &'h Outcome)>,
+    /// The member that evaluated this call against its own state, and the log index of that state. If the call was
+    /// evaluated several times, this is the last evaluation. It is `None` if no member recorded an evaluation.
+    pub(crate) served: Option<ServingMemberAndLogIndex>,
+    /// Number of times that a member evaluated this call against its own state. The number is above 1 if the member
+    /// retried the call, for example.
+    pub(crate) evaluations: u64,
+    /// Whether the call was proposed to raft at least once.
     pub(crate) proposed: bool,
 }
 
-impl Call<'_> {
-    /// The answer, if there was one that says something.
-    pub(crate) fn answer(&self) -> Option<(Moment, &Outcome)> {
+impl ClientCall<'_> {
+    /// Returns the history event in which the call returned, together with the call's outcome. Returns `None` if the
+    /// outcome is unknown.
+    pub(crate) fn known_outcome(&self) -> Option<(EventPosition, &Outcome)> {
         self.returned
             .filter(|(_, outcome)| !matches!(outcome, Outcome::Unknown { .. }))
     }
 
-    /// Whether the client was told that it was done.
+    /// Whether the call returned success.
     pub(crate) fn is_ok(&self) -> bool {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
-    /// Whether the answer says something of the state that it came from. Refusals of a token do not: they are judged by
-    /// whether anything explains them, without trusting the index that they came from.
-    pub(crate) fn tells_of_state(&self) -> bool {
-        match self.answer() {
+    /// Whether the call's response gives information about the state from which the member answered it.
+    ///
+    /// For example, an invalid-token error gives no such information. For this error, the checker ignores the log index
+    /// that the member reported. It looks instead for any state in which the error is correct.
+    pub(crate) fn reveals_state(&self) -> bool {
+        match self.known_outcome() {
             Some((_, Outcome::Ok(_))) => true,
             Some((_, Outcome::Refused { message, .. })) => match Refusal::from_message(message) {
                 None | Some(Refusal::InvalidToken) => false,
-                // Of a signed token it is the state that says so.
-                Some(Refusal::OldRevision) => self.is_signed,
+                // For a JWT, this error depends on the state's auth revision.
+                Some(Refusal::OldRevision) => self.has_jwt,
                 Some(_) => true,
             },
             _ => false,
         }
     }
 
-    /// Who asks, for a call that is decided in the very state that it is answered from.
+    /// Returns the sender of this call as a `Caller` for the reference model. The sender is either anonymous or the
+    /// holder of a credential.
+    ///
+    /// The result is suitable only for a call that is authorised and answered in the same state. It is not suitable for
+    /// a call that is already waiting for a lock.
     pub(crate) fn caller(&self) -> Caller {
         self.credential
             .map_or(Caller::Anonymous, |login| Caller::Bearer { login })
     }
 
-    /// Whether the call asks for a member's own state, which may be old.
+    /// Whether the call is serializable: the member answers it from its local state without a ReadIndex, so the
+    /// response may be stale.
     pub(crate) fn is_serializable(&self) -> bool {
         self.op.is_local()
     }
 
-    /// Whether it is the transaction with which a member deletes the key of a client that has stopped waiting for a lock or an
-    /// election (`sim/src/run/recorder/steps.rs`).
+    /// Whether the call is a transaction that a member sent to clean up after a client.
+    ///
+    /// A client that waits for a lock or an election has a key in a queue. When the client stops waiting, its member
+    /// deletes this key with such a transaction (see `sim/src/run/recorder/lock_steps.rs`).
     pub(crate) fn is_queue_cleanup(&self) -> bool {
         let Op::Txn {
             compare, success, ..
@@ -108,7 +125,7 @@ impl Call<'_> {
             && self.client.contains(" by n")
     }
 
-    /// Whether the call can be answered without an entry.
+    /// Whether the call is a read, in the sense that a member can serve it without writing a log entry.
     pub(crate) fn is_read(&self) -> bool {
         match self.op {
             Op::Get { .. }
@@ -135,43 +152,49 @@ impl Call<'_> {
     }
 }
 
-/// What was called, and which call each proposal was for.
+/// All client calls of one history. The table also stores the raft proposals of these calls, and the JWTs and client
+/// certificates that the calls use.
 #[derive(Debug, Default)]
-pub(crate) struct Run<'h> {
-    pub(crate) calls: Numbered<Call<'h>>,
-    /// By request id: the call, and where it was proposed.
-    pub(crate) proposals: BTreeMap<u64, (u64, Moment)>,
-    /// Signed tokens, by the call that gave them.
+pub(crate) struct ClientCallTable<'h> {
+    pub(crate) calls: DenseMap<ClientCall<'h>>,
+    /// The raft proposals, by request id. Each value holds the number of the call that was proposed, and the history
+    /// event that records the proposal.
+    pub(crate) proposals: BTreeMap<u64, (u64, EventPosition)>,
+    /// All JWTs in the history. The map's key is the number of the call that issued the JWT.
     pub(crate) signed: BTreeMap<u64, &'h Signed>,
-    /// Whom certificates name, by numbers that no call has.
+    /// The user name (CN) in each client certificate. The map's key is the id that the checker assigned to the
+    /// certificate. These ids never collide with call numbers.
     pub(crate) certificates: BTreeMap<u64, &'h str>,
-    /// The certificates of clients that have one.
-    certified: BTreeMap<&'h str, u64>,
-    /// Applied index in each member's store at its last start so far.
+    /// Id that the checker assigned to each client's TLS certificate. The map's key is the client's name.
+    client_certificates: BTreeMap<&'h str, u64>,
+    /// For each member, the applied index that the member had on disk when it last started.
     start_indexes: BTreeMap<u64, u64>,
 }
 
-/// Certificates are numbered from here on, far above all calls.
-const CERTIFICATES: u64 = 1 << 62;
+/// Id of the first client certificate in a history. Further certificates get the following numbers.
+///
+/// Certificates and tokens share one range of ids, and a token's id is the call number of its login. This value is far
+/// above every call number, so the ids never collide.
+const FIRST_CERTIFICATE_NUMBER: u64 = 1 << 62;
 
-impl<'h> Run<'h> {
-    /// Collects the calls.
+impl<'h> ClientCallTable<'h> {
+    /// Collects the calls of `history`.
     ///
     /// # Errors
-    /// The first defect, as a sentence.
-    pub(crate) fn read(history: &'h History) -> Result<Run<'h>, String> {
-        let mut run = Run::default();
-        let mut sequence = Sequence::new(&history.header);
+    /// Returns a description of the first defect if the history is malformed or has no calls.
+    pub(crate) fn read(history: &'h History) -> Result<ClientCallTable<'h>, String> {
+        let mut run = ClientCallTable::default();
+        let mut sequence = EventValidator::new(&history.header);
         for (number, event) in history.events.iter().enumerate() {
             sequence
-                .follow(event)
+                .validate(event)
                 .map_err(|defect| format!("event {number}: {defect}"))?;
             let Event { at_us, what } = event;
-            let moment = Moment {
+            let position = EventPosition {
                 event: number,
                 at_us: *at_us,
             };
-            run.take(moment, what);
+            run.record_event(position, what);
         }
         if run.calls.is_empty() {
             return Err("the history holds no call".to_owned());
@@ -179,18 +202,21 @@ impl<'h> Run<'h> {
         Ok(run)
     }
 
-    /// The call of this number.
-    pub(crate) fn call(&self, number: u64) -> &Call<'h> {
+    /// Returns the call with the given number.
+    pub(crate) fn call(&self, number: u64) -> &ClientCall<'h> {
         &self.calls[&number]
     }
 
-    /// Whom the call's token names, or its client's certificate; empty for neither.
-    pub(crate) fn user_of(&self, call: &Call<'_>) -> &'h str {
-        call.credential.map_or("", |login| self.named_by(login))
+    /// Returns the user named by the call's token or client certificate, or an empty string if it has neither.
+    pub(crate) fn user_of(&self, call: &ClientCall<'_>) -> &'h str {
+        call.credential
+            .map_or("", |login| self.credential_user(login))
     }
 
-    /// Whom the token of a login names, or a signed one, or a certificate.
-    pub(crate) fn named_by(&self, login: u64) -> &'h str {
+    /// Returns the name of the user that a credential belongs to. The parameter `login` identifies the credential. For
+    /// a simple token or a JWT, it is the number of the call that issued the token. For a client certificate, it is the
+    /// number that the checker assigned to the certificate.
+    pub(crate) fn credential_user(&self, login: u64) -> &'h str {
         if let Some(user) = self.certificates.get(&login) {
             return user;
         }
@@ -201,13 +227,14 @@ impl<'h> Run<'h> {
         }
     }
 
-    /// Takes an event that fits to those before it.
-    fn take(&mut self, moment: Moment, what: &'h What) {
+    /// Adds one history event to the table of calls. The caller must already have checked that the event is consistent
+    /// with the earlier events.
+    fn record_event(&mut self, position: EventPosition, what: &'h What) {
         match what {
-            What::Invoke { .. } => self.invoke(moment, what),
+            What::Invoke { .. } => self.invoke(position, what),
             What::Return { call, outcome } => {
                 if let Some(call) = self.calls.get_mut(call) {
-                    call.returned = Some((moment, outcome));
+                    call.returned = Some((position, outcome));
                 }
             }
             What::Proposed {
@@ -218,7 +245,7 @@ impl<'h> Run<'h> {
                 if let Some(call) = self.calls.get_mut(number) {
                     call.proposed = true;
                 }
-                self.proposals.insert(*request_id, (*number, moment));
+                self.proposals.insert(*request_id, (*number, position));
             }
             What::Served {
                 member,
@@ -229,9 +256,9 @@ impl<'h> Run<'h> {
                 self.start_indexes.insert(*member, *index);
             }
             What::Certified { client, user } => {
-                let number = CERTIFICATES + self.certificates.len() as u64;
+                let number = FIRST_CERTIFICATE_NUMBER + self.certificates.len() as u64;
                 self.certificates.insert(number, user);
-                self.certified.insert(client, number);
+                self.client_certificates.insert(client, number);
             }
             What::Signed(signed) => {
                 self.signed.insert(signed.call, signed);
@@ -240,7 +267,7 @@ impl<'h> Run<'h> {
         }
     }
 
-    fn invoke(&mut self, moment: Moment, what: &'h What) {
+    fn invoke(&mut self, position: EventPosition, what: &'h What) {
         let What::Invoke {
             call: number,
             client,
@@ -251,18 +278,18 @@ impl<'h> Run<'h> {
         else {
             return;
         };
-        let call = Call {
+        let call = ClientCall {
             number: *number,
             client,
             member: *member,
             token: *token,
-            credential: token.or(self.certified.get(client.as_str()).copied()),
-            is_signed: token.is_some_and(|login| self.signed.contains_key(&login)),
+            credential: token.or(self.client_certificates.get(client.as_str()).copied()),
+            has_jwt: token.is_some_and(|login| self.signed.contains_key(&login)),
             op,
-            invoked: moment,
+            invoked: position,
             returned: None,
             served: None,
-            decisions: 0,
+            evaluations: 0,
             proposed: false,
         };
         self.calls.insert(*number, call);
@@ -270,23 +297,23 @@ impl<'h> Run<'h> {
 
     fn serve(&mut self, member: u64, call: u64, index: u64) {
         let start_index = self.start_indexes.get(&member).copied().unwrap_or(0);
-        // A client that gave up saw nothing of a later answer.
+        // Ignore views after the call has returned: a client that gave up never saw their result.
         if let Some(call) = self.calls.get_mut(&call)
             && call.returned.is_none()
         {
-            call.decisions += 1;
-            // The view in which a twin was opened says nothing of the watch itself.
+            call.evaluations += 1;
+            // The twin, a second identical watch on the same stream, has its own view. It does not apply to this watch.
             if let Op::WatchWith { options, .. } = call.op
                 && options.twin_behind
-                && call.decisions > 1 + u64::from(options.twin)
+                && call.evaluations > 1 + u64::from(options.twin)
             {
                 return;
             }
-            // An observer is let in by a read. The watch that follows can only end its stream.
-            if matches!(call.op, Op::Observe { .. }) && call.decisions > 1 {
+            // An Observe call is admitted by its first read. The watch that follows can only end the stream.
+            if matches!(call.op, Op::Observe { .. }) && call.evaluations > 1 {
                 return;
             }
-            call.served = Some(Served {
+            call.served = Some(ServingMemberAndLogIndex {
                 member,
                 index,
                 start_index,

@@ -1,22 +1,26 @@
-//! Members that jump: the state of a snapshot must be that of its place in the agreed log (P9), and whatever a member
-//! derives from its stored state must be what a start would derive from it (P10).
+//! Checks installed snapshots, and the in-memory data that members derive from their stored state. A snapshot must
+//! match the state that other members had at its log index (P9). Derived data must equal what a restart would rebuild
+//! (P10).
 
-use super::log::Log;
-use crate::checker::findings::Findings;
+use super::log::AgreedLog;
+use crate::checker::findings::CheckFindings;
 use crate::record::{Applied, Event, History, Installed, What};
 
-/// Holds every installed state against the log, and takes the members' own comparisons.
-pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
+/// Checks that every snapshot which a member installed matches the state at the snapshot's log index.
+///
+/// The function also looks at the members' self-checks, in which a member compares its in-memory data with the data
+/// that a restart would rebuild. It reports a violation for each self-check that found a difference.
+pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
-            What::Installed(installed) => installed_at(event, installed, log, findings),
+            What::Installed(installed) => check_installed(event, installed, log, findings),
             What::Compared {
                 member,
                 index,
                 equal: false,
             } => {
                 let sentence = format!(
-                    "what n{member} derives from its stored state at index {index} is not what a start would derive from it"
+                    "n{member}'s derived data at index {index} differs from what a restart would rebuild from its store"
                 );
                 findings.violation(event, "P10", &sentence, Vec::new());
             }
@@ -25,26 +29,34 @@ pub(crate) fn check(history: &History, log: &Log<'_>, findings: &mut Findings) {
     }
 }
 
-fn installed_at(event: usize, installed: &Installed, log: &Log<'_>, findings: &mut Findings) {
+fn check_installed(
+    event: usize,
+    installed: &Installed,
+    log: &AgreedLog<'_>,
+    findings: &mut CheckFindings,
+) {
     let Installed { member, index, .. } = installed;
     let Some(entry) = log.entry(*index) else {
-        let doubt = format!(
-            "n{member} installed a snapshot of index {index}, and no member's record of that index is in the history"
+        let problem = format!(
+            "n{member} installed a snapshot of index {index}, but no member recorded that index"
         );
-        findings.doubt(event, doubt, Vec::new());
+        findings.undecided(event, problem, Vec::new());
         return;
     };
     if let Some((name, one, other)) = difference(entry.applied, installed) {
         let first = entry.applied.member;
         let sentence = format!(
-            "n{member} installed a snapshot of index {index} with {name} {other}; n{first} had {one} when it applied that \
-             index"
+            "n{member} installed a snapshot of index {index} whose {name} is {other}, but the value was {one} when \
+             n{first} applied that index"
         );
         findings.violation(event, "P9", &sentence, Vec::new());
     }
 }
 
-/// What an installed state differs in from the one that a member reached entry by entry.
+/// Compares an installed snapshot with the state that a member recorded after applying the log entry at the same index.
+///
+/// Returns the first field that differs. The tuple holds the field's name, its value after the log entry, and its value
+/// in the snapshot.
 fn difference(applied: &Applied, installed: &Installed) -> Option<(&'static str, String, String)> {
     let fields = [
         ("term", applied.term, installed.term),

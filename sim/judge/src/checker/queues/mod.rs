@@ -1,121 +1,142 @@
-//! Locks and elections (P19). A lock is held by the lease whose key is the oldest in its queue, so at each moment by one, and an
-//! election is won in the same way. Whoever is told that it has its turn must have had it at some moment of its call; only whoever
-//! has been elected, and has not left since, speaks as a leader. Whoever gives up, or is refused, leaves no key behind, for
-//! which all others would wait.
+//! Checks locks and elections (P19).
+//!
+//! Each client that waits for a lock or an election writes a key, and these keys form a queue. The client with the
+//! oldest key holds the lock or wins the election, so there is one holder at a time. A call that acquires a lock or
+//! wins an election must have been first in the queue at some time during the call. Only an elected client that has not
+//! resigned may proclaim a value. A client that gives up or is rejected must not leave its key behind, because that key
+//! would block all other waiters.
 
-use super::calm::{Calm, SLACK_US};
-use super::evidence::{Call, Evidence, describe};
-use super::findings::Findings;
-use super::pass::Pass;
-use crate::checker::evidence::describe::Mistake;
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::pass::ReplayState;
+use crate::checker::evidence::describe::ViolationKind;
+use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::Keyspace;
-use crate::noncommittal::{NOT_LEADER, SESSION_EXPIRED};
 use crate::record::{Op, Outcome, Pair, place_key};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// How much later than its client a member may learn that a call is given up, microseconds: above a calm network's latency.
+/// Time that a member may need to notice that a client has given up on a call, in microseconds. A response may still be
+/// in flight during this time. The value is larger than the latency of a network without faults.
 const IN_FLIGHT_US: u64 = 250_000;
 
-/// The calls for locks, by where they have to be looked at.
+/// Checks the calls to etcd's Lock and Election services. The check runs while the raft log is replayed.
 #[derive(Default)]
-pub(super) struct Queues {
-    /// Calls that were done, by the first index whose state they may have been answered from.
-    opening: BTreeMap<u64, Vec<u64>>,
-    /// The same by the last one.
-    closing: BTreeMap<u64, Vec<u64>>,
-    /// Those that are open and that no state has explained yet.
-    waiting: Vec<u64>,
-    /// Calls that were told that their key is gone, by the last index that they may have been answered from.
+pub(super) struct LockQueueChecker {
+    /// Call numbers of the lock and election calls whose response must be checked. The map's key is the lowest log
+    /// index whose state the call may have seen. The response must be correct in at least one state that the call may
+    /// have seen.
+    by_first_index: BTreeMap<u64, Vec<u64>>,
+    /// Call numbers of the lock and election calls whose response must be checked. The map's key is the highest log
+    /// index whose state the call may have seen. The response must be correct in at least one state that the call may
+    /// have seen.
+    by_last_index: BTreeMap<u64, Vec<u64>>,
+    /// Call numbers of the lock and election calls whose response the checker has not been able to explain yet. A
+    /// response is explained once the log replay reaches a state in which the response is correct. A call is listed
+    /// only while the replay is at a state that the call may have seen.
+    unexplained: Vec<u64>,
+    /// Call numbers of the lock and election calls that failed with the error "session is expired". The map's key is
+    /// the highest log index whose state the call may have seen.
     expired: BTreeMap<u64, Vec<u64>>,
-    /// Calls that were given up, by the index after which nothing may be left of them.
-    left: BTreeMap<u64, Vec<u64>>,
+    /// Call numbers of the Lock and Campaign calls that the client gave up on or that the member rejected. Such a call
+    /// must not leave its key in the queue of waiters. The map's key is the log index by which that key must have been
+    /// deleted.
+    abandoned: BTreeMap<u64, Vec<u64>>,
+    /// Numbers of the `abandoned` calls whose caller was not allowed to delete its key in some state since the call was
+    /// sent. Disabling and then enabling auth has this effect, because it invalidates the caller's token.
+    was_denied_deletion: BTreeSet<u64>,
 }
 
-impl Queues {
-    /// Collects the calls.
-    pub(super) fn of(evidence: &Evidence<'_>) -> Queues {
-        let mut queues = Queues::default();
+impl LockQueueChecker {
+    /// Creates the checker, and collects the history's calls to etcd's Lock and Election services.
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> LockQueueChecker {
+        let mut checker = LockQueueChecker::default();
         let calls = evidence.run.calls.values();
-        let calls: Vec<&Call<'_>> = calls.filter(|call| call.op.place().is_some()).collect();
+        let calls: Vec<&ClientCall<'_>> = calls.filter(|call| call.op.place().is_some()).collect();
         if calls.is_empty() {
-            return queues;
+            return checker;
         }
-        let calm = Calm::of(evidence.history);
+        let disturbances = ClusterInstabilityPeriods::of(evidence.history);
         for call in calls {
             let Some((end, outcome)) = call.returned else {
                 continue;
             };
-            if matches!(outcome, Outcome::Ok(_)) || is_deposed(call.op, outcome) {
-                let window = evidence.bounds.window(call.number);
-                let opening = queues.opening.entry(window.low).or_default();
+            if matches!(outcome, Outcome::Ok(_)) || is_rejected_proclaim(call.op, outcome) {
+                let window = evidence.bounds.of_call(call.number);
+                let opening = checker.by_first_index.entry(window.low).or_default();
                 opening.push(call.number);
-                let closing = queues.closing.entry(window.high).or_default();
+                let closing = checker.by_last_index.entry(window.high).or_default();
                 closing.push(call.number);
             } else if error_text(outcome) == Some(SESSION_EXPIRED) {
-                let last = evidence.bounds.window(call.number).high;
-                queues.expired.entry(last).or_default().push(call.number);
-            } else if wished(call.op).is_some() && !is_unknown_to_member(outcome) {
-                // A member that is disturbed may be slow to clear up, and one that dies never does.
-                let over_us = end.at_us.saturating_add(SLACK_US);
-                if calm.lasts(call.invoked.at_us, over_us) {
+                let last = evidence.bounds.of_call(call.number).high;
+                checker.expired.entry(last).or_default().push(call.number);
+            } else if acquire_target(call.op).is_some() && !is_unknown_to_member(outcome) {
+                // Check only in a stable cluster: a disturbed member may clean up late, and a crashed one never does.
+                let deadline_us = end.at_us.saturating_add(SLACK_US);
+                if disturbances.is_stable_between(call.invoked.at_us, deadline_us) {
                     let entries = evidence.log.entries();
-                    let before = entries.take_while(|entry| entry.seen.at_us <= over_us);
+                    let before =
+                        entries.take_while(|entry| entry.first_applied.at_us <= deadline_us);
                     let last = before.last().map_or(0, |entry| entry.applied.index);
-                    queues.left.entry(last).or_default().push(call.number);
+                    checker.abandoned.entry(last).or_default().push(call.number);
                 }
             }
         }
-        queues
+        checker
     }
 
-    /// Looks at the calls that the state at the given indices, whose last one is the model's, concerns.
-    pub(super) fn look(
+    /// Checks lock and election calls against one state of the reference model. `indices` is the range of log indices
+    /// that have this state, and `pass.model` must hold this state. A call is checked if it may have seen any of these
+    /// indices.
+    pub(super) fn visit_state(
         &mut self,
-        pass: &Pass<'_>,
+        pass: &ReplayState<'_>,
         indices: RangeInclusive<u64>,
-        findings: &mut Findings,
+        findings: &mut CheckFindings,
     ) {
         let run = pass.evidence.run;
         let keys = pass.model.keys();
-        let opening = self.opening.range(indices.clone());
-        self.waiting.extend(opening.flat_map(|(_, calls)| calls));
-        self.waiting.retain(|call| {
-            !is_explained(keys, run.call(*call)) || !may_have_turn(pass, run.call(*call))
+        let opening = self.by_first_index.range(indices.clone());
+        self.unexplained
+            .extend(opening.flat_map(|(_, calls)| calls));
+        self.unexplained.retain(|call| {
+            !is_explained(keys, run.call(*call)) || !may_acquire(pass, run.call(*call))
         });
         for number in self
-            .closing
+            .by_last_index
             .range(indices.clone())
             .flat_map(|(_, calls)| calls)
         {
-            let Some(at) = self.waiting.iter().position(|call| call == number) else {
+            let Some(at) = self.unexplained.iter().position(|call| call == number) else {
                 continue;
             };
-            self.waiting.swap_remove(at);
+            self.unexplained.swap_remove(at);
             let call = run.call(*number);
             let Some((end, outcome)) = call.returned else {
                 continue;
             };
-            let why = match (call.op, wished(call.op)) {
-                _ if !may_have_turn(pass, call) => {
-                    "its user had lost the permission before its turn came".to_owned()
+            let why = match (call.op, acquire_target(call.op)) {
+                _ if !may_acquire(pass, call) => {
+                    "its user had lost permission for the lock or election before the call's key became first in the queue"
+                        .to_owned()
                 }
                 (_, Some((name, _))) => match keys.holder(name) {
-                    Some(holder) => format!("{} had the turn", holder.key),
-                    None => "nobody had the turn".to_owned(),
+                    Some(holder) => format!("{} was first in the queue", holder.key),
+                    None => "the queue was empty".to_owned(),
                 },
-                (Op::Proclaim { .. }, _) => "its key was not the one that was elected".to_owned(),
-                _ => "its key was there all the time".to_owned(),
+                (Op::Proclaim { .. }, _) => "its key was not the election's leader key".to_owned(),
+                _ => "its key was still in the queue and stayed there throughout the call".to_owned(),
             };
-            let answered = match is_deposed(call.op, outcome) {
+            let answered = match is_rejected_proclaim(call.op, outcome) {
                 true => {
-                    format!("answered \"{NOT_LEADER}\", but its key was the one that was elected")
+                    format!("answered \"{NOT_LEADER}\", but its key was the election's leader key")
                 }
-                false => format!("answered as done, but {why}"),
+                false => format!("answered with success, but {why}"),
             };
             let sentence = format!(
                 "{} was {answered}",
-                describe::wronged(pass.evidence.run, call, Mistake::Answer)
+                describe::headline_with_call(pass.evidence.run, call, ViolationKind::WrongResponse)
             );
             findings.violation(end.event, "P19", &sentence, vec![*number]);
         }
@@ -133,11 +154,34 @@ impl Queues {
                 findings.violation(end.event, "P19", &sentence, vec![*number]);
             }
         }
-        for number in self.left.range(indices).flat_map(|(_, calls)| calls) {
+        self.check_abandoned(pass, indices, findings);
+    }
+
+    /// Reports the abandoned calls whose key should be gone in the current state, which is that of `indices`.
+    fn check_abandoned(
+        &mut self,
+        pass: &ReplayState<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut CheckFindings,
+    ) {
+        let run = pass.evidence.run;
+        // The manual promises only that a client "leaves no key behind that it may delete" (`docs/exemptions.md`).
+        for number in self
+            .abandoned
+            .range(indices.start()..)
+            .flat_map(|(_, calls)| calls)
+        {
+            let was_sent = pass.evidence.bounds.of_call(*number).low <= *indices.end();
+            if was_sent && !may_delete_key(pass, run.call(*number)) {
+                self.was_denied_deletion.insert(*number);
+            }
+        }
+        for number in self.abandoned.range(indices).flat_map(|(_, calls)| calls) {
             let call = run.call(*number);
-            if let Some((end, _)) = call.returned.filter(|_| is_left(pass, call)) {
+            let is_leaked = !self.was_denied_deletion.contains(number) && is_key_leaked(pass, call);
+            if let Some((end, _)) = call.returned.filter(|_| is_leaked) {
                 let sentence = format!(
-                    "{} was given up at {}, and its key is still in the queue {} later",
+                    "{} ended without success at {}, but its key was still in the queue {} later",
                     describe::call(call),
                     describe::time(end),
                     crate::words::seconds(SLACK_US)
@@ -148,34 +192,40 @@ impl Queues {
     }
 }
 
-/// The queue and the lease of whoever wants a turn.
-fn wished(op: &Op) -> Option<(&str, i64)> {
+/// Returns the lock name or election name of a Lock or Campaign call, together with the call's lease id. Returns `None`
+/// for any other call.
+fn acquire_target(op: &Op) -> Option<(&str, i64)> {
     match op {
         Op::Lock { name, lease } | Op::Campaign { name, lease, .. } => Some((name, *lease)),
         _ => None,
     }
 }
 
-/// Whether the member says that it does not know if it has written the key, as when it gets a snapshot in place of the entry.
+/// Whether the outcome is etcd's "request timed out" error.
+///
+/// This error means that even the member does not know whether the call's key was added to the queue of waiters. For
+/// example, the member may have skipped the call's log entry by installing a snapshot.
 fn is_unknown_to_member(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Unknown { message, .. } if message == "etcdserver: request timed out")
 }
 
-/// Whether the key of a call had the turn when its client stopped waiting. The answer may have been on its way then.
-fn may_be_granted(pass: &Pass<'_>, call: &Call<'_>, name: &str, own: &Pair) -> bool {
+/// Whether a Lock or Campaign call with an unknown outcome may in fact have succeeded. This is the case if the call's
+/// key `own` was first in the queue when the client stopped waiting. A success response may have been in flight at that
+/// time.
+fn may_be_granted(pass: &ReplayState<'_>, call: &ClientCall<'_>, name: &str, own: &Pair) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;
     };
     let entries = pass.evidence.log.entries();
-    let before =
-        entries.take_while(|entry| entry.seen.at_us <= end.at_us.saturating_add(IN_FLIGHT_US));
+    let before = entries
+        .take_while(|entry| entry.first_applied.at_us <= end.at_us.saturating_add(IN_FLIGHT_US));
     let revision = before.last().map_or(0, |entry| entry.applied.kv_revision);
     let holder = pass.model.keys().holder_at(name, revision);
     holder.is_some_and(|holder| holder.key == own.key)
 }
 
-/// Whether somebody who spoke as a leader was told that it is none.
-fn is_deposed(op: &Op, outcome: &Outcome) -> bool {
+/// Whether a Proclaim call was rejected because its client is not the election's leader.
+fn is_rejected_proclaim(op: &Op, outcome: &Outcome) -> bool {
     matches!(op, Op::Proclaim { .. }) && error_text(outcome) == Some(NOT_LEADER)
 }
 
@@ -186,15 +236,20 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
     }
 }
 
-/// Whether the call's key is in the queue, and no other call with the same lease can have written it again.
-fn has_own_key(pass: &Pass<'_>, call: &Call<'_>) -> bool {
-    let Some(((name, lease), (end, _))) = wished(call.op).zip(call.returned) else {
+/// Whether the key that this Lock or Campaign call wrote is still in the queue of waiters.
+///
+/// Another call with the same lock or election name and the same lease writes the same key. If such a call may have
+/// written the key, the function returns `false`.
+fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+    let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;
     };
-    let may_have_written = |other: &Call<'_>| {
-        let was_answered_before = other.answer().is_some_and(|(at, _)| at < call.invoked);
+    let may_have_written = |other: &ClientCall<'_>| {
+        let was_answered_before = other
+            .known_outcome()
+            .is_some_and(|(at, _)| at < call.invoked);
         other.number != call.number
-            && wished(other.op) == Some((name, lease))
+            && acquire_target(other.op) == Some((name, lease))
             && other.invoked < end
             && !was_answered_before
     };
@@ -202,15 +257,17 @@ fn has_own_key(pass: &Pass<'_>, call: &Call<'_>) -> bool {
         && !pass.evidence.run.calls.values().any(may_have_written)
 }
 
-/// Whether the user who waits for a turn may still read the queue and write the key in it.
-fn may_have_turn(pass: &Pass<'_>, call: &Call<'_>) -> bool {
+/// Whether the user that sent a waiting Lock or Campaign call still has the permissions for that call. The user must be
+/// allowed to read the queue of waiters, and to write the call's own key in this queue.
+fn may_acquire(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
-    let place = wished(call.op).and_then(|_| call.op.place());
+    let place = acquire_target(call.op).and_then(|_| call.op.place());
     !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
 }
 
-/// Whether the call may have been answered as it was in this state.
-fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
+/// Whether the outcome of a lock or election call is correct for one state of the key-value store. `keys` is that
+/// state.
+fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
     let Some((_, outcome)) = call.returned else {
         return true;
     };
@@ -231,61 +288,74 @@ fn is_explained(keys: &Keyspace, call: &Call<'_>) -> bool {
             value,
             elected: at,
         } => match elected(name, *lease, *at) {
-            Some(leader) => !is_deposed(call.op, outcome) && leader.value == *value,
-            None => is_deposed(call.op, outcome),
+            Some(leader) => !is_rejected_proclaim(call.op, outcome) && leader.value == *value,
+            None => is_rejected_proclaim(call.op, outcome),
         },
-        op => wished(op).is_none_or(|(name, lease)| {
+        op => acquire_target(op).is_none_or(|(name, lease)| {
             let first = keys
                 .holder(name)
                 .filter(|first| first.key == place_key(name, lease));
-            // Whoever is elected is told when its key was created.
-            let told = match outcome {
+            // A Campaign response contains the creation revision of the winner's key.
+            let returned = match outcome {
                 Outcome::Ok(reply) => reply.kvs.first(),
                 _ => None,
             };
             first.is_some_and(|first| {
-                told.is_none_or(|told| told.create_revision == first.create_revision)
+                returned.is_none_or(|returned| returned.create_revision == first.create_revision)
             })
         }),
     }
 }
 
-/// Whether the key of a call that was given up is there, and nobody has a reason to leave it: its client has neither had it
-/// before nor asked again, and could delete it all the time.
-fn is_left(pass: &Pass<'_>, call: &Call<'_>) -> bool {
-    let Some((name, lease)) = wished(call.op) else {
+/// Whether a Lock or Campaign call wrongly left its key in the queue of waiters. The call must be one that the client
+/// gave up on or that the member rejected.
+///
+/// The key is allowed to stay in the queue in these cases:
+/// - The key had just reached the front of the queue.
+/// - The key existed before the call.
+/// - The client has made another call for the same key.
+/// - The user's permissions for the key have changed since the call was sent.
+fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+    let Some((name, lease)) = acquire_target(call.op) else {
         return false;
     };
     let Some(pair) = pass.model.keys().pair(&place_key(name, lease)) else {
         return false;
     };
-    let same =
-        |other: &&Call<'_>| other.number != call.number && wished(other.op) == Some((name, lease));
+    let same = |other: &&ClientCall<'_>| {
+        other.number != call.number && acquire_target(other.op) == Some((name, lease))
+    };
     let mut others = pass.evidence.run.calls.values().filter(same);
-    let asked_again = others.any(|other| {
+    let requested_again = others.any(|other| {
         let has_ended = other.returned.map_or(usize::MAX, |(end, _)| end.event);
         has_ended > call.invoked.event
     });
     let entries = pass.evidence.log.entries();
-    let mut before = entries.take_while(|entry| entry.seen < call.invoked);
-    let had_it = before.any(|entry| entry.applied.kv_revision >= pair.create_revision);
-    let unlock = Op::Unlock {
-        name: name.into(),
-        lease,
-    };
-    // A member tries to delete it until that is decided, and not again when a lost permission comes back.
-    let since = pass.evidence.bounds.window(call.number).low;
+    let mut before = entries.take_while(|entry| entry.first_applied < call.invoked);
+    let existed_before = before.any(|entry| entry.applied.kv_revision >= pair.create_revision);
+    // A member retries the deletion until it is decided. It does not try again when a lost permission is restored.
+    let since = pass.evidence.bounds.of_call(call.number).low;
     let place = call.op.place();
-    let in_queue = Call {
+    let in_queue = ClientCall {
         op: place.as_ref().unwrap_or(call.op),
         ..call.clone()
     };
-    let was_hindered = pass
-        .turn(&in_queue, u64::MAX)
-        .is_some_and(|turn| turn.index > since);
+    let permission_changed = pass
+        .last_permission_change(&in_queue, u64::MAX)
+        .is_some_and(|change| change.index > since);
     !may_be_granted(pass, call, name, pair)
-        && !asked_again
-        && !had_it
-        && !was_hindered
-        && pass.model.decide(call.caller().waiting(), &unlock).is_ok()
+        && !requested_again
+        && !existed_before
+        && !permission_changed
+}
+
+/// Whether the caller of a Lock or Campaign call may delete its own key in the current state.
+fn may_delete_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+    acquire_target(call.op).is_some_and(|(name, lease)| {
+        let unlock = Op::Unlock {
+            name: name.into(),
+            lease,
+        };
+        pass.model.decide(call.caller().waiting(), &unlock).is_ok()
+    })
 }

@@ -1,98 +1,111 @@
-//! Login entries: was the password right at some moment of the call (P5)? The entry itself says little: whether a token
-//! may be used is judged when it is used (P6), with the epochs that are noted here.
+//! Checks the log entries of logins: the password must have been correct at some time during the call (P5).
+//!
+//! This module also records which version of the user's password each token was issued for. Every later use of the
+//! token is checked against that (P6).
 
-use super::step::{Diverged, Step, strange};
-use crate::checker::evidence::describe::Mistake;
-use crate::checker::evidence::{Call, Entry, Window, describe};
-use crate::checker::findings::Findings;
-use crate::checker::pass::Pass;
+use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
+use crate::checker::evidence::describe::ViolationKind;
+use crate::checker::evidence::{AgreedLogEntry, CallLogIndexBounds, ClientCall, describe};
+use crate::checker::findings::CheckFindings;
+use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::Outcome;
 
-/// A property, and what a login did against it.
-type Objection = (&'static str, String);
+/// A violation that the checker found in a login call. The first value is the id of the violated property, such as
+/// `P5`. The second value describes the violation.
+type LoginViolation = (&'static str, String);
 
-/// Judges a login's entry, and carries it out.
-pub(super) fn login(
-    pass: &mut Pass<'_>,
-    findings: &mut Findings,
-    entry: &Entry<'_>,
-    call: &Call<'_>,
+/// Checks the log entry of a login and applies it to the model.
+pub(super) fn apply_login(
+    pass: &mut ReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
+    call: &ClientCall<'_>,
     user: &str,
     password: &str,
-) -> Step {
+) -> ReplayResult {
     let index = entry.applied.index;
-    let window = pass.evidence.bounds.window(call.number);
+    let window = pass.evidence.bounds.of_call(call.number);
     let decision = entry.applied.decision.as_str();
     let enabled = pass.model.accounts().is_enabled();
-    let objection = match decision {
-        "ok" if !enabled => Some(("P5", "gave a token while auth was off".to_owned())),
+    let violation = match decision {
+        "ok" if !enabled => Some(("P5", "issued a token while auth was disabled".to_owned())),
         "ok" if pass.evidence.history.header.signed.is_some() => {
-            object_to_signed(pass, call, index, window, (user, password))
+            check_jwt_login(pass, call, index, window, (user, password))
         }
-        "ok" if !pass.model.has_room(user) => {
-            let most = pass.evidence.rules().total_max;
+        "ok" if !pass.model.can_issue_token(user) => {
+            let most = pass.evidence.token_rules().total_max;
             Some((
                 "P1",
-                format!("gave a token, although there were {most} already"),
+                format!("issued a token, although the limit of {most} tokens was reached"),
             ))
         }
         "ok" => {
             let model = &mut pass.model;
-            let was_right = model.issue(index, call.number, user, password, window.low);
-            (!was_right).then(|| wrong_password(user, password))
+            let was_correct = model.issue(index, call.number, user, password, window.low);
+            (!was_correct).then(|| wrong_password(user, password))
         }
-        "again" => object_to_again(pass, user, index, window),
+        "again" => check_retry(pass, user, index, window),
         _ => match Refusal::from_message(decision) {
             Some(Refusal::NotEnabled) if !enabled => None,
             Some(Refusal::NotEnabled) => Some((
                 "P5",
-                "was refused as if auth were off, but it was on".to_owned(),
+                "was refused as if auth were disabled, but auth was enabled".to_owned(),
             )),
-            Some(Refusal::TooManyTokens) if !pass.model.has_room(user) => None,
+            Some(Refusal::TooManyTokens) if !pass.model.can_issue_token(user) => None,
             Some(Refusal::TooManyTokens) => Some((
                 "P1",
-                "was refused for too many tokens, although there was room".to_owned(),
+                "was refused for too many tokens, although the limit was not reached".to_owned(),
             )),
-            Some(Refusal::AuthFailed) => object_to_refusal(pass, user, password, index, window),
-            _ => return Err(strange(findings, entry, call)),
+            Some(Refusal::AuthFailed) => {
+                check_rejected_password(pass, user, password, index, window)
+            }
+            _ => return Err(report_unknown_decision(findings, entry, call)),
         },
     };
-    if let Some((property, what)) = objection {
-        let mistake = match (decision, property) {
-            (_, "P6" | "P17") => Mistake::Answer,
-            ("ok", _) => Mistake::Allowed,
-            _ => Mistake::Refused,
+    if let Some((property, problem)) = violation {
+        let kind = match (decision, property) {
+            (_, "P6" | "P17") => ViolationKind::WrongResponse,
+            ("ok", _) => ViolationKind::Allowed,
+            _ => ViolationKind::Refused,
         };
         let sentence = format!(
-            "{} {what}, at index {index}",
-            describe::wronged(pass.evidence.run, call, mistake)
+            "{} {problem}, at index {index}",
+            describe::headline_with_call(pass.evidence.run, call, kind)
         );
-        findings.violation(entry.seen.event, property, &sentence, vec![call.number]);
-        return Err(Diverged);
+        findings.violation(
+            entry.first_applied.event,
+            property,
+            &sentence,
+            vec![call.number],
+        );
+        return Err(ModelDivergence);
     }
     compare_answer(findings, entry, call);
     Ok(())
 }
 
-fn wrong_password(user: &str, password: &str) -> Objection {
-    let what = format!(
-        "gave a token for password `{password}`, which was not {user}'s at any moment of the call"
+fn wrong_password(user: &str, password: &str) -> LoginViolation {
+    let problem = format!(
+        "issued a token for password `{password}`, which was not {user}'s password at any time during the call"
     );
-    ("P5", what)
+    ("P5", problem)
 }
 
-/// A signed token is given for a right password too, and claims the auth revision of the login's entry (P6): an older one
-/// would be refused at once, and a later one outlive what ends it.
-fn object_to_signed(
-    pass: &mut Pass<'_>,
-    call: &Call<'_>,
+/// Checks a login that issued a JWT. The password must be correct. The JWT must also claim exactly the auth revision
+/// that the cluster had at the login's log entry (property P6).
+///
+/// A JWT that claims an older auth revision would be rejected at once. A JWT that claims a newer auth revision would
+/// survive auth changes that should invalidate it.
+fn check_jwt_login(
+    pass: &mut ReplayState<'_>,
+    call: &ClientCall<'_>,
     index: u64,
-    window: Window,
+    window: CallLogIndexBounds,
     (user, password): (&str, &str),
-) -> Option<Objection> {
+) -> Option<LoginViolation> {
     let model = &mut pass.model;
-    if !model.sign(index, call.number, user, password, window.low) {
+    if !model.issue_jwt(index, call.number, user, password, window.low) {
         return Some(wrong_password(user, password));
     }
     let signed = pass.evidence.run.signed.get(&call.number)?;
@@ -101,46 +114,57 @@ fn object_to_signed(
         return None;
     }
     let (named, claimed) = (&signed.user, signed.revision);
-    let what = format!(
-        "gave a token that names {named} and claims auth revision {claimed}, where the auth revision was {now}"
+    let problem = format!(
+        "issued a JWT for {named} with auth revision {claimed}, but the auth revision was {now}"
     );
-    Some(("P6", what))
+    Some(("P6", problem))
 }
 
-/// A login starts over because the user's epoch moved, not for anything else.
-fn object_to_again(pass: &Pass<'_>, user: &str, index: u64, window: Window) -> Option<Objection> {
-    let moved = pass.epoch_moved(user, window.local_low, index);
+/// Checks that the member had a valid reason to retry a login. Returns a violation if it had none.
+///
+/// A retry is valid if one of these changes happened during the call: the user was created, the user was deleted, the
+/// user's password changed, or auth was disabled.
+fn check_retry(
+    pass: &ReplayState<'_>,
+    user: &str,
+    index: u64,
+    window: CallLogIndexBounds,
+) -> Option<LoginViolation> {
+    let moved = pass.first_epoch_change(user, window.local_low, index);
     moved.is_none().then(|| {
-        let what = format!("had to start over, although {user}'s epoch had not moved");
-        ("P17", what)
+        let problem =
+            format!("was retried, although no auth change had affected {user}'s credentials");
+        ("P17", problem)
     })
 }
 
-/// A password is refused because it was wrong at some moment of the call.
-fn object_to_refusal(
-    pass: &Pass<'_>,
+/// Checks a login that was rejected because of a wrong password. Returns a violation if the password was in fact
+/// correct throughout the call.
+fn check_rejected_password(
+    pass: &ReplayState<'_>,
     user: &str,
     password: &str,
     index: u64,
-    window: Window,
-) -> Option<Objection> {
+    window: CallLogIndexBounds,
+) -> Option<LoginViolation> {
     let was_wrong = !pass.model.accounts().is_password(user, password)
-        || pass.epoch_moved(user, window.low, index).is_some();
+        || pass.first_epoch_change(user, window.low, index).is_some();
     (!was_wrong).then(|| {
-        let what = format!("was refused, although `{password}` was {user}'s password all the time");
-        ("P5", what)
+        let problem =
+            format!("was refused, but `{password}` was {user}'s password throughout the call");
+        ("P5", problem)
     })
 }
 
-fn compare_answer(findings: &mut Findings, entry: &Entry<'_>, call: &Call<'_>) {
-    let Some((end, Outcome::Refused { message, .. })) = call.answer() else {
+fn compare_answer(findings: &mut CheckFindings, entry: &AgreedLogEntry<'_>, call: &ClientCall<'_>) {
+    let Some((end, Outcome::Refused { message, .. })) = call.known_outcome() else {
         return;
     };
     if !entry.is_ok() {
         return;
     }
     let sentence = format!(
-        "{} was refused (`{}`), although it has a token since index {}",
+        "{} was refused (`{}`), but its token was issued at index {}",
         describe::call(call),
         message.escape_debug(),
         entry.applied.index

@@ -1,46 +1,55 @@
-//! Steps the model through the agreed log and compares, at every index, what the members decided, what state they
-//! reported, and what the calls that were answered there were told.
+//! Replays the raft log through the reference model. At each index, it compares three things with the model: whether
+//! the members accepted the request, the state that they reported afterwards, and the client's response.
 //!
-//! After the first wrong decision the pass ends, because the model and the cluster are in different states from there on.
+//! The replay stops at the first request that was wrongly accepted or rejected, because the model and the cluster
+//! diverge there.
 
+mod internal_entries;
 mod logins;
-mod own;
 mod state_after;
 mod step;
 
-use super::blame::{self, Verdicted, answers};
-use super::evidence::{Call, Entry, Evidence, describe};
-use super::expiry;
-use super::findings::Findings;
-use super::pass::{Change, Pass, Use};
+use super::attribution::{self, ExpectedAndActualDecision, responses};
+use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::jwt_expiry;
+use super::pass::{AuthChange, ReplayState, TokenUse};
 use crate::model::{Caller, Refusal};
 use crate::record::{Op, Reply};
 use std::ops::RangeInclusive;
-use step::{Diverged, Step, strange};
+use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 
-/// Replays the log as far as it is agreed. `look` sees each state on the way, with the indices whose state it is.
+/// Replays the raft log through the reference model. The replay covers the part of the log on which all members agree.
+///
+/// The callback `look` is called once for each state of the model. It also receives the range of log indices at which
+/// the cluster had this state.
 pub(super) fn replay<'e>(
-    evidence: &'e Evidence<'e>,
-    findings: &mut Findings,
-    look: impl FnMut(&Pass<'e>, RangeInclusive<u64>, &mut Findings),
-) -> Pass<'e> {
-    let pass = Pass::new(evidence);
-    let mut replay = Replay { pass, findings };
-    replay.pass.next = replay.walk(look);
+    evidence: &'e IndexedHistory<'e>,
+    findings: &mut CheckFindings,
+    look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
+) -> ReplayState<'e> {
+    let pass = ReplayState::new(evidence);
+    let mut replay = LogReplayer { pass, findings };
+    replay.pass.stop_index = replay.walk(look);
     replay.pass
 }
 
-/// A pass that is being made.
-struct Replay<'f, 'e> {
-    pass: Pass<'e>,
-    findings: &'f mut Findings,
+/// Applies the raft log entries to the reference model one by one. Whenever the cluster's recorded behaviour differs
+/// from the model's, it reports the difference to `findings`.
+struct LogReplayer<'f, 'e> {
+    pass: ReplayState<'e>,
+    findings: &'f mut CheckFindings,
 }
 
-impl<'e> Replay<'_, 'e> {
-    /// Steps through the log. Gives the first index that was not reached.
-    fn walk(&mut self, mut look: impl FnMut(&Pass<'e>, RangeInclusive<u64>, &mut Findings)) -> u64 {
+impl<'e> LogReplayer<'_, 'e> {
+    /// Replays the log entries in order, and calls the callback `look` after each entry. Returns the first log index
+    /// that was not replayed.
+    fn walk(
+        &mut self,
+        mut look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
+    ) -> u64 {
         let log = &self.pass.evidence.log;
-        // States before the log's first entry are the empty one, whatever index a call names.
+        // Every index before the first entry has the empty state.
         look(&self.pass, 0..=log.base, self.findings);
         for index in log.base.saturating_add(1)..=log.end {
             let Some(entry) = log.entry(index) else {
@@ -54,24 +63,31 @@ impl<'e> Replay<'_, 'e> {
         log.end.saturating_add(1)
     }
 
-    fn step(&mut self, entry: &Entry<'_>) -> Step {
+    fn step(&mut self, entry: &AgreedLogEntry<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let generation = self.pass.model.accounts().generation();
         if entry.call.is_none() {
-            self.check_unsigned(entry)?;
-            own::own(&mut self.pass, self.findings, entry)?;
+            self.check_no_user(entry)?;
+            internal_entries::apply(&mut self.pass, self.findings, entry)?;
         }
         if let Some(number) = entry.call {
             let call = self.pass.evidence.run.call(number);
             match call.op {
                 Op::Login { user, password } => {
-                    self.check_unsigned(entry)?;
-                    logins::login(&mut self.pass, self.findings, entry, call, user, password)?;
+                    self.check_no_user(entry)?;
+                    logins::apply_login(
+                        &mut self.pass,
+                        self.findings,
+                        entry,
+                        call,
+                        user,
+                        password,
+                    )?;
                 }
-                _ => self.request(entry, call)?,
+                _ => self.apply_request(entry, call)?,
             }
             if self.pass.model.accounts().generation() != generation {
-                self.pass.changes.push(Change {
+                self.pass.changes.push(AuthChange {
                     index,
                     call: number,
                 });
@@ -79,28 +95,33 @@ impl<'e> Replay<'_, 'e> {
             }
         }
         if !self.pass.model.accounts().is_enabled() {
-            self.pass.last_off = index;
+            self.pass.last_auth_disabled = index;
         }
         state_after::compare(&self.pass, self.findings, entry)
     }
 
-    /// The cluster's own entries and logins act for nobody (P8).
-    fn check_unsigned(&mut self, entry: &Entry<'_>) -> Step {
+    /// Checks that a log entry carries no user name. Logins and the entries that the cluster proposes by itself must
+    /// not carry one (property P8).
+    fn check_no_user(&mut self, entry: &AgreedLogEntry<'_>) -> ReplayResult {
         let user = &entry.applied.user;
         if user.is_empty() {
             return Ok(());
         }
         let index = entry.applied.index;
-        let sentence =
-            format!("the entry at index {index} names {user}, but no token came with it");
+        let sentence = format!(
+            "the log entry at index {index} carries the user name {user}, but no token was presented"
+        );
         let calls = entry.call.into_iter().collect();
         self.findings
-            .violation(entry.seen.event, "P8", &sentence, calls);
-        Err(Diverged)
+            .violation(entry.first_applied.event, "P8", &sentence, calls);
+        Err(ModelDivergence)
     }
 
-    /// Decides an entry that is no login, and compares the decision and the client's answer.
-    fn request(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Step {
+    /// Applies the log entry of a client call to the reference model. The call must not be a login.
+    ///
+    /// The method checks two things. The members must have accepted or rejected the call just as the model does. The
+    /// client must have received the response that the model expects.
+    fn apply_request(&mut self, entry: &AgreedLogEntry<'_>, call: &ClientCall<'_>) -> ReplayResult {
         let index = entry.applied.index;
         let caller = self.identify(entry, call)?;
         let (stamped, now) = (
@@ -109,25 +130,30 @@ impl<'e> Replay<'_, 'e> {
         );
         if stamped > now {
             let sentence = format!(
-                "{} was stamped with auth revision {stamped}, but at index {index} the auth revision is {now}",
+                "{} was proposed with auth revision {stamped}, but at index {index} the auth revision is only {now}",
                 describe::call(call)
             );
-            self.findings
-                .violation(entry.seen.event, "P8", &sentence, vec![call.number]);
-            return Err(Diverged);
+            self.findings.violation(
+                entry.first_applied.event,
+                "P8",
+                &sentence,
+                vec![call.number],
+            );
+            return Err(ModelDivergence);
         }
-        let reported = match reported(&entry.applied.decision) {
+        let reported = match parse_decision(&entry.applied.decision) {
             Some(reported) => reported,
-            None => return Err(strange(self.findings, entry, call)),
+            None => return Err(report_unknown_decision(self.findings, entry, call)),
         };
-        // Which members have started the model does not know, but who is told of it was allowed to ask.
+        // The model does not track which members have started. This error only implies that the caller was authorised.
         if reported == Err(Refusal::NotEnoughStarted) {
             let decided = self.pass.model.decide(caller, call.op);
             if decided.err().is_none_or(Refusal::is_about_members) {
                 return Ok(());
             }
         }
-        // A member deletes a waiter's key even if the token has expired. After these two refusals it tries again.
+        // A member deletes a waiter's key even if the token has expired. It retries after a stale-revision or
+        // invalid-token error.
         let is_cleanup = call.is_queue_cleanup();
         if is_cleanup && reported == Err(Refusal::OldRevision) && stamped < now {
             return Ok(());
@@ -139,64 +165,85 @@ impl<'e> Replay<'_, 'e> {
             false => caller,
         };
         let expected = self.pass.model.apply(index, caller, call.op);
-        let decision = Verdicted {
+        let decision = ExpectedAndActualDecision {
             index,
             from_view: false,
             expected: expected.as_ref().map(|_| ()).map_err(|refusal| *refusal),
             reported,
         };
         if decision.expected != reported {
-            let accusation = blame::decision(&self.pass, call, entry.seen, decision);
-            self.findings.accuse(accusation);
-            return Err(Diverged);
+            let violation =
+                attribution::wrong_decision(&self.pass, call, entry.first_applied, decision);
+            self.findings.record(violation);
+            return Err(ModelDivergence);
         }
         if reported.is_ok() && self.pass.needs_token(call) && !is_cleanup {
             let call = call.number;
-            self.pass.uses.push(Use { call, index });
+            self.pass.uses.push(TokenUse { call, index });
         }
-        // An entry that was applied once too often answers nobody.
-        let decisive = self.pass.evidence.log.decisive(call.number);
+        // Only the deciding entry produces the client's response. A duplicate entry does not.
+        let decisive = self.pass.evidence.log.deciding_entry(call.number);
         if decisive.is_some_and(|decisive| decisive.applied.index == index)
-            && let Some(accusation) =
-                answers::compare(&self.pass, call, index, &as_told(caller, call, expected))
+            && let Some(violation) = responses::compare(
+                &self.pass,
+                call,
+                index,
+                &client_response(caller, call, expected),
+            )
         {
-            self.findings.accuse(accusation);
+            self.findings.record(violation);
         }
         Ok(())
     }
 
-    /// While auth is on, somebody can administer. The rules see to it; this is where they are held to it.
-    fn check_administrable(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Step {
+    /// Checks that the cluster still has an administrator if auth is enabled (property P16). The rules of the reference
+    /// model should already guarantee this, so the check is only a safeguard.
+    fn check_administrable(
+        &mut self,
+        entry: &AgreedLogEntry<'_>,
+        call: &ClientCall<'_>,
+    ) -> ReplayResult {
         if self.pass.model.accounts().is_administrable() {
             return Ok(());
         }
         let sentence = format!(
-            "after {} at index {}, auth was on and nobody could administer: there was no user root with the role root",
+            "after {} at index {}, auth was enabled but there was no user root with role root",
             describe::call(call),
             entry.applied.index
         );
-        self.findings
-            .violation(entry.seen.event, "P16", &sentence, vec![call.number]);
-        Err(Diverged)
+        self.findings.violation(
+            entry.first_applied.event,
+            "P16",
+            &sentence,
+            vec![call.number],
+        );
+        Err(ModelDivergence)
     }
 
-    /// Who asks: the entry must name the user of the token that was presented, and nobody else (P8).
-    fn identify(&mut self, entry: &Entry<'_>, call: &Call<'_>) -> Result<Caller, Diverged> {
+    /// Returns the caller on whose behalf a log entry is applied.
+    ///
+    /// The method also checks the user name in the entry. It must be the user of the token or certificate that the
+    /// client presented (property P8).
+    fn identify(
+        &mut self,
+        entry: &AgreedLogEntry<'_>,
+        call: &ClientCall<'_>,
+    ) -> Result<Caller, ModelDivergence> {
         let named = entry.applied.user.as_str();
         let wrong = match call.credential {
             None if named.is_empty() => return Ok(Caller::Anonymous),
             None => format!("names {named}, but no token was presented"),
             Some(login) => {
-                let user = self.pass.evidence.run.named_by(login);
+                let user = self.pass.evidence.run.credential_user(login);
                 let issued = self.pass.model.token(login).map_or(0, |token| token.index);
                 if named == user {
                     return Ok(Caller::Bearer { login });
                 }
-                // A token is ignored where auth is off, and the member may have been there still.
-                if named.is_empty() && self.may_ignore(call, login, issued) {
+                // A token is ignored while auth is disabled, and the member may still have been in such a state.
+                if named.is_empty() && self.may_ignore_token(call, login, issued) {
                     return Ok(Caller::Anonymous);
                 }
-                let named = if named.is_empty() { "nobody" } else { named };
+                let named = if named.is_empty() { "no user" } else { named };
                 if call.token.is_none() {
                     format!("names {named}, but its client's certificate is {user}'s")
                 } else {
@@ -206,50 +253,64 @@ impl<'e> Replay<'_, 'e> {
         };
         let index = entry.applied.index;
         let sentence = format!(
-            "the entry of {} at index {index} {wrong}",
+            "the log entry of {} at index {index} {wrong}",
             describe::call(call)
         );
-        self.findings
-            .violation(entry.seen.event, "P8", &sentence, vec![call.number]);
-        Err(Diverged)
+        self.findings.violation(
+            entry.first_applied.event,
+            "P8",
+            &sentence,
+            vec![call.number],
+        );
+        Err(ModelDivergence)
     }
 }
 
-impl Replay<'_, '_> {
-    /// Whether a member that takes auth to be off may take the bearer of a token for nobody. It knows each simple token, which was
-    /// `issued` at that index. A signed token says itself whom it names, unless it says nothing that a member believes; and that
-    /// member may lag behind the login by any time.
-    fn may_ignore(&self, call: &Call<'_>, login: u64, issued: u64) -> bool {
+impl LogReplayer<'_, '_> {
+    /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous. A member does this
+    /// while auth is disabled.
+    ///
+    /// A simple token may be ignored if auth was disabled at some log index from `issued` on. `issued` is the log index
+    /// of the login that issued the token.
+    ///
+    /// A JWT contains its user's name, so a member may ignore a JWT only if the member cannot accept it. This is the
+    /// case if the JWT is forged or has expired. It is also the case if the JWT claims an auth revision that the member
+    /// has not reached yet. The member may lag behind the login by any number of log entries.
+    fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
-            return false; // A certificate names its owner whether auth is on or not.
+            return false; // A certificate identifies its user even while auth is disabled.
         }
         let Some(signed) = evidence.run.signed.get(&login) else {
-            return self.pass.last_off >= issued;
+            return self.pass.last_auth_disabled >= issued;
         };
-        let seen = evidence.bounds.window(call.number).local_low;
+        let seen = evidence.bounds.of_call(call.number).local_low;
         let then = evidence.log.entry(seen);
         let revision = then.map_or(0, |entry| entry.applied.auth_revision);
-        signed.forged || signed.revision > revision || expiry::may_be_over(evidence, call)
+        signed.forged || signed.revision > revision || jwt_expiry::may_be_expired(evidence, call)
     }
 }
 
-/// What a client is to be told of a decision: whoever presented a token and was taken for nobody must log in again.
-fn as_told(
+/// Converts the reference model's result for a log entry to the response that the client must receive.
+///
+/// The two differ only if the member ignored the caller's token. The error "user name is empty" then becomes an
+/// invalid-token error, so that the client logs in again.
+fn client_response(
     caller: Caller,
-    call: &Call<'_>,
+    call: &ClientCall<'_>,
     decided: Result<Reply, Refusal>,
 ) -> Result<Reply, Refusal> {
     let is_ignored = matches!(caller, Caller::Anonymous) && call.token.is_some();
-    let names_nobody = matches!(call.op, Op::UserAdd { user, .. } if user.is_empty());
+    let has_empty_name = matches!(call.op, Op::UserAdd { user, .. } if user.is_empty());
     match decided {
-        Err(Refusal::UserEmpty) if is_ignored && !names_nobody => Err(Refusal::InvalidToken),
+        Err(Refusal::UserEmpty) if is_ignored && !has_empty_name => Err(Refusal::InvalidToken),
         decided => decided,
     }
 }
 
-/// A decision as a member reported it; `None` if the rules do not know it.
-fn reported(decision: &str) -> Option<Result<(), Refusal>> {
+/// Parses the result that a member recorded for a log entry: `ok` or an error message. Returns `None` for an error that
+/// the model does not know.
+fn parse_decision(decision: &str) -> Option<Result<(), Refusal>> {
     if decision == "ok" {
         return Some(Ok(()));
     }

@@ -1,14 +1,19 @@
-//! What every member reported of its state after an entry, next to the model's.
+//! Compares the state that the members reported after applying a log entry with the model's state.
 
-use super::step::{Diverged, Step};
-use crate::checker::blame::names;
-use crate::checker::evidence::{Entry, describe};
-use crate::checker::findings::Findings;
-use crate::checker::pass::Pass;
+use super::step::{ModelDivergence, ReplayResult};
+use crate::checker::attribution::name_reuse;
+use crate::checker::evidence::{AgreedLogEntry, describe};
+use crate::checker::findings::CheckFindings;
+use crate::checker::pass::ReplayState;
 use crate::record::Op;
 
-/// Compares what every member reported of its state after the entry.
-pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_>) -> Step {
+/// Compares the state that the members reported after applying `entry` with the state of the reference model. Three
+/// values must be equal: the auth revision, the key-value revision, and whether auth is enabled.
+pub(super) fn compare(
+    pass: &ReplayState<'_>,
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
+) -> ReplayResult {
     let applied = entry.applied;
     let accounts = pass.model.accounts();
     if accounts.revision() == applied.auth_revision
@@ -35,28 +40,28 @@ pub(super) fn compare(pass: &Pass<'_>, findings: &mut Findings, entry: &Entry<'_
             applied.kv_revision.to_string(),
         ),
     ];
-    let wrong = facts.iter().find(|(_, right, said)| right != said);
-    let Some((what, right, said)) = wrong else {
+    let wrong = facts
+        .iter()
+        .find(|(_, expected, reported)| expected != reported);
+    let Some((field, expected, reported)) = wrong else {
         return Ok(());
     };
     let index = applied.index;
     let call = entry.call.map(|call| pass.evidence.run.call(call));
-    let after = call.map_or_else(
-        || "an entry of the cluster's own".to_owned(),
-        describe::call,
+    let after = call.map_or_else(|| "an internal entry".to_owned(), describe::call);
+    let sentence = format!(
+        "after {after} at index {index}, {field} was {reported} and should have been {expected}"
     );
-    let sentence =
-        format!("after {after} at index {index}, {what} was {said} and should have been {right}");
-    // Granting what a name has brought with it changes nothing.
+    // If a recreated name wrongly inherited the role, granting it again changes nothing. That indicates P15.
     let property = match call.map(|call| call.op) {
         Some(Op::GrantRole { user, role })
-            if names::lost(pass, user, role, index.saturating_sub(1)).is_some() =>
+            if name_reuse::lost_role(pass, user, role, index.saturating_sub(1)).is_some() =>
         {
             "P15"
         }
         _ => "P1",
     };
     let calls = entry.call.into_iter().collect();
-    findings.violation(entry.seen.event, property, &sentence, calls);
-    Err(Diverged)
+    findings.violation(entry.first_applied.event, property, &sentence, calls);
+    Err(ModelDivergence)
 }

@@ -1,23 +1,30 @@
-//! Whether a pass can go on behind an entry.
+//! Result of replaying one log entry.
 
-use crate::checker::evidence::{Call, Entry, describe};
-use crate::checker::findings::Findings;
+use crate::checker::evidence::{AgreedLogEntry, ClientCall, describe};
+use crate::checker::findings::CheckFindings;
 
-/// Whether the pass can go on.
-pub(super) type Step = Result<(), Diverged>;
+/// Result of replaying one log entry. An error stops the replay.
+pub(super) type ReplayResult = Result<(), ModelDivergence>;
 
-/// The model and the cluster are in different states; the finding has been reported.
+/// Error that stops the replay of the raft log, because the reference model's state no longer matches the cluster's
+/// state. The code that returns this error has already reported the cause.
 #[derive(Debug)]
-pub(super) struct Diverged;
+pub(super) struct ModelDivergence;
 
-/// Reports a decision that the rules do not know, or that this kind of entry cannot have.
-pub(super) fn strange(findings: &mut Findings, entry: &Entry<'_>, call: &Call<'_>) -> Diverged {
+/// Reports that the checker cannot interpret the result that the members recorded for `entry`. Either the reference
+/// model does not know this result, or this kind of log entry cannot have it. The report makes the verdict `Undecided`
+/// unless a violation is found.
+pub(super) fn report_unknown_decision(
+    findings: &mut CheckFindings,
+    entry: &AgreedLogEntry<'_>,
+    call: &ClientCall<'_>,
+) -> ModelDivergence {
     let decision = entry.applied.decision.escape_debug();
     let sentence = format!(
-        "{} was decided as `{decision}` at index {}, which the model does not know",
+        "{} had the result `{decision}` at index {}, but the checker's reference model does not know this result",
         describe::call(call),
         entry.applied.index
     );
-    findings.doubt(entry.seen.event, sentence, vec![call.number]);
-    Diverged
+    findings.undecided(entry.first_applied.event, sentence, vec![call.number]);
+    ModelDivergence
 }

@@ -1,126 +1,139 @@
-//! What the cluster forgets of the past of keys without anybody asking for it: nothing that it was told to keep, and whatever is
-//! older than that before long, as far as nothing disturbs it (P17). Whose clock says so does not matter: all of them stay
-//! within their drift.
+//! Checks automatic compaction against the configured retention (P17).
+//!
+//! The cluster must not compact revisions that it has to retain. While it is stable, it must compact older revisions in
+//! time. The limits allow for clock drift, so they hold on any member's clock.
 
-use super::calm::{Calm, SLACK_US};
-use super::evidence::{Entry, Moment, describe};
-use super::findings::{Accusation, Findings};
-use super::lifetimes::{ROUNDING_US, counted};
-use super::pass::Pass;
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use super::evidence::{AgreedLogEntry, EventPosition, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::ReplayState;
+use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Retention, TokenRules};
 
-/// Longest time between two compactions that keep a stretch of time, microseconds.
+/// Longest interval between two automatic compactions, in microseconds, if the retention is configured as a duration.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;
 
-/// In such a time members look at the revision as often.
-const LOOKS: u64 = 10;
+/// Number of times that a member samples the current revision during one compaction interval. Sampling is used only if
+/// the retention is configured as a duration.
+const SAMPLES_PER_INTERVAL: u64 = 10;
 
-/// Time between two compactions that keep a number of revisions, microseconds.
-const COUNTING_INTERVAL_US: u64 = 300_000_000;
+/// Interval between two automatic compactions, in microseconds, if the retention is configured as a number of
+/// revisions.
+const REVISION_MODE_INTERVAL_US: u64 = 300_000_000;
 
-/// Holds the cluster's own compactions against what it was told to keep, as far as the pass has come.
-pub(super) fn check(pass: &Pass<'_>, findings: &mut Findings) {
+/// Checks that the cluster's automatic compactions obey the configured retention. A compaction must come neither too
+/// early nor too late. Only the part of the raft log that was replayed is checked.
+pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
     let Some(retention) = pass.evidence.history.header.retention else {
-        let mut known = known(pass);
-        if let Some(entry) = known.find(|entry| is_own(entry)) {
-            findings.accuse(too_early(entry, "the cluster was to keep everything"));
+        let mut known = accepted_entries(pass);
+        if let Some(entry) = known.find(|entry| is_auto_compaction(entry)) {
+            findings.record(too_early(entry, "automatic compaction is disabled"));
         }
         return;
     };
-    let past = Past::of(pass);
-    let early = past.early(retention);
-    let late = past.late(retention);
-    for accusation in early.into_iter().chain(late) {
-        findings.accuse(accusation);
+    let revisions = RevisionTimeline::of(pass);
+    let early = revisions.check_not_early(retention);
+    let late = revisions.check_not_late(retention);
+    for violation in early.into_iter().chain(late) {
+        findings.record(violation);
     }
 }
 
-/// Every accepted entry, as far as the pass has come.
-fn known<'p, 'e>(pass: &'p Pass<'e>) -> impl Iterator<Item = &'p Entry<'e>> {
+/// Returns the replayed log entries that were accepted and took effect.
+fn accepted_entries<'p, 'e>(
+    pass: &'p ReplayState<'e>,
+) -> impl Iterator<Item = &'p AgreedLogEntry<'e>> {
     let entries = pass.evidence.log.entries();
-    let known = entries.take_while(|entry| entry.applied.index < pass.next);
+    let known = entries.take_while(|entry| entry.applied.index < pass.stop_index);
     known.filter(|entry| entry.is_ok())
 }
 
-/// Whether it is a compaction that nobody asked for.
-fn is_own(entry: &Entry<'_>) -> bool {
+/// Whether the entry is an automatic compaction.
+fn is_auto_compaction(entry: &AgreedLogEntry<'_>) -> bool {
     entry.applied.kind == "auto-compact"
 }
 
-fn too_early(entry: &Entry<'_>, why: &str) -> Accusation {
-    Accusation {
-        event: entry.seen.event,
+fn too_early(entry: &AgreedLogEntry<'_>, why: &str) -> PropertyViolation {
+    PropertyViolation {
+        event: entry.first_applied.event,
         property: "P17",
         sentence: format!(
-            "the cluster itself compacted below revision {} at index {}, although {why}",
+            "the cluster automatically compacted to revision {} at index {}, although {why}",
             entry.applied.compacted, entry.applied.index
         ),
         calls: Vec::new(),
     }
 }
 
-/// The revisions of a run, and what became of them.
-struct Past<'p, 'e> {
-    pass: &'p Pass<'e>,
-    /// Each revision, and the entry that wrote it.
-    written: Vec<(i64, &'p Entry<'e>)>,
-    /// Every compaction: when it was, and the oldest revision from then on.
-    compacted: Vec<(Moment, i64)>,
-    /// Those that nobody asked for.
-    forgotten: Vec<(&'p Entry<'e>, i64)>,
-    /// Until when all entries are known, microseconds.
-    known_us: u64,
+/// Records when each key-value revision was written during a simulation run, and when each compaction happened.
+struct RevisionTimeline<'p, 'e> {
+    pass: &'p ReplayState<'e>,
+    /// Each key-value revision and the log entry that created it.
+    written: Vec<(i64, &'p AgreedLogEntry<'e>)>,
+    /// One element for each compaction. It holds the history event in which a member first applied the compaction, and
+    /// the oldest revision that the compaction kept.
+    compacted: Vec<(EventPosition, i64)>,
+    /// One element for each automatic compaction. It holds the compaction's log entry and the oldest revision that the
+    /// compaction kept.
+    auto_compactions: Vec<(&'p AgreedLogEntry<'e>, i64)>,
+    /// Time up to which the replay covers the raft log, in microseconds. This is the time at which a member first
+    /// applied the entry where the replay stopped. It is `u64::MAX` if the whole log was replayed.
+    replayed_until_us: u64,
 }
 
-impl<'p, 'e> Past<'p, 'e> {
-    fn of(pass: &'p Pass<'e>) -> Past<'p, 'e> {
+impl<'p, 'e> RevisionTimeline<'p, 'e> {
+    fn of(pass: &'p ReplayState<'e>) -> RevisionTimeline<'p, 'e> {
         let log = &pass.evidence.log;
-        let unknown = log.entries().find(|entry| entry.applied.index >= pass.next);
-        let mut past = Past {
+        let unknown = log
+            .entries()
+            .find(|entry| entry.applied.index >= pass.stop_index);
+        let mut revisions = RevisionTimeline {
             pass,
             written: Vec::new(),
             compacted: Vec::new(),
-            forgotten: Vec::new(),
-            known_us: unknown.map_or(u64::MAX, |entry| entry.seen.at_us),
+            auto_compactions: Vec::new(),
+            replayed_until_us: unknown.map_or(u64::MAX, |entry| entry.first_applied.at_us),
         };
         let mut newest = 1;
-        for entry in known(pass) {
+        for entry in accepted_entries(pass) {
             if entry.applied.kv_revision > newest {
                 newest = entry.applied.kv_revision;
-                past.written.push((newest, entry));
+                revisions.written.push((newest, entry));
             }
-            let asked = entry.call.map(|call| pass.evidence.run.call(call).op);
-            let oldest = match asked {
+            let op = entry.call.map(|call| pass.evidence.run.call(call).op);
+            let oldest = match op {
                 Some(Op::Compact { revision }) => *revision,
-                None if is_own(entry) => {
+                None if is_auto_compaction(entry) => {
                     let oldest = i64::from(entry.applied.compacted);
-                    past.forgotten.push((entry, oldest));
+                    revisions.auto_compactions.push((entry, oldest));
                     oldest
                 }
                 _ => continue,
             };
-            past.compacted.push((entry.seen, oldest));
+            revisions.compacted.push((entry.first_applied, oldest));
         }
-        past
+        revisions
     }
 
     fn rules(&self) -> TokenRules {
-        self.pass.evidence.rules()
+        self.pass.evidence.token_rules()
     }
 
-    /// A compaction that took what was to be kept.
-    fn early(&self, retention: Retention) -> Option<Accusation> {
-        self.forgotten.iter().find_map(|(entry, oldest)| match retention {
+    /// Checks that no automatic compaction came too early. A compaction is too early if it removes a revision that
+    /// `retention` requires the cluster to keep. Returns a violation for the first such compaction.
+    fn check_not_early(&self, retention: Retention) -> Option<PropertyViolation> {
+        self.auto_compactions.iter().find_map(|(entry, oldest)| match retention {
             Retention::TimeMs(ms) => {
                 let at = self.written.partition_point(|(revision, _)| revision < oldest);
-                // The first revision has been there from the beginning.
+                // Revision 1 exists from the start of the run.
                 let since = self.written.get(at).filter(|_| *oldest > 1);
-                let since_us = since.map_or(0, |(_, entry)| entry.seen.at_us);
-                let kept_us = entry.seen.at_us.saturating_sub(since_us);
-                let (least_us, _) = counted(u128::from(ms) * 1000, self.rules());
+                let since_us = since.map_or(0, |(_, entry)| entry.first_applied.at_us);
+                let kept_us = entry.first_applied.at_us.saturating_sub(since_us);
+                let (least_us, _) = drift_bounds(u128::from(ms) * 1000, self.rules());
                 (kept_us.saturating_add(ROUNDING_US) < least_us).then(|| {
                     let why = format!(
-                        "what came before it had been the newest state until {} ms ago, and {ms} ms are to be kept",
+                        "the compaction removed a revision that had still been the latest revision {} ms earlier, \
+                         and the retention is {ms} ms",
                         kept_us / 1000
                     );
                     too_early(entry, &why)
@@ -129,45 +142,50 @@ impl<'p, 'e> Past<'p, 'e> {
             Retention::Revisions(count) => {
                 let newest = entry.applied.kv_revision;
                 let kept = newest.saturating_sub(*oldest);
-                (kept < number(count)).then(|| {
-                    let why = format!("the newest one was {newest}, and {count} more are to be kept");
+                (kept < saturating_i64(count)).then(|| {
+                    let why = format!("the current revision was {newest} and the retention is {count} revisions");
                     too_early(entry, &why)
                 })
             }
         })
     }
 
-    /// A revision that should have been compacted long ago.
-    fn late(&self, retention: Retention) -> Option<Accusation> {
+    /// Returns a violation for the first revision that was not compacted in time.
+    fn check_not_late(&self, retention: Retention) -> Option<PropertyViolation> {
         let (own_us, count) = match retention {
             Retention::TimeMs(ms) => {
                 let kept_us = ms.saturating_mul(1000);
                 let interval_us = kept_us.min(INTERVAL_MAX_US);
-                // A look until it is remembered, the time itself and one look more until it is the oldest that is, and then
-                // one interval at most, which ends with a look.
-                let looks_us = 3 * interval_us.div_ceil(LOOKS);
-                (u128::from(kept_us) + u128::from(interval_us + looks_us), 0)
+                // The worst case is one sampling period until the revision is sampled, the retention plus one period
+                // until that sample is the oldest, and then one compaction interval, which ends with another period.
+                let sampling_us = 3 * interval_us.div_ceil(SAMPLES_PER_INTERVAL);
+                (
+                    u128::from(kept_us) + u128::from(interval_us + sampling_us),
+                    0,
+                )
             }
-            Retention::Revisions(count) => (u128::from(COUNTING_INTERVAL_US), number(count)),
+            Retention::Revisions(count) => {
+                (u128::from(REVISION_MODE_INTERVAL_US), saturating_i64(count))
+            }
         };
-        let (_, most_us) = counted(own_us, self.rules());
-        // To see the revision, and to have it compacted.
+        let (_, most_us) = drift_bounds(own_us, self.rules());
+        // Allow slack twice: once to notice the revision and once to commit the compaction.
         let length_us = most_us.saturating_add(2 * SLACK_US);
         let history = self.pass.evidence.history;
-        let calm = Calm::of(history);
+        let disturbances = ClusterInstabilityPeriods::of(history);
         self.written.iter().find_map(|(revision, entry)| {
             let due = revision.checked_sub(count).filter(|due| *due > 0)?;
-            let due_us = calm.first_after(entry.seen.at_us, length_us)?;
-            if due_us >= self.known_us {
+            let due_us = disturbances.first_stable_for(entry.first_applied.at_us, length_us)?;
+            if due_us >= self.replayed_until_us {
                 return None;
             }
             let done = self.compacted.partition_point(|(at, _)| at.at_us <= due_us);
-            // None that was accepted goes back behind another.
+            // Accepted compactions have increasing revisions, so the last one decides.
             let last = self.compacted[..done].last();
             if last.is_some_and(|(_, oldest)| *oldest >= due) {
                 return None;
             }
-            let shown = Moment {
+            let detected_at = EventPosition {
                 event: history.events.partition_point(|event| event.at_us < due_us),
                 at_us: due_us,
             };
@@ -176,14 +194,14 @@ impl<'p, 'e> Past<'p, 'e> {
                 Retention::Revisions(count) => format!("{count} revisions"),
             };
             let sentence = format!(
-                "nothing had been compacted up to revision {due} at {}, although revision {revision} had been written at \
-                 {}, {kept} are to be kept and nothing had disturbed the cluster for {} ms",
-                describe::time(shown),
-                describe::time(entry.seen),
+                "the cluster had not compacted up to revision {due} at {}, which is too late: revision {revision} \
+                 was written at {}, the retention is {kept}, and the cluster had been stable for {} ms",
+                describe::time(detected_at),
+                describe::time(entry.first_applied),
                 length_us / 1000
             );
-            Some(Accusation {
-                event: shown.event,
+            Some(PropertyViolation {
+                event: detected_at.event,
                 property: "P17",
                 sentence,
                 calls: entry.call.into_iter().collect(),
@@ -192,6 +210,6 @@ impl<'p, 'e> Past<'p, 'e> {
     }
 }
 
-fn number(count: u64) -> i64 {
+fn saturating_i64(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

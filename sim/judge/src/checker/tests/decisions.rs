@@ -1,13 +1,14 @@
-//! P1 to P3 and linearizability of entries: who may do what at which place of the log.
+//! Tests that each call is authorised by the state at its own log index (P1 to P3), and that the order of log entries
+//! is linearizable.
 
 use super::script::*;
-use super::{breaks, is_undecided, passes};
+use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Compare, GrantKind, Op, Operand, Outcome, Reply, What};
 
 #[test]
-fn a_run_through_every_kind_of_call_passes() {
-    let (mut script, root) = Script::with_auth();
+fn history_with_every_kind_of_call_passes() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let root = Some(root);
     let writes = [
@@ -36,7 +37,7 @@ fn a_run_through_every_kind_of_call_passes() {
         (root, Op::AuthEnable {}),
     ];
     for (token, op) in writes {
-        script.done("client", 1, token, op);
+        script.execute("client", 1, token, op);
     }
     let user = |user: &str| Op::UserGet { user: user.into() };
     let role = |role: &str| Op::RoleGet { role: role.into() };
@@ -60,13 +61,13 @@ fn a_run_through_every_kind_of_call_passes() {
         let index = script.index();
         script.read_at("client", 3, token, op, index);
     }
-    passes(&script.history());
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_comparison_in_an_inner_transaction_is_a_read() {
-    let (mut script, root) = Script::with_auth();
-    script.done("root", 1, Some(root), put("/secret", "42"));
+fn compare_in_a_nested_txn_needs_read_permission() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
+    script.execute("root", 1, Some(root), put("/secret", "42"));
     let alice = script.log_in("alice", 2, "alice", "old");
     let txn = |compare, success| Op::Txn {
         compare,
@@ -78,140 +79,137 @@ fn a_comparison_in_an_inner_transaction_is_a_read() {
         equals: Operand::Value("42".into()),
     };
     let inner = txn(vec![guess], vec![put("/app/x", "right")]);
-    let call = script.forced("alice", 2, Some(alice), txn(vec![], vec![inner]));
+    let call = script.force_allow("alice", 2, Some(alice), txn(vec![], vec![inner]));
     let words = [
         "txn of txn of compare /secret, put /app/x",
         "alice had no permission",
     ];
     let enable = root - 1;
-    breaks(&script.history(), "P12", &[call, enable], &words);
+    assert_violates(&script.history(), "P12", &[call, enable], &words);
 }
 
 #[test]
-fn a_write_after_the_revocation_returned_must_be_refused() {
-    let (mut script, root) = Script::with_auth();
+fn write_sent_after_an_acknowledged_revocation_must_be_denied() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-    let put = script.forced("alice", 2, Some(alice), put("/app/x", "1"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    let put = script.force_allow("alice", 2, Some(alice), put("/app/x", "1"));
     let words = [
         "was allowed at index",
         "alice had no permission after",
         "root revoke-role alice app on n1",
     ];
-    breaks(&script.history(), "P2", &[put, revocation], &words);
+    assert_violates(&script.history(), "P2", &[put, revocation], &words);
 }
 
 #[test]
-fn a_write_in_flight_is_decided_at_its_own_place() {
-    let (mut script, root) = Script::with_auth();
+fn write_is_checked_against_the_permissions_at_its_log_index() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
-    let revocation = script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let now = script.model().accounts().revision();
 
-    // Allowed by the rights of another place: wrong, but no barrier was passed.
+    // Allowing the write is wrong. It is not P2, because the write was sent before the revocation returned.
     let mut wrong = script;
     let answer = wrong.commit_as(request, now, Ok(Reply::default()));
-    wrong.end(call, answer);
-    breaks(
+    wrong.respond(call, answer);
+    assert_violates(
         &wrong.history(),
         "P12",
         &[call, revocation],
         &["was allowed"],
     );
 
-    // Refused for lack of the right: right.
-    let (mut script, root) = Script::with_auth();
+    // Denying the write is correct.
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let revision = script.model().accounts().revision();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
-    script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     let answer = script.commit_stamped(request, revision);
     assert_eq!(answer, Err(Refusal::PermissionDenied));
-    script.end(call, answer);
-    passes(&script.history());
+    script.respond(call, answer);
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_write_after_the_grant_returned_must_not_be_refused() {
-    let (mut script, root) = Script::with_auth();
+fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
-    let grant = script.done(
+    let grant = script.execute(
         "root",
         1,
         Some(root),
         grant("app", GrantKind::Readwrite, "/b", ""),
     );
-    let call = script.denied(
+    let call = script.force_deny(
         "alice",
         Some(alice),
         put("/b", "1"),
         Refusal::PermissionDenied,
     );
-    breaks(
+    assert_violates(
         &script.history(),
         "P3",
         &[call, grant],
-        &["alice had the right since"],
+        &["alice had permission since"],
     );
 }
 
 #[test]
-fn nothing_is_refused_as_old_because_of_a_stranger() {
-    // With a right to it or without, at an entry.
+fn changing_another_user_must_not_cause_an_old_auth_revision_error() {
+    // The log entry is rejected, once for a permitted key and once for a forbidden one.
     for key in ["/app/x", "/elsewhere"] {
-        let (mut script, root) = Script::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), put(key, "1"));
         let request = script.propose(call);
         let stamp = script.model().accounts().revision();
-        let stranger = script.done("root", 1, Some(root), user_add("bob", "b"));
+        let unrelated_change = script.execute("root", 1, Some(root), user_add("bob", "b"));
         let answer = script.commit_as(request, stamp, Err(Refusal::OldRevision));
-        script.end(call, answer);
-        let words = [
-            "revision of auth store is old",
-            "was the last change of auth",
-        ];
-        breaks(&script.history(), "P18", &[call, stranger], &words);
+        script.respond(call, answer);
+        let words = ["revision of auth store is old", "no auth change justifies"];
+        assert_violates(&script.history(), "P18", &[call, unrelated_change], &words);
     }
 }
 
 #[test]
-fn nobodys_token_is_not_invalid() {
-    let mut script = Script::new();
+fn invalid_token_error_for_a_call_without_a_token_is_a_violation() {
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("nobody", 1, None, put("/app/x", "1"));
     let request = script.propose(call);
     let answer = script.commit_as(request, 0, Err(Refusal::InvalidToken));
-    script.end(call, answer);
+    script.respond(call, answer);
     let words = ["invalid auth token", "no token was presented"];
-    breaks(&script.history(), "P7", &[call], &words);
+    assert_violates(&script.history(), "P7", &[call], &words);
 }
 
 #[test]
-fn a_write_with_an_overtaken_stamp_is_allowed() {
-    let (mut script, root) = Script::with_auth();
+fn write_is_allowed_although_the_auth_revision_changed_after_its_proposal() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
     let stamp = script.model().accounts().revision();
-    script.done("root", 1, Some(root), user_add("bob", "b"));
+    script.execute("root", 1, Some(root), user_add("bob", "b"));
     let answer = script.commit_stamped(request, stamp);
     assert!(answer.is_ok());
-    script.end(call, answer);
-    passes(&script.history());
+    script.respond(call, answer);
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_refused_write_must_not_take_effect() {
-    let (mut script, _) = Script::with_auth();
+fn write_that_returned_an_error_must_not_take_effect() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
     let request = script.propose(call);
     let _ = script.commit(request);
-    script.end(call, Err(Refusal::PermissionDenied));
-    breaks(
+    script.respond(call, Err(Refusal::PermissionDenied));
+    assert_violates(
         &script.history(),
         "P1",
         &[call],
@@ -220,49 +218,49 @@ fn a_refused_write_must_not_take_effect() {
 }
 
 #[test]
-fn a_write_that_was_refused_must_not_be_called_done() {
-    let (mut script, _) = Script::with_auth();
+fn rejected_write_must_not_return_success() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
     let request = script.propose(call);
     let _ = script.commit(request);
-    script.end(call, Ok(Reply::default()));
-    breaks(
+    script.respond(call, Ok(Reply::default()));
+    assert_violates(
         &script.history(),
         "P1",
         &[call],
-        &["was told that it is done, but was refused"],
+        &["returned success, but was refused"],
     );
 }
 
 #[test]
-fn a_lost_write_is_settled_by_the_log() {
+fn write_with_unknown_outcome_is_allowed_to_commit_or_be_lost() {
     for commits in [false, true] {
-        let (mut script, _) = Script::with_auth();
+        let (mut script, _) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
         let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
         let request = script.propose(call);
-        script.lose(call);
+        script.time_out(call);
         if commits {
             let _ = script.commit(request);
         }
         let index = script.index();
         script.read_at("alice", 1, Some(alice), get("/app/x"), index);
-        passes(&script.history());
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn a_lost_write_must_obey_the_rules_too() {
-    let (mut script, _) = Script::with_auth();
+fn write_with_unknown_outcome_must_still_be_authorised() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
     let request = script.propose(call);
-    script.lose(call);
+    script.time_out(call);
     let revision = script.model().accounts().revision();
     let _ = script.commit_as(request, revision, Ok(Reply::default()));
-    // The call asks for the previous pair, so its answer would have told what alice may not read.
-    breaks(
+    // The put requests the previous value, so its response would have disclosed a key that alice may not read.
+    assert_violates(
         &script.history(),
         "P12",
         &[call, 7],
@@ -271,85 +269,85 @@ fn a_lost_write_must_obey_the_rules_too() {
 }
 
 #[test]
-fn a_write_that_was_answered_stands_before_those_sent_later() {
-    let mut script = Script::new();
+fn concurrent_writes_may_commit_in_either_order_if_their_responses_agree() {
+    let mut script = TestHistoryBuilder::new();
     let first = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(first);
     let second = script.invoke("b", 1, None, put("y", "1"));
     let late = script.propose(second);
     let _ = script.commit(late);
     let answer = script.commit(early);
-    script.end(first, answer);
-    // Not sent after the other was answered: any order is fine.
+    script.respond(first, answer);
+    // The two writes overlap, so either order is correct.
     let reply = Reply {
         revision: 2,
         ..Reply::default()
     };
-    script.end(second, Ok(reply));
-    passes(&script.history());
+    script.respond(second, Ok(reply));
+    assert_passes(&script.history());
 
-    // But their answers tell which order it was.
-    let mut script = Script::new();
+    // The revisions in their responses must match the log order, however.
+    let mut script = TestHistoryBuilder::new();
     let slow = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(slow);
     let quick = script.invoke("b", 1, None, put("y", "1"));
     let late = script.propose(quick);
     let answers = [early, late].map(|request| script.commit(request));
     let [first, second] = answers;
-    script.end(quick, second);
-    script.end(slow, first);
+    script.respond(quick, second);
+    script.respond(slow, first);
     let mut history = script.history();
     swap_entries(&mut history, 2, 3);
-    breaks(
+    assert_violates(
         &history,
         "LIN",
         &[quick],
-        &["revision 3", "at index 2 that is"],
+        &["revision 3", "at index 2 the model returns"],
     );
 }
 
 #[test]
-fn an_entry_must_not_stand_before_one_that_was_answered_before_it_was_sent() {
-    // Both are refused, so that only real time tells the order.
-    let mut script = Script::new();
-    script.done("a", 1, None, user_delete("x"));
-    script.done("b", 1, None, user_delete("y"));
+fn log_order_must_respect_real_time_order() {
+    // Both calls are rejected, so only real time constrains their order.
+    let mut script = TestHistoryBuilder::new();
+    script.execute("a", 1, None, user_delete("x"));
+    script.execute("b", 1, None, user_delete("y"));
     let mut history = script.history();
-    passes(&history);
+    assert_passes(&history);
     swap_entries(&mut history, 2, 3);
-    // No cluster applies what nobody has proposed yet.
-    is_undecided(&history, "is proposed after it was applied");
+    // An entry that is applied before it is proposed makes the history inconsistent.
+    assert_undecided(&history, "is proposed after it was applied");
 
-    // Answered before anybody applied it, and then applied after what was sent later.
-    let mut script = Script::new();
+    // The first call returns before it is applied, and is then applied after a call that was sent later.
+    let mut script = TestHistoryBuilder::new();
     let first = script.invoke("a", 1, None, user_delete("x"));
     let early = script.propose(first);
-    script.end(first, Err(Refusal::UserNotFound));
+    script.respond(first, Err(Refusal::UserNotFound));
     let second = script.invoke("b", 1, None, user_delete("y"));
     let late = script.propose(second);
     let answer = script.commit(late);
     let _ = script.commit(early);
-    script.end(second, answer);
-    breaks(
+    script.respond(second, answer);
+    assert_violates(
         &script.history(),
         "LIN",
         &[second, first],
-        &["had been answered before it was sent"],
+        &["although it was sent after call"],
     );
 }
 
 #[test]
-fn an_answer_before_the_entry_is_applied_is_wrong() {
-    let mut script = Script::new();
+fn responding_to_a_write_before_it_is_applied_violates_linearizability() {
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     let request = script.propose(call);
     let reply = Reply {
         revision: 2,
         ..Reply::default()
     };
-    script.end(call, Ok(reply));
+    script.respond(call, Ok(reply));
     let _ = script.commit(request);
-    breaks(
+    assert_violates(
         &script.history(),
         "LIN",
         &[call],
@@ -358,12 +356,12 @@ fn an_answer_before_the_entry_is_applied_is_wrong() {
 }
 
 #[test]
-fn an_acknowledged_write_that_nobody_applied_is_lost() {
-    let mut script = Script::new();
+fn acknowledged_write_that_is_never_applied_is_a_violation() {
+    let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
     script.propose(call);
-    script.end(call, Ok(Reply::default()));
-    breaks(
+    script.respond(call, Ok(Reply::default()));
+    assert_violates(
         &script.history(),
         "P11",
         &[call],
@@ -372,16 +370,16 @@ fn an_acknowledged_write_that_nobody_applied_is_lost() {
 }
 
 #[test]
-fn the_content_of_an_answer_counts() {
-    let wrongs: [fn(&mut Reply); 3] = [
+fn wrong_response_content_violates_linearizability() {
+    let corruptions: [fn(&mut Reply); 3] = [
         |reply| reply.revision += 1,
         |reply| reply.kvs.clear(),
         |reply| reply.kvs[0].version += 1,
     ];
-    for wrong in wrongs {
-        let mut script = Script::new();
-        script.done("a", 1, None, put("x", "1"));
-        let call = script.done("a", 1, None, put("x", "2"));
+    for corrupt in corruptions {
+        let mut script = TestHistoryBuilder::new();
+        script.execute("a", 1, None, put("x", "1"));
+        let call = script.execute("a", 1, None, put("x", "2"));
         let mut history = script.history();
         for event in &mut history.events {
             if let What::Return {
@@ -390,14 +388,15 @@ fn the_content_of_an_answer_counts() {
             } = &mut event.what
                 && *ended == call
             {
-                wrong(reply);
+                corrupt(reply);
             }
         }
-        breaks(&history, "LIN", &[call], &["was answered with"]);
+        assert_violates(&history, "LIN", &[call], &["the model returns"]);
     }
 }
 
-/// Swaps what two entries say, on every member, and keeps the members' own running numbers in place.
+/// Swaps the log entries at the indices `one` and `other` in every member's records. Only the requests and their
+/// results move. The revisions and the running hash of applied entries stay at their original indices.
 pub(super) fn swap_entries(history: &mut crate::record::History, one: u64, other: u64) {
     let entry = |index: u64, history: &crate::record::History| {
         history.events.iter().find_map(|event| match &event.what {

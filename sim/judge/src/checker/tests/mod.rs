@@ -1,20 +1,20 @@
-//! Tests of the judge: hand-written histories for each property, random ones that are right, and mutations of those
-//! that are not.
+//! Tests of the checker. They use hand-written histories for each property, generated correct histories, and generated
+//! histories that were mutated to be incorrect.
 
-mod alone;
+mod client_only;
 mod decisions;
 mod defects;
 mod generated;
 mod leases;
-mod local;
 mod logins;
 mod mutations;
 mod properties;
 mod reads;
 mod retention;
 mod script;
+mod serializable_reads;
 mod snapshots;
-mod standstill;
+mod stalls;
 mod startup;
 mod tokens;
 mod watches;
@@ -23,15 +23,16 @@ use crate::judgement::verdict_of;
 use crate::record::History;
 use crate::verdict::{Verdict, VerdictKind};
 
-/// Claims that the judge has nothing to object.
+/// Asserts that the verdict is `Ok`.
 #[track_caller]
-fn passes(history: &History) {
+fn assert_passes(history: &History) {
     assert_eq!(verdict_of(history), Verdict::ok());
 }
 
-/// Claims that the judge finds `property` broken, names just these calls, and says all of `words`.
+/// Asserts that the checker finds a violation of `property` in `history`. The verdict must list exactly the call
+/// numbers `calls`, and its message must contain every string in `words`.
 #[track_caller]
-fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
+fn assert_violates(history: &History, property: &str, calls: &[u64], words: &[&str]) {
     let verdict = verdict_of(history);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
     assert_eq!(verdict.property.as_deref(), Some(property), "{verdict:?}");
@@ -46,13 +47,13 @@ fn breaks(history: &History, property: &str, calls: &[u64], words: &[&str]) {
     assert_eq!(
         verdict_of(history),
         verdict,
-        "the same history, the same verdict"
+        "the verdict must be deterministic"
     );
 }
 
-/// Claims that the judge does not decide, and says `words`.
+/// Asserts that the verdict is `Undecided` and that its message contains `words`.
 #[track_caller]
-fn is_undecided(history: &History, words: &str) {
+fn assert_undecided(history: &History, words: &str) {
     let verdict = verdict_of(history);
     assert_eq!(verdict.kind, VerdictKind::Undecided, "{verdict:?}");
     assert!(verdict.sentence.contains(words), "{verdict:?}");

@@ -1,41 +1,43 @@
-//! Right histories with one thing changed that makes them wrong: the judge must let none of them pass. A change that may
-//! leave the history right, because nobody saw the difference, is not made.
+//! Mutation tests: the checker must reject a correct history after one change that makes it incorrect. Changes that no
+//! client could observe are skipped, because the history may still be correct.
 
-use super::generated::{RULES, Random, Run, is_rejected};
+use super::generated::{RULES, assert_rejected, generate};
 use super::script::refused;
-use crate::model::{Ending, Model, Refusal};
+use crate::model::{ReferenceModel, Refusal, TokenInvalidationCause};
+use crate::random::Rng;
 use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Right histories to change.
+/// Number of correct histories that the test generates and then corrupts.
 const RUNS: u64 = 40;
 
-/// No history has as many calls.
+/// Upper bound on the call numbers in a generated history.
 const CALLS_MAX: u64 = 2000;
 
-/// Changes one thing; false if there is nothing of the kind to change.
-type Mutation = fn(&mut Random, &mut History) -> bool;
+/// A function that corrupts a history in one particular way. It returns `false` if the history contains nothing that it
+/// can corrupt in this way.
+type HistoryMutation = fn(&mut Rng, &mut History) -> bool;
 
-const MUTATIONS: [(&str, Mutation); 8] = [
-    ("another value", another_value),
-    ("another revision", another_revision),
-    ("a dropped expiry", drop_expiry),
-    ("a dead token that works", wake_token),
-    ("exchanged tokens", exchange_tokens),
-    ("another local answer", another_local_answer),
-    ("a refused local read", refuse_local_read),
-    ("an expiry too early", expire_early),
+const MUTATIONS: [(&str, HistoryMutation); 8] = [
+    ("changed value", change_value),
+    ("changed revision", change_revision),
+    ("dropped expiry", drop_expiry),
+    ("accepted invalid token", accept_invalid_token),
+    ("swapped tokens", exchange_tokens),
+    ("changed serializable read", change_serializable_read),
+    ("denied serializable read", deny_serializable_read),
+    ("early expiry", expire_early),
 ];
 
 #[test]
-fn a_history_with_one_thing_wrong_is_rejected() {
+fn checker_detects_every_corruption_of_a_correct_history() {
     let mut made: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..RUNS {
-        let right = Run::generate(seed);
+        let correct = generate(seed);
         for (name, mutate) in MUTATIONS {
-            let mut history = right.clone();
-            if mutate(&mut Random(seed), &mut history) {
-                is_rejected(&history, name, seed);
+            let mut history = correct.clone();
+            if mutate(&mut Rng(seed), &mut history) {
+                assert_rejected(&history, name, seed);
                 *made.entry(name).or_default() += 1;
             }
         }
@@ -45,8 +47,8 @@ fn a_history_with_one_thing_wrong_is_rejected() {
     assert!(made.values().all(|count| *count >= 5), "{made:?}");
 }
 
-/// A random one of them.
-fn pick<T>(random: &mut Random, mut choices: Vec<T>) -> Option<T> {
+/// Returns a random element of `choices`, or `None` if it is empty.
+fn pick<T>(random: &mut Rng, mut choices: Vec<T>) -> Option<T> {
     if choices.is_empty() {
         return None;
     }
@@ -54,7 +56,8 @@ fn pick<T>(random: &mut Random, mut choices: Vec<T>) -> Option<T> {
     Some(choices.swap_remove(usize::try_from(chosen).unwrap()))
 }
 
-/// What each call asks, and with whose token.
+/// Returns the token and the operation of every call, by call number. A token is identified by the call number of the
+/// login that issued it.
 fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     let sent = history.events.iter().filter_map(|event| match &event.what {
         What::Invoke {
@@ -65,7 +68,8 @@ fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     sent.collect()
 }
 
-/// Each entry once, with the call that it is for.
+/// Returns the entries of the raft log, each of them once. Each entry comes with the number of the call that proposed
+/// it. The number is 0 if no call proposed the entry.
 fn entries(history: &History) -> Vec<(Applied, u64)> {
     let mut requests = BTreeMap::new();
     let mut seen = BTreeSet::new();
@@ -87,7 +91,8 @@ fn entries(history: &History) -> Vec<(Applied, u64)> {
     entries
 }
 
-/// Answers with a content, of calls that `choose` takes.
+/// Returns mutable references to the outcomes of selected calls, so that a test can corrupt them. A call is selected if
+/// it succeeded and `choose` returns true for its request and response.
 fn replies(history: &mut History, choose: fn(&Op, &Reply) -> bool) -> Vec<&mut Outcome> {
     let calls = calls(history);
     let ends = history.events.iter_mut();
@@ -119,29 +124,31 @@ fn change_reply(outcome: Option<&mut Outcome>, change: impl FnOnce(&mut Reply)) 
     true
 }
 
-fn another_value(random: &mut Random, history: &mut History) -> bool {
-    let shown = replies(history, |op, reply| !is_local(op) && !reply.kvs.is_empty());
-    change_reply(pick(random, shown), |reply| {
+fn change_value(random: &mut Rng, history: &mut History) -> bool {
+    let candidates = replies(history, |op, reply| !is_local(op) && !reply.kvs.is_empty());
+    change_reply(pick(random, candidates), |reply| {
         reply.kvs[0].value = "another".into();
     })
 }
 
-fn another_revision(random: &mut Random, history: &mut History) -> bool {
-    let told = replies(history, |op, reply| {
+fn change_revision(random: &mut Rng, history: &mut History) -> bool {
+    let candidates = replies(history, |op, reply| {
         matches!(op, Op::Put { .. } | Op::Get { .. }) && !is_local(op) && reply.revision > 0
     });
     let up = random.chance(50);
-    change_reply(pick(random, told), |reply| {
+    change_reply(pick(random, candidates), |reply| {
         reply.revision += if up { 1 } else { -1 };
     })
 }
 
-fn another_local_answer(random: &mut Random, history: &mut History) -> bool {
-    let shown = replies(history, |op, reply| is_local(op) && !reply.kvs.is_empty());
-    change_reply(pick(random, shown), |reply| reply.kvs[0].mod_revision -= 1)
+fn change_serializable_read(random: &mut Rng, history: &mut History) -> bool {
+    let candidates = replies(history, |op, reply| is_local(op) && !reply.kvs.is_empty());
+    change_reply(pick(random, candidates), |reply| {
+        reply.kvs[0].mod_revision -= 1
+    })
 }
 
-fn refuse_local_read(random: &mut Random, history: &mut History) -> bool {
+fn deny_serializable_read(random: &mut Rng, history: &mut History) -> bool {
     let allowed = replies(history, |op, _| is_local(op));
     match pick(random, allowed) {
         Some(outcome) => {
@@ -152,19 +159,21 @@ fn refuse_local_read(random: &mut Random, history: &mut History) -> bool {
     }
 }
 
-/// Lets an expiry name nobody, where a refusal shows afterwards that the token had ended, and nothing else ended it.
-fn drop_expiry(random: &mut Random, history: &mut History) -> bool {
+/// Corrupts the history by removing a token from a `token-expire` log entry, so that the token stays valid. The
+/// function picks a token that a later call presents and that is rejected as invalid. After the change, this rejection
+/// is wrong.
+fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
-    let right = replay(&entries, &calls);
+    let correct = replay(&entries, &calls);
     let mut visible = Vec::new();
     for (at, (expiry, _)) in entries.iter().enumerate() {
-        let Some(login) = expired_by(&right, expiry) else {
+        let Some(login) = expired_by(&correct, expiry) else {
             continue;
         };
         let mut changed = entries.clone();
         changed[at].0.tokens = Box::default();
         let without = replay(&changed, &calls);
-        if is_refused_while_alive(history, &calls, &without, login, expiry.index) {
+        if is_refused_while_valid(history, &calls, &without, login, expiry.index) {
             visible.push(expiry.index);
         }
     }
@@ -175,12 +184,13 @@ fn drop_expiry(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// The state after each entry of a log, from the first on.
+/// Replays `entries` through the reference model. Returns the model's state after each entry, with the entry's log
+/// index as the key.
 fn replay(
     entries: &[(Applied, u64)],
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
-) -> BTreeMap<u64, Model> {
-    let mut model = Model::with_rules(RULES);
+) -> BTreeMap<u64, ReferenceModel> {
+    let mut model = ReferenceModel::with_rules(RULES);
     let mut states = BTreeMap::new();
     for (entry, call) in entries {
         let index = entry.index;
@@ -202,23 +212,29 @@ fn replay(
     states
 }
 
-/// The login whose token an entry has expired.
-fn expired_by(states: &BTreeMap<u64, Model>, entry: &Applied) -> Option<u64> {
+/// Returns the token that the log entry `entry` caused to expire, if any. The token is identified by the call number of
+/// the login that issued it.
+fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option<u64> {
     let model = &states[&entry.index];
     let ended = |login: &u64| {
         let token = model.token(*login)?;
-        let end = token.end?;
+        let end = token.invalidation?;
         let named = entry.tokens.first()?.login_index == token.index;
-        (named && end.index == entry.index && end.why == Ending::Expired).then_some(())
+        (named && end.index == entry.index && end.cause == TokenInvalidationCause::Expired)
+            .then_some(())
     };
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }
 
-/// Whether a call is refused for the token of `login` after `from`, when it is alive in these states.
-fn is_refused_while_alive(
+/// Whether `history` contains a call that was rejected with an invalid-token error although its token was valid.
+///
+/// Only calls that present the token from the login call `login` count, and only if they returned after log index
+/// `from` was applied. `states` holds the reference model's state at each log index, and decides whether the token was
+/// valid.
+fn is_refused_while_valid(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
-    states: &BTreeMap<u64, Model>,
+    states: &BTreeMap<u64, ReferenceModel>,
     login: u64,
     from: u64,
 ) -> bool {
@@ -231,17 +247,18 @@ fn is_refused_while_alive(
         What::Return { call, outcome } if applied >= from => {
             calls[call].0 == Some(login)
                 && *outcome == refused(Refusal::InvalidToken)
-                && states[&applied].is_alive(login)
+                && states[&applied].is_token_valid(login)
         }
         _ => false,
     })
 }
 
-/// Lets an entry be accepted that a dead token asked for.
-fn wake_token(random: &mut Random, history: &mut History) -> bool {
+/// Corrupts the history: picks a log entry that was rejected because of an invalid token, and records the entry as
+/// accepted. Returns `false` if the history has no such entry.
+fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
     let entries = entries(history).into_iter();
-    let dead = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
-    let Some((entry, call)) = pick(random, dead.collect()) else {
+    let rejected = entries.filter(|(e, _)| e.decision == Refusal::InvalidToken.text());
+    let Some((entry, call)) = pick(random, rejected.collect()) else {
         return false;
     };
     change_entry(history, entry.index, |applied| {
@@ -260,8 +277,8 @@ fn wake_token(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// Exchanges the tokens of two accepted calls of different users, whose entries name them.
-fn exchange_tokens(random: &mut Random, history: &mut History) -> bool {
+/// Corrupts the history: picks two accepted calls from different users, and swaps the tokens that they presented.
+fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
     let named: Vec<(Applied, u64)> = entries
@@ -285,8 +302,11 @@ fn exchange_tokens(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// Lets an expiry count that had not seen the last use, right after that was reported.
-fn expire_early(random: &mut Random, history: &mut History) -> bool {
+/// Corrupts the history so that a token expires too early.
+///
+/// The function picks a `token-expire` log entry that had no effect, because the token had been refreshed less than one
+/// TTL earlier. It changes the entry so that the token does expire.
+fn expire_early(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let mut early = Vec::new();
     for (number, (expiry, _)) in entries.iter().enumerate() {
@@ -300,7 +320,9 @@ fn expire_early(random: &mut Random, history: &mut History) -> bool {
             continue;
         };
         let reported = states[&expiry.index].token(login).unwrap().refreshed_at;
-        if at(history, expiry.index) < at(history, reported) + RULES.ttl_ms * 1000 {
+        if first_applied_us(history, expiry.index)
+            < first_applied_us(history, reported) + RULES.ttl_ms * 1000
+        {
             early.push(expiry.index);
         }
     }
@@ -313,15 +335,15 @@ fn expire_early(random: &mut Random, history: &mut History) -> bool {
     true
 }
 
-/// When an entry was first applied, microseconds.
-fn at(history: &History, index: u64) -> u64 {
+/// Returns the time at which the entry at `index` was first applied, in microseconds.
+fn first_applied_us(history: &History, index: u64) -> u64 {
     let mut events = history.events.iter();
     let first =
         events.find(|e| matches!(&e.what, What::Applied(applied) if applied.index == index));
     first.unwrap().at_us
 }
 
-/// Changes an entry on every member.
+/// Applies `change` to every member's record of the entry at `index`.
 fn change_entry(history: &mut History, index: u64, change: impl Fn(&mut Applied)) {
     for event in &mut history.events {
         if let What::Applied(applied) = &mut event.what

@@ -1,8 +1,10 @@
-//! Writes histories by hand: a make-believe cluster of three members that decides as the model does, unless the test
-//! says otherwise.
+//! Builder of hand-written test histories. It fakes a cluster of three members that accepts or rejects each call as the
+//! reference model does, unless the test overrides the result.
+//!
+//! The file is long because it has a helper for each kind of event, log entry and operation.
 
 use crate::history_file::FORMAT;
-use crate::model::{Caller, Model, Refusal};
+use crate::model::{Caller, ReferenceModel, Refusal};
 use crate::record::{
     Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
     Outcome, Reply, Retention, SignedRules, TokenNote, TokenRules, What,
@@ -12,23 +14,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MEMBERS: u64 = 3;
 
-/// What the cluster says to a call.
-pub(super) type Answer = Result<Reply, Refusal>;
+/// The response that the fake cluster of a test history gives to a call.
+pub(super) type FakeClusterResponse = Result<Reply, Refusal>;
 
-/// A history in the making.
+/// Builds a history for a test. The builder imitates a cluster of three members, and records the events that such a
+/// cluster would produce.
 #[derive(Clone)]
-pub(super) struct Script {
-    /// State after each index.
-    pub(super) states: Vec<Model>,
+pub(super) struct TestHistoryBuilder {
+    /// State of the reference model after each log entry. The position in the vector is the log index.
+    pub(super) states: Vec<ReferenceModel>,
     pub(super) events: Vec<Event>,
-    /// Members that apply nothing for now.
+    /// Members that currently do not apply new entries.
     pub(super) lagging: BTreeSet<u64>,
-    /// How tokens are signed, if they are.
+    /// JWT settings, if the cluster issues JWTs.
     pub(super) signed: Option<SignedRules>,
-    /// What the cluster was told to keep, if it compacts by itself.
+    /// Retention setting for automatic compaction, or `None` if automatic compaction is disabled.
     pub(super) retention: Option<Retention>,
-    /// Whom tokens name that were signed outside of the cluster.
-    pub(super) bearers: BTreeMap<u64, String>,
+    /// User names of the credentials that do not come from a login. Such a credential is a client certificate, or a JWT
+    /// that was signed outside the cluster. The map's key is the id of the credential.
+    pub(super) external_users: BTreeMap<u64, String>,
     rules: TokenRules,
     pub(super) now_us: u64,
     calls: BTreeMap<u64, (u64, Option<u64>, Op)>,
@@ -37,21 +41,23 @@ pub(super) struct Script {
     applied: BTreeMap<u64, u64>,
 }
 
-impl Script {
-    /// A new cluster.
-    pub(super) fn new() -> Script {
-        Script::with_rules(TokenRules::default())
+impl TestHistoryBuilder {
+    /// Creates a history builder for a new fake cluster, with the default token TTL and the default limits on the
+    /// number of tokens.
+    pub(super) fn new() -> TestHistoryBuilder {
+        TestHistoryBuilder::with_rules(TokenRules::default())
     }
 
-    /// A new cluster with these limits on tokens.
-    pub(super) fn with_rules(rules: TokenRules) -> Script {
-        let mut script = Script {
-            states: vec![Model::with_rules(rules)],
+    /// Creates a history builder for a new fake cluster. `rules` sets the token TTL and the limits on the number of
+    /// tokens.
+    pub(super) fn with_rules(rules: TokenRules) -> TestHistoryBuilder {
+        let mut script = TestHistoryBuilder {
+            states: vec![ReferenceModel::with_rules(rules)],
             events: Vec::new(),
             lagging: BTreeSet::new(),
             signed: None,
             retention: None,
-            bearers: BTreeMap::new(),
+            external_users: BTreeMap::new(),
             rules,
             now_us: 0,
             calls: BTreeMap::new(),
@@ -67,41 +73,40 @@ impl Script {
         script
     }
 
-    /// A cluster with auth on: `root` with password `r`; `alice` with password `old` and the role `app`, which may read
-    /// and write everything under `/app/`. Gives root's login.
-    pub(super) fn with_auth() -> (Script, u64) {
-        Script::with_auth_and_rules(TokenRules::default())
+    /// Creates a history builder for a fake cluster that has auth enabled. Returns the builder and the call number of
+    /// root's login.
+    ///
+    /// User `root` has password `r`. User `alice` has password `old` and the role `app`, which may read and write all
+    /// keys under `/app/`.
+    pub(super) fn with_auth() -> (TestHistoryBuilder, u64) {
+        TestHistoryBuilder::with_auth_and_rules(TokenRules::default())
     }
 
-    /// The same, with these limits on tokens.
-    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (Script, u64) {
-        let mut script = Script::with_rules(rules);
+    /// Creates a history builder for a fake cluster that has auth enabled. `rules` sets the token TTL and the limits on
+    /// the number of tokens. Returns the builder and the call number of root's login.
+    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (TestHistoryBuilder, u64) {
+        let mut script = TestHistoryBuilder::with_rules(rules);
         for op in setup() {
-            script.done("root", 1, None, op);
+            script.execute("root", 1, None, op);
         }
         let root = script.log_in("root", 1, "root", "r");
         (script, root)
     }
 
-    /// Adds an event, a millisecond after the last one.
+    /// Appends an event to the history. The event's time is one millisecond after the builder's current time.
     pub(super) fn push(&mut self, what: What) {
         self.now_us += 1000;
         let at_us = self.now_us;
         self.events.push(Event { at_us, what });
     }
 
-    /// Time of the last event, milliseconds.
-    pub(super) fn now_ms(&self) -> u64 {
-        self.now_us / 1000
-    }
-
-    /// Newest log index.
+    /// Returns the last log index.
     pub(super) fn index(&self) -> u64 {
         self.states.len() as u64 - 1
     }
 
-    /// State at the newest index.
-    pub(super) fn model(&self) -> &Model {
+    /// Returns the model state at the last log index.
+    pub(super) fn model(&self) -> &ReferenceModel {
         self.states.last().unwrap()
     }
 
@@ -130,19 +135,28 @@ impl Script {
         request_id
     }
 
-    /// Commits a proposal, decided as the model decides.
-    pub(super) fn commit(&mut self, request_id: u64) -> Answer {
+    /// Commits the proposal `request_id`, and accepts or rejects it as the reference model does.
+    pub(super) fn commit(&mut self, request_id: u64) -> FakeClusterResponse {
         let revision = self.model().accounts().revision();
         self.commit_stamped(request_id, revision)
     }
 
-    /// Commits a proposal that was stamped with an auth revision.
-    pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> Answer {
+    /// Commits the proposal `request_id` in a log entry whose header carries the auth revision `revision`.
+    pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> FakeClusterResponse {
         self.commit_from(request_id, revision, true)
     }
 
-    /// The same, for a token that may have been ignored because auth was off where it was looked up.
-    pub(super) fn commit_from(&mut self, request_id: u64, revision: u64, named: bool) -> Answer {
+    /// Commits the proposal `request_id`. The log entry is accepted or rejected just as the reference model decides.
+    /// `revision` is the auth revision in the entry's header.
+    ///
+    /// If `named` is false, the log entry names no user. This imitates a member that ignores the token because auth is
+    /// disabled.
+    pub(super) fn commit_from(
+        &mut self,
+        request_id: u64,
+        revision: u64,
+        named: bool,
+    ) -> FakeClusterResponse {
         let (_, token, op) = self.calls[&self.requests[&request_id]].clone();
         let token = token.filter(|_| named);
         let caller = token.map_or(Caller::Anonymous, |login| Caller::Bearer { login });
@@ -151,20 +165,27 @@ impl Script {
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits a proposal, decided as the test says.
-    pub(super) fn commit_as(&mut self, request_id: u64, revision: u64, answer: Answer) -> Answer {
+    /// Commits the proposal `request_id` and forces its result to be `answer`, even if the reference model would give
+    /// another result. `revision` is the auth revision in the log entry's header.
+    pub(super) fn commit_as(
+        &mut self,
+        request_id: u64,
+        revision: u64,
+        answer: FakeClusterResponse,
+    ) -> FakeClusterResponse {
         let token = self.calls[&self.requests[&request_id]].1;
         self.commit_named(request_id, revision, answer, token)
     }
 
-    /// Commits a proposal for whoever the token names.
+    /// Commits the proposal `request_id` and forces its result to be `answer`. The log entry names the user that
+    /// `token` belongs to, or no user if `token` is `None`. `revision` is the auth revision in the entry's header.
     pub(super) fn commit_named(
         &mut self,
         request_id: u64,
         revision: u64,
-        answer: Answer,
+        answer: FakeClusterResponse,
         token: Option<u64>,
-    ) -> Answer {
+    ) -> FakeClusterResponse {
         let call = self.requests[&request_id];
         let op = self.calls[&call].2.clone();
         let index = self.index() + 1;
@@ -173,7 +194,7 @@ impl Script {
             (Err(_), _) => Reply::default(),
             (Ok(_), Op::Login { user, password }) => {
                 if self.signed.is_some() {
-                    next.sign(index, call, user, password, 0);
+                    next.issue_jwt(index, call, user, password, 0);
                 } else {
                     next.issue(index, call, user, password, 0);
                 }
@@ -191,30 +212,37 @@ impl Script {
         answer.map(|_| done)
     }
 
-    /// Commits a login that has to start over.
-    pub(super) fn commit_again(&mut self, request_id: u64) {
+    /// Commits the log entry of a login with the result `again`. This result means that the member must retry the
+    /// login.
+    pub(super) fn commit_login_retry(&mut self, request_id: u64) {
         let same = self.model().clone();
         self.append(request_id, "login", "", 0, "again", same);
     }
 
-    /// Lets time pass.
+    /// Advances the time by `ms` milliseconds.
     pub(super) fn wait_ms(&mut self, ms: u64) {
         self.now_us += ms * 1000;
     }
 
-    /// The entry that reports uses of the tokens of these logins.
+    /// Commits a `token-refresh` log entry, and returns the entry's index. `logins` lists the tokens to refresh. Each
+    /// token is identified by the call number of the login that issued it.
     pub(super) fn refresh(&mut self, logins: &[u64]) -> u64 {
-        let notes = logins.iter().map(|login| self.note(*login, 0)).collect();
-        self.own("token-refresh", notes)
+        let notes = logins
+            .iter()
+            .map(|login| self.token_note(*login, 0))
+            .collect();
+        self.commit_internal("token-refresh", notes)
     }
 
-    /// The entry that expires the token of a login, if its use has been reported just that often.
+    /// Commits a `token-expire` log entry, and returns the entry's index. `login` is the call number of the login that
+    /// issued the token. The token expires only if it has been refreshed exactly `refresh_count` times.
     pub(super) fn expire(&mut self, login: u64, refresh_count: u64) -> u64 {
-        let note = self.note(login, refresh_count);
-        self.own("token-expire", vec![note])
+        let note = self.token_note(login, refresh_count);
+        self.commit_internal("token-expire", vec![note])
     }
 
-    /// The entry that expires a lease, if it was last renewed at that index.
+    /// Commits a `lease-expire` log entry, and returns the entry's index. The lease expires only if its last renewal
+    /// was at log index `renewed_index`.
     pub(super) fn expire_lease(&mut self, lease: i64, renewed_index: u64) -> u64 {
         let index = self.index() + 1;
         let note = LeaseNote {
@@ -231,7 +259,8 @@ impl Script {
         index
     }
 
-    /// The entry with which the cluster itself compacts, decided like this.
+    /// Commits an automatic compaction up to `revision`. `decision` is the result that the members record: `ok` or an
+    /// error message.
     pub(super) fn compact(&mut self, revision: u32, decision: &str) {
         let index = self.index() + 1;
         let mut next = self.model().clone();
@@ -247,15 +276,15 @@ impl Script {
         self.append_entry(entry, next);
     }
 
-    fn note(&self, login: u64, refresh_count: u64) -> TokenNote {
+    fn token_note(&self, login: u64, refresh_count: u64) -> TokenNote {
         TokenNote {
             login_index: self.model().token(login).unwrap().index,
             refresh_count,
         }
     }
 
-    /// Commits an entry that no call asks for; gives its index.
-    fn own(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
+    /// Commits a `token-refresh` or `token-expire` log entry for the tokens in `notes`. Returns the entry's log index.
+    fn commit_internal(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
         let index = self.index() + 1;
         let mut next = self.model().clone();
         if kind == "token-refresh" {
@@ -263,7 +292,7 @@ impl Script {
         } else {
             next.expire(index, &notes);
         }
-        self.append_own(7_000_000 + index, kind, notes, next);
+        self.append_internal(7_000_000 + index, kind, notes, next);
         index
     }
 
@@ -274,7 +303,7 @@ impl Script {
         user: &str,
         stamp: u64,
         decision: &str,
-        next: Model,
+        next: ReferenceModel,
     ) {
         let entry = Applied {
             user: user.into(),
@@ -285,7 +314,13 @@ impl Script {
         self.append_entry(entry, next);
     }
 
-    fn append_own(&mut self, request_id: u64, kind: &str, tokens: Vec<TokenNote>, next: Model) {
+    fn append_internal(
+        &mut self,
+        request_id: u64,
+        kind: &str,
+        tokens: Vec<TokenNote>,
+        next: ReferenceModel,
+    ) {
         let entry = Applied {
             tokens: tokens.into(),
             ..self.entry(request_id, kind, &next)
@@ -293,7 +328,7 @@ impl Script {
         self.append_entry(entry, next);
     }
 
-    fn entry(&self, request_id: u64, kind: &str, next: &Model) -> Applied {
+    fn entry(&self, request_id: u64, kind: &str, next: &ReferenceModel) -> Applied {
         let index = self.index() + 1;
         Applied {
             member: 0,
@@ -314,7 +349,7 @@ impl Script {
         }
     }
 
-    fn append_entry(&mut self, entry: Applied, next: Model) {
+    fn append_entry(&mut self, entry: Applied, next: ReferenceModel) {
         self.log.push(entry);
         self.states.push(next);
         for member in 1..=MEMBERS {
@@ -324,7 +359,7 @@ impl Script {
         }
     }
 
-    /// Lets a member apply what it has not applied.
+    /// Makes a member apply all committed log entries that it has not applied yet.
     pub(super) fn catch_up(&mut self, member: u64) {
         let from = self.applied.insert(member, self.index()).unwrap_or(0);
         let entries: Vec<Applied> = self.log[usize::try_from(from).unwrap()..].to_vec();
@@ -333,16 +368,20 @@ impl Script {
         }
     }
 
-    /// Restarts a member with what it had applied up to `index`; it applies the rest again.
+    /// Restarts a member at applied index `index`. The member then reapplies the later entries.
     pub(super) fn restart(&mut self, member: u64, index: u64) {
         self.push(What::Started { member, index });
         self.applied.insert(member, index);
         self.catch_up(member);
     }
 
-    /// Gives a member the newest state, without the entries that lead to it.
+    /// Makes `member` install a snapshot of the cluster's latest state. The member skips the log entries that it has
+    /// not applied yet.
     pub(super) fn install(&mut self, member: u64) {
-        let newest = self.log.last().expect("the leader's entry is always there");
+        let newest = self
+            .log
+            .last()
+            .expect("the log always has the leader's first entry");
         let installed = Installed {
             member,
             index: newest.index,
@@ -356,13 +395,14 @@ impl Script {
         self.push(What::Installed(Box::new(installed)));
     }
 
-    /// How far a member is.
+    /// Returns a member's applied index.
     pub(super) fn applied(&self, member: u64) -> u64 {
         self.applied[&member]
     }
 
-    /// Says that a call was answered from the view of an index.
-    pub(super) fn serve(&mut self, call: u64, index: u64) -> Answer {
+    /// Records that `call` was answered from the state at log index `index`, and returns the response that the
+    /// reference model expects there.
+    pub(super) fn serve(&mut self, call: u64, index: u64) -> FakeClusterResponse {
         let (member, token, op) = self.calls[&call].clone();
         self.push(What::Served {
             member,
@@ -373,16 +413,16 @@ impl Script {
         self.states[usize::try_from(index).unwrap()].read(caller, &op)
     }
 
-    pub(super) fn end(&mut self, call: u64, answer: Answer) {
+    pub(super) fn respond(&mut self, call: u64, answer: FakeClusterResponse) {
         let outcome = match answer {
             Ok(reply) => Outcome::Ok(Box::new(reply)),
-            Err(refusal) => refused(self.told(call, refusal)),
+            Err(refusal) => refused(self.client_error(call, refusal)),
         };
         self.push(What::Return { call, outcome });
     }
 
-    /// Ends a call without an answer.
-    pub(super) fn lose(&mut self, call: u64) {
+    /// Records that a call timed out, so that its client does not know the outcome.
+    pub(super) fn time_out(&mut self, call: u64) {
         let outcome = Outcome::Unknown {
             code: "DeadlineExceeded".into(),
             message: "deadline".into(),
@@ -390,27 +430,36 @@ impl Script {
         self.push(What::Return { call, outcome });
     }
 
-    /// A whole call through the log.
-    pub(super) fn done(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
+    /// Records a call from its request to its response. The client sends the call, the cluster commits it, and the
+    /// client receives the response that the reference model gives. Returns the call number.
+    pub(super) fn execute(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
         let answer = self.commit(request);
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
-    /// A whole call through the log that is accepted whatever the model says.
-    pub(super) fn forced(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
+    /// Records a call from its request to its response, and forces it to succeed. The call is committed to the log and
+    /// accepted, even if the reference model would reject it. Returns the call number.
+    pub(super) fn force_allow(
+        &mut self,
+        client: &str,
+        member: u64,
+        token: Option<u64>,
+        op: Op,
+    ) -> u64 {
         let call = self.invoke(client, member, token, op);
         let request = self.propose(call);
         let revision = self.model().accounts().revision();
         let answer = self.commit_as(request, revision, Ok(Reply::default()));
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
-    /// A whole call through the log that is refused whatever the model says.
-    pub(super) fn denied(
+    /// Records a call from its request to its response, and forces it to fail. The call is committed to the log and
+    /// rejected with `refusal`, even if the reference model would accept it. Returns the call number.
+    pub(super) fn force_deny(
         &mut self,
         client: &str,
         token: Option<u64>,
@@ -421,11 +470,11 @@ impl Script {
         let request = self.propose(call);
         let revision = self.model().accounts().revision();
         let answer = self.commit_as(request, revision, Err(refusal));
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
-    /// A whole call that is answered from the view of an index.
+    /// Records a read that is answered from the state at log index `index`. Returns the call number.
     pub(super) fn read_at(
         &mut self,
         client: &str,
@@ -436,20 +485,21 @@ impl Script {
     ) -> u64 {
         let call = self.invoke(client, member, token, op);
         let answer = self.serve(call, index);
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
-    /// A whole login that gives a token.
+    /// Records a login that issues a token, even if the password is wrong. Returns the call number.
     pub(super) fn log_in(&mut self, client: &str, member: u64, user: &str, password: &str) -> u64 {
         let call = self.invoke(client, member, None, login(user, password));
         let request = self.propose(call);
         let answer = self.commit_as(request, 0, Ok(Reply::default()));
-        self.end(call, answer);
+        self.respond(call, answer);
         call
     }
 
-    /// The finished history, with a probe of each member that is not behind.
+    /// Finishes the history and returns it. Before that, it appends an event with the final state hashes for each
+    /// member that has applied the whole log.
     pub(super) fn history(mut self) -> History {
         let index = self.index();
         let digest = self.log.last().unwrap().digest;
@@ -477,13 +527,8 @@ impl Script {
         History { header, events }
     }
 
-    /// The user that a proposed login is for.
-    pub(super) fn subject(&self, request_id: u64) -> String {
-        self.user_of(self.requests[&request_id])
-    }
-
     fn user_of(&self, login: u64) -> String {
-        match (self.bearers.get(&login), self.calls.get(&login)) {
+        match (self.external_users.get(&login), self.calls.get(&login)) {
             (Some(bearer), _) => bearer.clone(),
             (None, Some((_, _, Op::Login { user, .. }))) => user.to_string(),
             _ => String::new(),
@@ -491,7 +536,7 @@ impl Script {
     }
 }
 
-/// The calls that [`Script::with_auth`] makes.
+/// Returns the calls with which [`TestHistoryBuilder::with_auth`] sets up users and enables auth.
 pub(super) fn setup() -> Vec<Op> {
     vec![
         user_add("root", "r"),
@@ -504,7 +549,7 @@ pub(super) fn setup() -> Vec<Op> {
     ]
 }
 
-/// The operation's tag, as it stands in the file format.
+/// Returns the name that history files use for this kind of operation, such as `put`.
 pub(super) fn kind(op: &Op) -> &'static str {
     words::op_name(op)
 }

@@ -1,12 +1,12 @@
-//! Watches: what they are told, and where they end.
+//! Tests of the events that a watch receives and of the point at which it must end.
 
 use super::script::*;
-use super::{breaks, passes};
+use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
 use crate::record::{Change, Op, Reply, Watched, What};
 
-/// The call that switches auth on.
-const ENABLED: u64 = 7;
+/// Number of the call that enables auth.
+const AUTH_ENABLE_CALL: u64 = 7;
 
 fn watch(key: &str, range_end: &str) -> Op {
     Op::Watch {
@@ -25,23 +25,27 @@ fn change(revision: i64, key: &str, value: &str) -> Change {
     }
 }
 
-/// A watch that a test writes.
-struct Watching {
+/// An open watch in a hand-written test history.
+struct WatchInTestHistory {
     call: u64,
     revision: i64,
 }
 
-impl Watching {
-    /// Opens a watch on member 2, from its newest state.
-    fn open(script: &mut Script, token: Option<u64>, op: Op) -> Watching {
+impl WatchInTestHistory {
+    /// Opens a watch on member 2, at that member's latest state.
+    fn open(script: &mut TestHistoryBuilder, token: Option<u64>, op: Op) -> WatchInTestHistory {
         let call = script.invoke("watcher", 2, token, op);
         let index = script.applied(2);
-        let revision = script.serve(call, index).expect("a right").revision;
-        Watching { call, revision }
+        let revision = script
+            .serve(call, index)
+            .expect("the watch is permitted")
+            .revision;
+        WatchInTestHistory { call, revision }
     }
 
-    /// Its member ends it, or the stream breaks.
-    fn end(&self, script: &mut Script, changes: Vec<Change>, ended: Option<Refusal>) {
+    /// Records that the watch received `changes` and then ended. If `ended` holds an error, the member cancelled the
+    /// watch with this error. If `ended` is `None`, the watch's stream broke.
+    fn end(&self, script: &mut TestHistoryBuilder, changes: Vec<Change>, ended: Option<Refusal>) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
         self.finish(
@@ -54,8 +58,9 @@ impl Watching {
         );
     }
 
-    /// Its client has listened for as long as it wanted to.
-    fn leave(&self, script: &mut Script, changes: Vec<Change>) {
+    /// Records that the watch ends normally. The client receives `changes`, and closes the watch itself when the
+    /// planned watch duration is over.
+    fn leave(&self, script: &mut TestHistoryBuilder, changes: Vec<Change>) {
         let left = true;
         let watched = Watched {
             changes,
@@ -65,111 +70,112 @@ impl Watching {
         self.finish(script, watched);
     }
 
-    fn finish(&self, script: &mut Script, watched: Watched) {
+    fn finish(&self, script: &mut TestHistoryBuilder, watched: Watched) {
         let reply = Reply {
             revision: self.revision,
             watched: Some(Box::new(watched)),
             ..Reply::default()
         };
-        script.end(self.call, Ok(reply));
+        script.respond(self.call, Ok(reply));
     }
 }
 
-/// Alice watches what she may read; then she loses her role between two writes. Gives the watch, and the call that took it.
-fn revoked() -> (Script, Watching, u64) {
-    let (mut script, root) = Script::with_auth();
+/// Builds a history in which alice opens a watch. A key in the watched range is written, her role is revoked, and the
+/// key is written again. Returns the history builder, the watch, and the number of the call that revoked the role.
+fn watch_with_revocation() -> (TestHistoryBuilder, WatchInTestHistory, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = Watching::open(&mut script, Some(alice), watch("/app/", "/app0"));
-    script.done("root", 1, Some(root), put("/app/x", "1"));
-    script.done("root", 1, Some(root), put("/other", "1"));
-    let taken = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-    script.done("root", 1, Some(root), put("/app/x", "2"));
-    (script, watching, taken)
+    let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/", "/app0"));
+    script.execute("root", 1, Some(root), put("/app/x", "1"));
+    script.execute("root", 1, Some(root), put("/other", "1"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+    script.execute("root", 1, Some(root), put("/app/x", "2"));
+    (script, watching, revocation)
 }
 
 #[test]
-fn a_watch_ends_where_the_right_was_taken() {
+fn watch_must_end_when_its_permission_is_revoked() {
     let denied = Some(Refusal::PermissionDenied);
-    let (mut script, watching, _) = revoked();
+    let (mut script, watching, _) = watch_with_revocation();
     watching.end(&mut script, vec![change(2, "/app/x", "1")], denied);
-    passes(&script.history());
-    // Its client may have heard less: the stream broke.
-    let (mut script, watching, _) = revoked();
+    assert_passes(&script.history());
+    // The client may receive fewer events if the stream breaks.
+    let (mut script, watching, _) = watch_with_revocation();
     watching.end(&mut script, vec![], None);
-    passes(&script.history());
-    let (mut script, watching, taken) = revoked();
-    let told = vec![change(2, "/app/x", "1"), change(4, "/app/x", "2")];
-    watching.end(&mut script, told, None);
-    breaks(
+    assert_passes(&script.history());
+    let (mut script, watching, revocation) = watch_with_revocation();
+    let received = vec![change(2, "/app/x", "1"), change(4, "/app/x", "2")];
+    watching.end(&mut script, received, None);
+    assert_violates(
         &script.history(),
         "P13",
-        &[watching.call, taken],
-        &["was told of /app/x=2 of revision 4, but had to end at revision 3"],
+        &[watching.call, revocation],
+        &["received /app/x=2 of revision 4, but should have ended at revision 3"],
     );
-    let (mut script, watching, taken) = revoked();
+    let (mut script, watching, revocation) = watch_with_revocation();
     watching.end(&mut script, vec![], Some(Refusal::InvalidToken));
-    breaks(
+    assert_violates(
         &script.history(),
         "P13",
-        &[watching.call, taken],
+        &[watching.call, revocation],
         &["invalid auth token", "permission denied"],
     );
 }
 
 #[test]
-fn a_password_change_and_a_period_without_auth_end_watches() {
-    for renewed in [true, false] {
-        let (mut script, root) = Script::with_auth();
+fn watch_ends_after_a_password_change_or_after_auth_is_reenabled() {
+    for changes_password in [true, false] {
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
-        let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
-        if renewed {
-            script.done("root", 1, Some(root), change_password("alice", "new"));
+        let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
+        if changes_password {
+            script.execute("root", 1, Some(root), change_password("alice", "new"));
         } else {
-            script.done("root", 1, Some(root), Op::AuthDisable {});
-            // Nothing is checked while auth is off.
-            script.done("root", 1, None, put("/app/x", "1"));
-            script.done("root", 1, None, Op::AuthEnable {});
+            script.execute("root", 1, Some(root), Op::AuthDisable {});
+            // The watch continues while auth is disabled.
+            script.execute("root", 1, None, put("/app/x", "1"));
+            script.execute("root", 1, None, Op::AuthEnable {});
         }
-        let told = if renewed {
+        let received = if changes_password {
             vec![]
         } else {
             vec![change(2, "/app/x", "1")]
         };
-        watching.end(&mut script, told, Some(Refusal::InvalidToken));
-        passes(&script.history());
+        watching.end(&mut script, received, Some(Refusal::InvalidToken));
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn a_watch_is_not_ended_without_a_reason() {
-    let (mut script, root) = Script::with_auth();
+fn cancelling_a_watch_that_still_has_permission_is_a_violation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
-    script.done("root", 1, Some(root), user_add("bob", "1"));
+    let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
+    script.execute("root", 1, Some(root), user_add("bob", "1"));
     watching.end(&mut script, vec![], Some(Refusal::PermissionDenied));
-    breaks(
+    assert_violates(
         &script.history(),
         "P13",
         &[watching.call],
-        &["nothing had taken the right"],
+        &["its permission had not been revoked"],
     );
 }
 
 #[test]
-fn anonymous_watches_end_when_auth_is_switched_on() {
-    let mut script = Script::new();
-    let watching = Watching::open(&mut script, None, watch("a", "\0"));
-    script.done("root", 1, None, put("b", "1"));
+fn anonymous_watch_ends_when_auth_is_enabled() {
+    let mut script = TestHistoryBuilder::new();
+    let watching = WatchInTestHistory::open(&mut script, None, watch("a", "\0"));
+    script.execute("root", 1, None, put("b", "1"));
     for op in setup() {
-        script.done("root", 1, None, op);
+        script.execute("root", 1, None, op);
     }
-    let told = vec![change(2, "b", "1")];
-    watching.end(&mut script, told, Some(Refusal::UserEmpty));
-    passes(&script.history());
+    let received = vec![change(2, "b", "1")];
+    watching.end(&mut script, received, Some(Refusal::UserEmpty));
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_watch_is_told_every_change_once_and_in_order() {
+fn watch_must_receive_every_change_once_and_in_order() {
     let written = [
         change(2, "/app/x", "1"),
         change(3, "/app/y", "1"),
@@ -180,36 +186,37 @@ fn a_watch_is_told_every_change_once_and_in_order() {
         (&[0, 1], None),
         (
             &[0, 2],
-            Some("told of /app/x=2 of revision 4 where /app/y=1 of revision 3 came next"),
+            Some("received /app/x=2 of revision 4, expected /app/y=1 of revision 3"),
         ),
         (
             &[0, 0],
-            Some("told of /app/x=1 of revision 2 where /app/y=1 of revision 3 came next"),
+            Some("received /app/x=1 of revision 2, expected /app/y=1 of revision 3"),
         ),
         (
             &[1, 0],
-            Some("told of /app/x=1 of revision 2 after /app/y=1 of revision 3"),
+            Some("received /app/x=1 of revision 2 after /app/y=1 of revision 3"),
         ),
     ];
-    for (told, defect) in rows {
-        let (mut script, root) = Script::with_auth();
-        let watching = Watching::open(&mut script, Some(root), watch("/app/", "/app0"));
+    for (received, defect) in rows {
+        let (mut script, root) = TestHistoryBuilder::with_auth();
+        let watching = WatchInTestHistory::open(&mut script, Some(root), watch("/app/", "/app0"));
         for Change { key, value, .. } in &written {
             let value = value.as_deref().unwrap_or_default();
-            script.done("root", 1, Some(root), put(key, value));
+            script.execute("root", 1, Some(root), put(key, value));
         }
-        let told = told.iter().map(|at| written[*at].clone()).collect();
-        watching.end(&mut script, told, None);
+        let received = received.iter().map(|at| written[*at].clone()).collect();
+        watching.end(&mut script, received, None);
         match defect {
-            None => passes(&script.history()),
-            Some(words) => breaks(&script.history(), "P11", &[watching.call], &[words]),
+            None => assert_passes(&script.history()),
+            Some(words) => assert_violates(&script.history(), "P11", &[watching.call], &[words]),
         }
     }
 }
 
-/// Alice watches a calm cluster; a key is written, then her role is taken, and then she listens for so long.
-fn listened(after_ms: u64) -> (Script, Watching, u64) {
-    let (mut script, root) = Script::with_auth();
+/// Builds a history without faults. Alice opens a watch, a key is written, and her role is revoked. Then `after_ms`
+/// milliseconds pass. Returns the history builder, the watch, and the number of the call that revoked the role.
+fn watch_on_stable_cluster(after_ms: u64) -> (TestHistoryBuilder, WatchInTestHistory, u64) {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     script.push(What::Role {
         member: 1,
         term: 1,
@@ -217,51 +224,59 @@ fn listened(after_ms: u64) -> (Script, Watching, u64) {
     });
     script.wait_ms(3000);
     let alice = script.log_in("alice", 1, "alice", "old");
-    let watching = Watching::open(&mut script, Some(alice), watch("/app/", "/app0"));
-    script.done("root", 1, Some(root), put("/app/x", "1"));
-    let taken = script.done("root", 1, Some(root), revoke_role("alice", "app"));
+    let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/", "/app0"));
+    script.execute("root", 1, Some(root), put("/app/x", "1"));
+    let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
     script.wait_ms(after_ms);
-    (script, watching, taken)
+    (script, watching, revocation)
 }
 
 #[test]
-fn whoever_listens_to_the_end_hears_everything_in_time() {
-    let told = || vec![change(2, "/app/x", "1")];
+fn open_watch_must_receive_its_events_and_its_cancellation_in_time() {
+    let received = || vec![change(2, "/app/x", "1")];
     for after_ms in [1900, 2100] {
         let is_late = after_ms > 2000;
-        let (mut script, watching, _) = listened(after_ms);
+        let (mut script, watching, _) = watch_on_stable_cluster(after_ms);
         watching.leave(&mut script, vec![]);
         if is_late {
-            let words = ["was never told of /app/x=1 of revision 2", "n2 knew that"];
-            breaks(&script.history(), "P11", &[watching.call], &words);
+            let words = [
+                "never received /app/x=1 of revision 2",
+                "n2 had applied that",
+            ];
+            assert_violates(&script.history(), "P11", &[watching.call], &words);
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
-        let (mut script, watching, taken) = listened(after_ms);
-        watching.leave(&mut script, told());
+        let (mut script, watching, revocation) = watch_on_stable_cluster(after_ms);
+        watching.leave(&mut script, received());
         if is_late {
-            let words = ["was not ended", "permission denied"];
-            breaks(&script.history(), "P13", &[watching.call, taken], &words);
+            let words = ["was not cancelled", "permission denied"];
+            assert_violates(
+                &script.history(),
+                "P13",
+                &[watching.call, revocation],
+                &words,
+            );
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
-        // A stream that broke says nothing about what came after that.
-        let (mut script, watching, _) = listened(after_ms);
+        // A broken stream may have missed any later event.
+        let (mut script, watching, _) = watch_on_stable_cluster(after_ms);
         watching.end(&mut script, vec![], None);
-        passes(&script.history());
+        assert_passes(&script.history());
     }
 }
 
 #[test]
-fn no_watch_is_opened_without_the_right() {
-    let (mut script, _) = Script::with_auth();
+fn watch_must_not_be_created_without_permission() {
+    let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     let index = script.index();
     script.read_at("alice", 2, Some(alice), watch("/b", ""), index);
-    passes(&script.history());
-    let (mut script, root) = Script::with_auth();
-    // Before it, everybody might watch everything, and no other revision would say that this was later.
-    script.done("root", 1, Some(root), put("/app/x", "1"));
+    assert_passes(&script.history());
+    let (mut script, root) = TestHistoryBuilder::with_auth();
+    // This write advances the revision. Otherwise, the watch could have been created before auth was enabled.
+    script.execute("root", 1, Some(root), put("/app/x", "1"));
     let alice = script.log_in("alice", 1, "alice", "old");
     let open = script.invoke("alice", 2, Some(alice), watch("/app/x", "\0"));
     let index = script.index();
@@ -272,32 +287,32 @@ fn no_watch_is_opened_without_the_right() {
         watched: Some(Box::default()),
         ..Reply::default()
     };
-    script.end(open, Ok(reply));
-    breaks(
+    script.respond(open, Ok(reply));
+    assert_violates(
         &script.history(),
         "P14",
-        &[open, ENABLED],
+        &[open, AUTH_ENABLE_CALL],
         &["watch /app/x and up"],
     );
 }
 
 #[test]
-fn revocation_that_a_snapshot_skips_ends_the_watch() {
+fn watch_must_end_when_a_snapshot_contains_the_revocation_of_its_permission() {
     for granted_again in [true, false] {
-        let (mut script, root) = Script::with_auth();
+        let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");
-        let watching = Watching::open(&mut script, Some(alice), watch("/app/x", ""));
+        let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
         script.lagging.insert(2);
-        let revoked = script.done("root", 1, Some(root), revoke_role("alice", "app"));
-        script.done("root", 1, Some(root), put("/app/x", "1"));
+        let revoked = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
+        script.execute("root", 1, Some(root), put("/app/x", "1"));
         if granted_again {
-            script.done("root", 1, Some(root), grant_role("alice", "app"));
+            script.execute("root", 1, Some(root), grant_role("alice", "app"));
         }
         script.install(2);
         script.lagging.remove(&2);
-        let told = vec![change(2, "/app/x", "1")];
-        watching.end(&mut script, told, None);
-        breaks(
+        let received = vec![change(2, "/app/x", "1")];
+        watching.end(&mut script, received, None);
+        assert_violates(
             &script.history(),
             "P13",
             &[watching.call, revoked],
@@ -307,33 +322,38 @@ fn revocation_that_a_snapshot_skips_ends_the_watch() {
 }
 
 #[test]
-fn a_lost_watch_says_nothing() {
-    let (mut script, root) = Script::with_auth();
+fn watch_with_unknown_outcome_is_not_a_violation() {
+    let (mut script, root) = TestHistoryBuilder::with_auth();
     let call = script.invoke("root", 2, Some(root), watch("/app/", "/app0"));
-    script.lose(call);
-    passes(&script.history());
+    script.time_out(call);
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_watch_ends_where_its_past_has_been_forgotten() {
+fn watch_may_get_a_compacted_error_only_for_a_compacted_revision() {
     for start_revision in [3, 4] {
-        let mut script = Script::new();
+        let mut script = TestHistoryBuilder::new();
         for value in ["1", "2", "3"] {
-            script.done("a", 1, None, put("x", value));
+            script.execute("a", 1, None, put("x", value));
         }
-        script.done("a", 1, None, Op::Compact { revision: 4 });
+        script.execute("a", 1, None, Op::Compact { revision: 4 });
         let op = Op::Watch {
             key: "x".into(),
             range_end: "".into(),
             start_revision,
             for_ms: 1000,
         };
-        let watching = Watching::open(&mut script, None, op);
+        let watching = WatchInTestHistory::open(&mut script, None, op);
         watching.end(&mut script, vec![], Some(Refusal::Compacted));
         if start_revision < 4 {
-            passes(&script.history());
+            assert_passes(&script.history());
         } else {
-            breaks(&script.history(), "P13", &[watching.call], &["was ended"]);
+            assert_violates(
+                &script.history(),
+                "P13",
+                &[watching.call],
+                &["was cancelled"],
+            );
         }
     }
 }

@@ -1,91 +1,106 @@
-//! Open watches. What one is told is what was written to its range, from its start on, once and in order (P11). Each auth
-//! change asks anew whether it may go on: nothing behind the first one that says no is told, and no watch is ended for
-//! anything else (P13). Whether it could be opened is judged like a local read.
+//! Checks open watches.
 //!
-//! A client that listened to the end must also have heard in time what there was to hear: each change (P11), and that its
-//! watch is over (P13). One whose stream broke may have missed anything.
+//! A watch receives the changes to its range from its start revision on, once and in order (P11). Its permission is
+//! rechecked at each auth change. It receives nothing after the change that revokes its access, and it is not cancelled
+//! for any other auth change (P13). The creation of a watch is checked like a serializable read.
+//!
+//! A client that kept its watch open for the planned duration must also have received each change (P11) and the
+//! cancellation (P13) in time. A client whose stream broke may have missed anything.
 
 mod options;
 
-use super::calm::{Calm, SLACK_US};
-use super::evidence::{Call, Evidence, Moment, describe};
-use super::expiry;
-use super::findings::{Accusation, Findings};
-use super::pass::Pass;
-use crate::checker::evidence::describe::Mistake;
-use crate::model::{Refusal, Watcher};
+use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
+use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::jwt_expiry;
+use super::pass::ReplayState;
+use crate::checker::evidence::describe::ViolationKind;
+use crate::model::{Refusal, WatcherIdentity};
 use crate::record::{Change, History, Op, Outcome, Watched, What};
 use crate::text::Text;
 use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A watch that a member opened.
-struct Open {
+/// A watch that a member has created. The struct also records whether the watch's user has since lost the permission to
+/// read the watched keys.
+struct OpenWatch {
     call: u64,
-    watcher: Watcher,
-    /// Auth changes up to the one that it was last held against.
+    watcher: WatcherIdentity,
+    /// Number of auth changes that the reference model had applied when the checker last verified this watch's
+    /// permission. The permission needs another check only after this number has changed.
     generation: u64,
-    lost: Option<Loss>,
+    lost: Option<WatchPermissionLoss>,
 }
 
-/// Where a watcher lost the right to go on.
+/// Records that a watch lost its read permission. It holds the log index and the key-value revision at which this
+/// happened. It also holds the error with which the member must cancel the watch.
 #[derive(Clone, Copy)]
-struct Loss {
+struct WatchPermissionLoss {
     index: u64,
-    /// Newest revision that may still be told.
+    /// Highest key-value revision whose events the watch may still receive after it lost its permission.
     revision: i64,
     refusal: Refusal,
-    /// Index of the first state in which the member can notice it: a later one if it skips `index` by a snapshot.
+    /// First log index at which the member can notice that the watch has lost its permission. Normally this equals the
+    /// field `index`, where the permission was lost. It is higher if the member skipped that log entry by installing a
+    /// snapshot.
     noticed: u64,
 }
 
-/// A member's way over entries that it never applied, because a snapshot took it there.
-struct Jump {
+/// A range of log entries that a member skipped by installing a snapshot.
+struct EntriesSkippedBySnapshot {
     member: u64,
-    /// The event that tells of it.
+    /// Index of the history event that records the snapshot installation.
     event: usize,
     from: u64,
     to: u64,
 }
 
-/// Every watch of a history, as far as the pass has come.
-pub(super) struct Watches {
-    /// Calls by the index from whose state they were opened.
-    opening: BTreeMap<u64, Vec<u64>>,
-    open: Vec<Open>,
-    jumps: Vec<Jump>,
-    /// Compactions: the index of each, and the oldest revision that could be read from then on.
+/// Checks the watch calls of a history. While the raft log is replayed, it tracks the permission of each watch. After
+/// the replay, it checks what each watch received.
+pub(super) struct WatchChecker {
+    /// Call numbers of the watches. The map's key is the log index of the state in which the member created the watch.
+    by_start_index: BTreeMap<u64, Vec<u64>>,
+    open: Vec<OpenWatch>,
+    skips: Vec<EntriesSkippedBySnapshot>,
+    /// One element for each compaction. It holds the compaction's log index and the oldest revision that the compaction
+    /// kept.
     compactions: Vec<(u64, i64)>,
-    calm: Calm,
+    disturbances: ClusterInstabilityPeriods,
 }
 
-impl Watches {
-    /// Collects the watches that were opened.
-    pub(super) fn of(evidence: &Evidence<'_>) -> Watches {
+impl WatchChecker {
+    /// Creates the checker, and collects the watches in the history that a member created successfully.
+    pub(super) fn of(evidence: &IndexedHistory<'_>) -> WatchChecker {
         let mut opening: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for call in evidence.run.calls.values() {
             if let (Some(_), Some(served)) = (watched(call), call.served) {
                 opening.entry(served.index).or_default().push(call.number);
             }
         }
-        let (jumps, calm) = if opening.is_empty() {
+        let (skips, disturbances) = if opening.is_empty() {
             Default::default()
         } else {
-            (jumps(evidence.history), Calm::of(evidence.history))
+            (
+                snapshot_skips(evidence.history),
+                ClusterInstabilityPeriods::of(evidence.history),
+            )
         };
-        Watches {
-            opening,
+        WatchChecker {
+            by_start_index: opening,
             open: Vec::new(),
-            jumps,
+            skips,
             compactions: Vec::new(),
-            calm,
+            disturbances,
         }
     }
 
-    /// Holds open watches against the state at the given indices, whose last one is the model's, and opens those that began
-    /// there.
-    pub(super) fn look(&mut self, pass: &Pass<'_>, indices: RangeInclusive<u64>) {
+    /// Updates the tracked watches for one state of the reference model. `indices` is the range of log indices that
+    /// have this state, and `pass.model` must hold this state.
+    ///
+    /// The method checks again whether each open watch still has its permission. It then starts to track the watches
+    /// that were created in this state.
+    pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
         let compacted = pass.model.keys().compacted();
@@ -95,21 +110,26 @@ impl Watches {
         for watch in &mut self.open {
             if watch.lost.is_none_or(|lost| index <= lost.noticed) && watch.generation != generation
             {
-                watch.recheck(pass, &self.jumps, index);
+                watch.recheck(pass, &self.skips, index);
             }
         }
-        for number in self.opening.range(indices).flat_map(|(_, calls)| calls) {
+        for number in self
+            .by_start_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
             let call = pass.evidence.run.call(*number);
-            // While auth is off, an expired token is ignored. If it may have expired, the end of the watch tells whether it was.
-            let may_be_ignored =
-                !pass.model.accounts().is_enabled() && expiry::may_be_over(pass.evidence, call);
+            // An expired token is ignored while auth is disabled. If it may have expired, the watch's final error shows
+            // whether it had.
+            let may_be_ignored = !pass.model.accounts().is_enabled()
+                && jwt_expiry::may_be_expired(pass.evidence, call);
             let ended =
                 watched(call).and_then(|watched| Refusal::from_message(watched.ended.as_ref()?));
             let watcher = match may_be_ignored && ended == Some(Refusal::UserEmpty) {
-                true => Watcher::Anonymous,
+                true => WatcherIdentity::Anonymous,
                 false => pass.model.watcher(call.caller()),
             };
-            self.open.push(Open {
+            self.open.push(OpenWatch {
                 call: *number,
                 watcher,
                 generation,
@@ -118,33 +138,41 @@ impl Watches {
         }
     }
 
-    /// Judges what the watches were told, when the pass has ended.
-    pub(super) fn settle(&self, pass: &Pass<'_>, findings: &mut Findings) {
-        let is_whole = pass.next > pass.evidence.log.end;
+    /// Checks what each watch received: its events and, if the member cancelled it, the cancellation. Call this method
+    /// after the raft log has been replayed.
+    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+        let is_complete = pass.stop_index > pass.evidence.log.end;
         for watch in &self.open {
             let call = pass.evidence.run.call(watch.call);
             let found = watched(call).and_then(|watched| {
                 let is_too_late = self.is_behind_compaction(pass, call, watched);
-                let end = watch.judge_end(pass, call, watched, is_too_late);
-                let changes = || judge_changes(pass, call, watched, is_whole);
-                let missed = || self.judge_missed(pass, watch, watched).filter(|_| is_whole);
+                let end = watch.check_end(pass, call, watched, is_too_late);
+                let changes = || check_changes(pass, call, watched, is_complete);
+                let missed = || {
+                    self.check_missed(pass, watch, watched)
+                        .filter(|_| is_complete)
+                };
                 let options = || {
-                    let written = written(pass, call).filter(|_| is_whole)?;
+                    let written = expected_changes(pass, call).filter(|_| is_complete)?;
                     Some((
                         "P11",
-                        options::judge(pass.model.keys(), call, &written)?,
+                        options::check(pass.model.keys(), call, &written)?,
                         None,
                     ))
                 };
                 end.or_else(changes).or_else(missed).or_else(options)
             });
             if let (Some((property, sentence, calls)), Some((end, _))) = (found, call.returned) {
-                findings.accuse(Accusation {
+                findings.record(PropertyViolation {
                     event: end.event,
                     property,
                     sentence: format!(
                         "{} {sentence}",
-                        describe::wronged(pass.evidence.run, call, Mistake::Answer)
+                        describe::headline_with_call(
+                            pass.evidence.run,
+                            call,
+                            ViolationKind::WrongResponse
+                        )
                     ),
                     calls: std::iter::once(call.number).chain(calls).collect(),
                 });
@@ -153,116 +181,151 @@ impl Watches {
     }
 }
 
-impl Watches {
-    /// Whether a watch was ended because what it had to tell next had been compacted. That may happen to one that starts in the
-    /// past, or is slow.
-    fn is_behind_compaction(&self, pass: &Pass<'_>, call: &Call<'_>, watched: &Watched) -> bool {
-        let says_so = |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
-        let (Some((end, _)), true) = (call.returned, watched.ended.as_ref().is_some_and(says_so))
-        else {
+impl WatchChecker {
+    /// Whether the member cancelled the watch with a "compacted" error and was right to do so. The error is right if
+    /// the next revision to deliver had been compacted. This can happen to a slow watch, or to a watch that starts at a
+    /// past revision.
+    fn is_behind_compaction(
+        &self,
+        pass: &ReplayState<'_>,
+        call: &ClientCall<'_>,
+        watched: &Watched,
+    ) -> bool {
+        let is_compacted_error =
+            |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
+        let (Some((end, _)), true) = (
+            call.returned,
+            watched.ended.as_ref().is_some_and(is_compacted_error),
+        ) else {
             return false;
         };
-        let reached = pass.evidence.reach.of_member(call.member, end.event);
+        let reached = pass
+            .evidence
+            .applied_indices
+            .of_member(call.member, end.event);
         let mut known = self.compactions.iter().rev();
         let compacted = known.find(|(index, _)| *index <= reached);
-        let told = watched.changes.last().map_or(0, |change| change.revision);
-        let next = first_revision(call).unwrap_or(0).max(told + 1);
+        let received = watched.changes.last().map_or(0, |change| change.revision);
+        let next = first_revision(call).unwrap_or(0).max(received + 1);
         compacted.is_some_and(|(_, oldest)| next < *oldest)
     }
 
-    /// Whether a client that listened to the end should have heard more.
-    fn judge_missed(&self, pass: &Pass<'_>, watch: &Open, watched: &Watched) -> Option<Found> {
+    /// Returns a violation if a client kept its watch open long enough but did not receive something that was due. This
+    /// can be a watch event, or the cancellation that must follow a lost permission.
+    fn check_missed(
+        &self,
+        pass: &ReplayState<'_>,
+        watch: &OpenWatch,
+        watched: &Watched,
+    ) -> Option<WatchViolation> {
         let call = pass.evidence.run.call(watch.call);
         let (end, _) = call.returned.filter(|_| watched.left)?;
-        // When the member had come so far, if a calm time long enough to tell the client followed before that left.
+        // Returns when the member applied `index`, if the cluster was then stable long enough to notify the client
+        // before it left.
         let known = |index| {
-            let known = pass
-                .evidence
-                .reach
-                .moment(call.member, index, call.invoked.event)?;
+            let known = pass.evidence.applied_indices.first_reaching(
+                call.member,
+                index,
+                call.invoked.event,
+            )?;
             let since_us = known.at_us.saturating_sub(SLACK_US);
             let due_us = self
-                .calm
-                .first_after(since_us, 2 * SLACK_US)
+                .disturbances
+                .first_stable_for(since_us, 2 * SLACK_US)
                 .unwrap_or(u64::MAX);
             let is_long = known.at_us.saturating_add(SLACK_US) <= end.at_us;
-            (due_us <= end.at_us || is_long && self.calm.lasts(since_us, end.at_us))
-                .then_some(known)
+            (due_us <= end.at_us
+                || is_long && self.disturbances.is_stable_between(since_us, end.at_us))
+            .then_some(known)
         };
-        let in_words = |known: Moment| {
+        let describe_timing = |known: EventPosition| {
             let (member, since) = (call.member, describe::time(known));
             let left = describe::time(end);
-            format!("n{member} knew that at {since}, and its client listened until {left}")
+            format!(
+                "n{member} had applied that change by {since}, and the client kept the watch open until {left}"
+            )
         };
         let last = watch.lost.map_or(i64::MAX, |lost| lost.revision);
-        let told = watched.changes.len();
-        let missed = written(pass, call)?.into_iter().nth(told);
+        let received = watched.changes.len();
+        let missed = expected_changes(pass, call)?.into_iter().nth(received);
         if let Some(missed) = missed.filter(|missed| missed.revision <= last) {
             let entries = &mut pass.evidence.log.entries();
             let entry = entries.find(|entry| entry.applied.kv_revision >= missed.revision)?;
             let known = known(entry.applied.index)?;
             let change = words::change(&missed);
-            let sentence = format!("was never told of {change}: {}", in_words(known));
+            let sentence = format!("never received {change}: {}", describe_timing(known));
             return Some(("P11", sentence, None));
         }
         let lost = watch.lost?;
         let known = known(lost.index)?;
-        let (because, by) = because(pass, lost);
-        let sentence = format!("was not ended, but {because}: {}", in_words(known));
+        let (reason, by) = describe_loss(pass, lost);
+        let sentence = format!(
+            "was not cancelled, but {reason}: {}",
+            describe_timing(known)
+        );
         Some(("P13", sentence, by))
     }
 }
 
-/// A property, what a watch did against it, and other calls that this names.
-type Found = (&'static str, String, Option<u64>);
+/// A violation that the checker found in a watch. The tuple holds the id of the violated property (such as `P13`), a
+/// description of the violation, and the number of a related call, if any.
+type WatchViolation = (&'static str, String, Option<u64>);
 
-impl Open {
-    /// Asks whether the watch may go on behind the auth change at `index`.
-    fn recheck(&mut self, pass: &Pass<'_>, jumps: &[Jump], index: u64) {
+impl OpenWatch {
+    /// Checks whether the watch still has its permission after the auth change at log index `index`. If it does not,
+    /// the method records the loss. `skips` lists the log entries that members skipped by installing snapshots.
+    fn recheck(&mut self, pass: &ReplayState<'_>, skips: &[EntriesSkippedBySnapshot], index: u64) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
         let during = call.invoked.event..end;
-        let jump = jumps.iter().find(|jump| {
-            let is_over = jump.from < index && index <= jump.to;
-            is_over && jump.member == call.member && during.contains(&jump.event)
+        let skip = skips.iter().find(|skip| {
+            let is_over = skip.from < index && index <= skip.to;
+            is_over && skip.member == call.member && during.contains(&skip.event)
         });
         self.generation = pass.model.accounts().generation();
-        let Err(refusal) = pass.model.keep(&self.watcher, call.op) else {
+        let Err(refusal) = pass.model.check_watch(&self.watcher, call.op) else {
             return;
         };
         if let Some(lost) = &mut self.lost {
-            // The member gives the reason that holds in the snapshot's state.
+            // The member reports the error that applies in the snapshot's state.
             lost.refusal = refusal;
             return;
         }
-        // Nobody knows what of the gap lies before the change, so nothing of it may be told.
-        let before = jump.and_then(|jump| pass.evidence.log.entry(jump.from));
+        // The member cannot tell which skipped writes precede the change, so it may deliver none of them.
+        let before = skip.and_then(|skip| pass.evidence.log.entry(skip.from));
         let revision = before.map_or(pass.model.kv_revision(), |entry| entry.applied.kv_revision);
-        self.lost = Some(Loss {
+        self.lost = Some(WatchPermissionLoss {
             index,
             revision,
             refusal,
-            noticed: jump.map_or(index, |jump| jump.to),
+            noticed: skip.map_or(index, |skip| skip.to),
         });
     }
 
-    /// Whether the watch ended where it had to, and only there, unless it came `too_late` for what it had to tell next.
-    fn judge_end(
+    /// Checks how the watch ended. Returns a violation if the watch received events after it had lost its permission,
+    /// or if it was cancelled for a wrong reason.
+    ///
+    /// `too_late` is true if the member correctly cancelled the watch because the next revision to deliver had been
+    /// compacted.
+    fn check_end(
         &self,
-        pass: &Pass<'_>,
-        call: &Call<'_>,
+        pass: &ReplayState<'_>,
+        call: &ClientCall<'_>,
         watched: &Watched,
         too_late: bool,
-    ) -> Option<Found> {
+    ) -> Option<WatchViolation> {
         let (end, _) = call.returned?;
-        let reached = pass.evidence.reach.of_member(call.member, end.event);
+        let reached = pass
+            .evidence
+            .applied_indices
+            .of_member(call.member, end.event);
         let lost = self.lost.filter(|lost| lost.index <= reached);
         if let Some(lost) = lost {
             let mut changes = watched.changes.iter();
             if let Some(late) = changes.find(|change| change.revision > lost.revision) {
-                let (because, by) = because(pass, lost);
+                let (reason, by) = describe_loss(pass, lost);
                 let sentence = format!(
-                    "was told of {}, but had to end at revision {}: {because}",
+                    "received {}, but should have ended at revision {}: {reason}",
                     words::change(late),
                     lost.revision
                 );
@@ -273,18 +336,22 @@ impl Open {
         if too_late || lost.is_some_and(|lost| Refusal::from_message(ended) == Some(lost.refusal)) {
             return None;
         }
-        let (because, by) = lost.map_or_else(
-            || ("nothing had taken the right to it".to_owned(), None),
-            |lost| because(pass, lost),
+        let (reason, by) = lost.map_or_else(
+            || ("its permission had not been revoked".to_owned(), None),
+            |lost| describe_loss(pass, lost),
         );
-        let sentence = format!("was ended with `{}`, but {because}", ended.escape_debug());
+        let sentence = format!(
+            "was cancelled with `{}`, but {reason}",
+            ended.escape_debug()
+        );
         Some(("P13", sentence, by))
     }
 }
 
-/// Why a watch had to end, and the call that did it.
-fn because(pass: &Pass<'_>, lost: Loss) -> (String, Option<u64>) {
-    let Loss { index, refusal, .. } = lost;
+/// Describes how a watch lost its permission. Returns the text and, if it is known, the number of the call that revoked
+/// the permission.
+fn describe_loss(pass: &ReplayState<'_>, lost: WatchPermissionLoss) -> (String, Option<u64>) {
+    let WatchPermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
     let by = by.map(|change| change.call);
     let what = by.map_or_else(
@@ -292,42 +359,51 @@ fn because(pass: &Pass<'_>, lost: Loss) -> (String, Option<u64>) {
         |call| describe::call(pass.evidence.run.call(call)),
     );
     let why = refusal.text();
-    (format!("{what} ended it at index {index} (`{why}`)"), by)
+    (
+        format!("{what} revoked its access at index {index} (`{why}`)"),
+        by,
+    )
 }
 
-/// Whether the changes are those that were written, without a gap. `is_whole`: the pass has seen all that was written.
-fn judge_changes(
-    pass: &Pass<'_>,
-    call: &Call<'_>,
+/// Compares the events that a watch received with the events that it should receive. The received events must be a
+/// prefix of the expected events. Otherwise the function returns a violation.
+///
+/// `is_complete` is false if the replay of the raft log stopped early. In that case, only events up to the reference
+/// model's current revision are checked.
+fn check_changes(
+    pass: &ReplayState<'_>,
+    call: &ClientCall<'_>,
     watched: &Watched,
-    is_whole: bool,
-) -> Option<Found> {
+    is_complete: bool,
+) -> Option<WatchViolation> {
     let known = pass.model.kv_revision();
-    let is_known = |change: &&Change| is_whole || change.revision <= known;
-    let mut told: Vec<&Change> = watched.changes.iter().filter(is_known).collect();
-    let goes_back = told
+    let is_known = |change: &&Change| is_complete || change.revision <= known;
+    let mut received: Vec<&Change> = watched.changes.iter().filter(is_known).collect();
+    let goes_back = received
         .windows(2)
         .find(|two| two[1].revision < two[0].revision);
     if let Some([before, after]) = goes_back {
         let (before, after) = (words::change(before), words::change(after));
-        return Some(("P11", format!("was told of {after} after {before}"), None));
+        return Some(("P11", format!("received {after} after {before}"), None));
     }
-    // In one revision the order says nothing that the model knows.
-    told.sort_unstable();
-    let mut written = written(pass, call)?.into_iter();
-    let wrong = told.into_iter().find_map(|told| {
-        let right = written.next();
-        (right.as_ref() != Some(told)).then_some((told, right))
+    // The model does not define the order of events within one revision.
+    received.sort_unstable();
+    let mut written = expected_changes(pass, call)?.into_iter();
+    let wrong = received.into_iter().find_map(|received| {
+        let expected = written.next();
+        (expected.as_ref() != Some(received)).then_some((received, expected))
     });
-    let (told, right) = wrong?;
-    let right = right.map_or_else(|| "nothing".to_owned(), |right| words::change(&right));
-    let told = words::change(told);
-    let sentence = format!("was told of {told} where {right} came next");
+    let (received, expected) = wrong?;
+    let expected =
+        expected.map_or_else(|| "nothing".to_owned(), |expected| words::change(&expected));
+    let received = words::change(received);
+    let sentence = format!("received {received}, expected {expected}");
     Some(("P11", sentence, None))
 }
 
-/// Everything that was written to the range of a watch from its start on.
-fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
+/// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass
+/// the watch's filters, and are not older than its start revision.
+fn expected_changes(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
     };
@@ -337,8 +413,8 @@ fn written(pass: &Pass<'_>, call: &Call<'_>) -> Option<Vec<Change>> {
     Some(changes)
 }
 
-/// The first revision that a watch was to be told of.
-fn first_revision(call: &Call<'_>) -> Option<i64> {
+/// Returns the first revision that a watch should receive.
+fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
     match (call.op, call.returned) {
         (
             Op::Watch { start_revision, .. } | Op::WatchWith { start_revision, .. },
@@ -351,18 +427,20 @@ fn first_revision(call: &Call<'_>) -> Option<i64> {
     }
 }
 
-/// What the watch was told, if it was opened and its end is known.
-fn watched<'c>(call: &Call<'c>) -> Option<&'c Watched> {
+/// Returns the events that a watch received and how it ended. Returns `None` if the watch was not created or its
+/// outcome is unknown.
+fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c Watched> {
     match call.returned {
         Some((_, Outcome::Ok(reply))) => reply.watched.as_deref(),
         _ => None,
     }
 }
 
-/// Every snapshot that a member installed, with what it had applied before.
-fn jumps(history: &History) -> Vec<Jump> {
+/// Returns one element for each time that a member installed a snapshot. The element holds the member's applied index
+/// before and after the installation.
+fn snapshot_skips(history: &History) -> Vec<EntriesSkippedBySnapshot> {
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
-    let mut jumps = Vec::new();
+    let mut skips = Vec::new();
     for (event, happened) in history.events.iter().enumerate() {
         match &happened.what {
             What::Applied(applied) => {
@@ -374,7 +452,7 @@ fn jumps(history: &History) -> Vec<Jump> {
             What::Installed(installed) => {
                 let (member, to) = (installed.member, installed.index);
                 let from = reached.insert(member, to).unwrap_or(0);
-                jumps.push(Jump {
+                skips.push(EntriesSkippedBySnapshot {
                     member,
                     event,
                     from,
@@ -384,5 +462,5 @@ fn jumps(history: &History) -> Vec<Jump> {
             _ => {}
         }
     }
-    jumps
+    skips
 }

@@ -1,7 +1,8 @@
-//! Checks the options of a watch: filters, previous values, and progress notifications, which must be neither ahead of the events
-//! nor below a revision that the client has seen.
+//! Checks the options of a watch: filters, previous values and progress notifications. A progress notification must not
+//! be sent before all events up to its revision, and its revision must not be lower than one that the client has
+//! already seen.
 
-use crate::checker::evidence::Call;
+use crate::checker::evidence::ClientCall;
 use crate::model::Keyspace;
 use crate::record::{Change, Op, Outcome, Pair, Reply};
 use crate::words;
@@ -15,29 +16,38 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
     }
 }
 
-/// What is wrong with a watch whose changes are the first ones of `written`.
-pub(super) fn judge(keys: &Keyspace, call: &Call<'_>, written: &[Change]) -> Option<String> {
+/// Checks the optional data that a watch received: the previous key-value pairs (`prev_kv`) and the progress
+/// notifications. Returns a description of the first wrong item, if any.
+///
+/// `written` lists the events that the watch should receive. The caller must have checked that the received events are
+/// a prefix of this list.
+pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) -> Option<String> {
     let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
         (call.op, call.returned)
     else {
         return None;
     };
     let mut previous = reply.watched.as_ref()?.changes.iter().zip(&reply.kvs);
-    if let Some((change, _)) = previous.find(|(change, told)| !is_previous(keys, change, told)) {
+    if let Some((change, _)) =
+        previous.find(|(change, received)| !is_previous(keys, change, received))
+    {
         let change = words::change(change);
         return Some(format!(
-            "got {change} without the pair that the key had before"
+            "received {change} without the correct previous key-value pair"
         ));
     }
     let ahead = reply
         .responses
         .iter()
-        .find_map(|progress| overtaken(progress, written));
+        .find_map(|progress| progress_ahead_of_events(progress, written));
     ahead.or_else(|| progress_goes_back(*start_revision, reply))
 }
 
-/// Finds a progress notification below a revision that the client had reached. A client that resumed the watch from there would
-/// get events twice, or events from before its start.
+/// Looks for a progress notification that goes backwards, and describes the first one. Such a notification has a lower
+/// revision than the watch had already reached.
+///
+/// This is wrong because a client may resume its watch from the notified revision. The client would then receive events
+/// twice, or receive events from before its start revision.
 fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     let changes = &reply.watched.as_ref()?.changes;
     let mut reached = reply.revision.max(start_revision.saturating_sub(1));
@@ -49,7 +59,7 @@ fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
         reached = reached.max(last_change.map_or(0, |change| change.revision));
         if progress.revision < reached {
             return Some(format!(
-                "got a progress notification for revision {}, although it had started after revision {reached} or had been told of it",
+                "received a progress notification for revision {} after it had already reached revision {reached}",
                 progress.revision
             ));
         }
@@ -58,11 +68,11 @@ fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     None
 }
 
-fn is_previous(keys: &Keyspace, change: &Change, told: &Pair) -> bool {
+fn is_previous(keys: &Keyspace, change: &Change, received: &Pair) -> bool {
     let at = |revision| keys.pairs(&change.key, "", revision).pop();
     let before = change.revision.saturating_sub(1);
-    if *told != Pair::default() {
-        return at(before) == Some(told);
+    if *received != Pair::default() {
+        return at(before) == Some(received);
     }
     // One transaction can delete a key and create it again.
     let creates =
@@ -70,9 +80,10 @@ fn is_previous(keys: &Keyspace, change: &Change, told: &Pair) -> bool {
     creates || at(before).is_none() || before < keys.compacted()
 }
 
-fn overtaken(progress: &Reply, written: &[Change]) -> Option<String> {
+fn progress_ahead_of_events(progress: &Reply, written: &[Change]) -> Option<String> {
     let next = written.get(usize::try_from(progress.count).ok()?)?;
     let (revision, change) = (progress.revision, words::change(next));
-    (next.revision <= revision)
-        .then(|| format!("got a progress notification for revision {revision} before {change}"))
+    (next.revision <= revision).then(|| {
+        format!("received a progress notification for revision {revision} before {change}")
+    })
 }

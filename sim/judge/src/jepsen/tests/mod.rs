@@ -1,20 +1,20 @@
-//! Tests of what is refused: every defect is told with its place, and nothing that a file can hold ends the program.
+//! Tests of invalid input: every defect is reported with its position, and no input causes a crash.
 
 use super::{Object, Recording};
 use std::path::Path;
 
-fn refusal(text: &[u8], object: Option<Object>) -> String {
+fn read_result(text: &[u8], object: Option<Object>) -> String {
     match Recording::read(Path::new("file"), text, object) {
         Ok(recording) => format!("{} calls", recording.len()),
         Err(error) => error.to_string(),
     }
 }
 
-/// What a file holds, and how its error begins.
+/// Invalid file contents, each with the expected start of its error message.
 const DEFECTS: [(&str, &str); 21] = [
     ("", "file:1:1: the file is empty"),
     (" \n", "file:1:1: the file is empty"),
-    ("seeds = [1]", "file:1:1: this is no history: neither"),
+    ("seeds = [1]", "file:1:1: unrecognised format: expected"),
     (
         "{:type :invoke, :f :read}",
         "file:1:1: the event has no `:process`",
@@ -29,15 +29,15 @@ const DEFECTS: [(&str, &str); 21] = [
     ),
     (
         "{:process 0 :type :begun :f :read}",
-        "file:1:19: `:begun` is none of :invoke, :ok, :fail and :info",
+        "file:1:19: unknown type `:begun`; expected :invoke, :ok, :fail or :info",
     ),
     (
         "{:process 0 :type :invoke :f :increment}",
-        "file:1:30: the model register does not know `:increment`, only :read, :write",
+        "file:1:30: the model register does not support `:increment`, only :read, :write",
     ),
     (
         "{:process 0 :process 1}",
-        "file:1:13: `:process` stands there twice",
+        "file:1:13: duplicate key `:process`",
     ),
     (
         "{:process}",
@@ -45,19 +45,19 @@ const DEFECTS: [(&str, &str); 21] = [
     ),
     (
         "[{:process 0 :type :ok :f :read}",
-        "file:1:1: what begins here is never closed",
+        "file:1:1: unclosed bracket or string",
     ),
     (
         "{:process 0 :type \"ok",
-        "file:1:19: what begins here is never closed",
+        "file:1:19: unclosed bracket or string",
     ),
     (
         "{:process 0\n :type [:ok",
-        "file:2:8: what begins here is never closed",
+        "file:2:8: unclosed bracket or string",
     ),
     (
         "{:process 0, :type :ok, :f :read}",
-        "file:1:1: process 0 ends a call that it has not begun",
+        "file:1:1: process 0 completes a call that it never invoked",
     ),
     (
         "{:process 0 :type :invoke :f :write}",
@@ -65,45 +65,45 @@ const DEFECTS: [(&str, &str); 21] = [
     ),
     (
         "{:process 0 :type :invoke :f :cas}",
-        "file:1:1: `:cas` needs what it expects",
+        "file:1:1: `:cas` needs an expected and a new value",
     ),
     (
         "{:process 0 :type :invoke :f :cas :value [1 2 3]}",
-        "file:1:42: `:cas` needs what it expects",
+        "file:1:42: `:cas` needs an expected and a new value",
     ),
     (
         "{:process 0 :type :invoke :f :read} 7",
-        "file:1:37: an event is a map, not `7`",
+        "file:1:37: an event must be a map, not `7`",
     ),
     (
         "{:process 0 :type :invoke :f :read} }",
-        "file:1:37: `}` closes nothing",
+        "file:1:37: unmatched `}`",
     ),
     (
         "INFO jepsen.util - 0 :invoke",
-        "file:1:29: a value is missing here",
+        "file:1:29: expected a value",
     ),
     (
         "INFO jepsen.util - 0 :invoke :read\n0 :ok :read 1",
-        "file:2:1: `0 :ok :read 1` is no line of a log",
+        "file:2:1: `0 :ok :read 1` is not a log line",
     ),
 ];
 
 #[test]
-fn a_defect_is_told_with_its_place() {
+fn each_syntax_or_content_error_is_reported_with_its_position() {
     let begin = "{:process 0, :type :invoke, :f :read}\n";
-    for (text, said) in DEFECTS {
-        let found = refusal(text.as_bytes(), None);
-        assert!(found.starts_with(said), "{text}: {found}");
+    for (text, expected) in DEFECTS {
+        let actual = read_result(text.as_bytes(), None);
+        assert!(actual.starts_with(expected), "{text}: {actual}");
     }
     let rows = [
         (
             begin,
-            "file:2:1: process 0 begins a call before its last one has ended",
+            "file:2:1: process 0 invokes a call while its previous call is still in progress",
         ),
         (
             "{:process 0, :type :ok, :f :write}",
-            "file:2:28: process 0 ends `:write`, but it has begun `:read`",
+            "file:2:28: process 0 completes `:write`, but it invoked `:read`",
         ),
         (
             "{:process 0, :type :ok, :f :read}",
@@ -111,50 +111,55 @@ fn a_defect_is_told_with_its_place() {
         ),
         (
             "{:process 0, :type :ok, :f",
-            "file:2:1: what begins here is never closed",
+            "file:2:1: unclosed bracket or string",
         ),
     ];
-    for (text, said) in rows {
-        let found = refusal(format!("{begin}{text}").as_bytes(), None);
-        assert!(found.starts_with(said), "{text}: {found}");
+    for (text, expected) in rows {
+        let actual = read_result(format!("{begin}{text}").as_bytes(), None);
+        assert!(actual.starts_with(expected), "{text}: {actual}");
     }
     let changed =
         "{:process 0 :type :invoke :f :write :value 1}{:process 0 :type :ok :f :write :value 2}";
-    assert!(refusal(changed.as_bytes(), None).contains("has begun with `1` and ends with `2`"));
+    assert!(
+        read_result(changed.as_bytes(), None)
+            .contains("was invoked with `1` but completed with `2`")
+    );
     let shuffled =
         "{:process 0 :type :invoke :f :read :index 7}{:process 1 :type :invoke :f :read :index 6}";
-    assert!(refusal(shuffled.as_bytes(), None).contains("file:1:45: its `:index` is not above"));
+    assert!(
+        read_result(shuffled.as_bytes(), None).contains("file:1:45: `:index` does not increase")
+    );
 }
 
 #[test]
-fn a_model_that_does_not_fit_is_refused() {
+fn jepsen_history_with_an_unsupported_operation_is_rejected() {
     let text = b"{:process 0 :type :invoke :f :cas :value [1 2]}";
     assert_eq!(
-        refusal(text, Some(Object::Register)),
-        "file:1:30: the model register does not know `:cas`, only :read, :write; the model cas-register does"
+        read_result(text, Some(Object::Register)),
+        "file:1:30: the model register does not support `:cas`, only :read, :write; the model cas-register does"
     );
-    assert_eq!(refusal(text, Some(Object::CasRegister)), "1 calls");
+    assert_eq!(read_result(text, Some(Object::CasRegister)), "1 calls");
 }
 
 #[test]
-fn what_is_no_text_is_refused() {
+fn utf16_and_binary_input_is_rejected() {
     let utf_16: Vec<u8> = "\u{feff}{:process 0}"
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
     assert_eq!(
-        refusal(&utf_16, None),
+        read_result(&utf_16, None),
         "file:1:1: the text is in UTF-16; save it in UTF-8"
     );
     assert_eq!(
-        refusal(b"{:process\n \xff", None),
+        read_result(b"{:process\n \xff", None),
         "file:2:2: not text: the bytes are not UTF-8"
     );
-    assert!(refusal(&[0; 100], None).starts_with("file:1:1: this is no history"));
+    assert!(read_result(&[0; 100], None).starts_with("file:1:1: unrecognised format"));
 }
 
 #[test]
-fn no_depth_ends_the_program() {
+fn deep_nesting_is_rejected_without_stack_overflow() {
     for (open, close) in [
         ("[", "]"),
         ("{:a ", "}"),
@@ -165,31 +170,30 @@ fn no_depth_ends_the_program() {
     ] {
         for close in ["", close] {
             let (open, close) = (open.repeat(100_000), close.repeat(100_000));
-            let found = refusal(format!("{{:process {open}{close}").as_bytes(), None);
+            let actual = read_result(format!("{{:process {open}{close}").as_bytes(), None);
             assert!(
-                found.contains("more than 100 values within each other"),
-                "{found}"
+                actual.contains("values are nested more than 100 levels deep"),
+                "{actual}"
             );
         }
     }
 }
 
-/// Whatever a disk or a person does to a file, it is read or refused.
 #[test]
-fn a_changed_file_is_read_or_refused() {
+fn truncated_or_corrupted_input_never_causes_a_panic() {
     let text = "[{:process 0, :type :invoke, :f :cas, :value [1 \"\\u00e9\\n\"]}\n\
                 #op{:process 0, :type :ok, :f :cas, :value #{1, [:a \\b]}, :time 1.5e3} ; é\n]";
     let text = text.as_bytes();
-    let signs = b"[](){}#_\\\"; \n:^0\xff";
+    let special_bytes = b"[](){}#_\\\"; \n:^0\xff";
     for at in 0..text.len() {
-        refusal(&text[..at], None);
-        refusal(&text[at..], None);
-        for sign in signs {
+        read_result(&text[..at], None);
+        read_result(&text[at..], None);
+        for byte in special_bytes {
             let mut changed = text.to_vec();
-            changed[at] = *sign;
-            refusal(&changed, None);
-            changed.insert(at, *sign);
-            refusal(&changed, None);
+            changed[at] = *byte;
+            read_result(&changed, None);
+            changed.insert(at, *byte);
+            read_result(&changed, None);
         }
     }
 }

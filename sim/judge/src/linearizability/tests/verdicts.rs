@@ -1,11 +1,12 @@
-//! What a verdict says.
+//! Tests of the content of verdicts.
 
 use super::super::{Budget, History, check, check_within};
 use crate::objects::{Register, RegisterAnswer, RegisterCall};
 use crate::verdict::VerdictKind;
 
-/// Writes of many values, one after the other, each read; then a read of the first value.
-fn long_and_wrong() -> History<Register> {
+/// Returns a history in which each of 200 values is written and then read back. The history ends with a stale read,
+/// which returns the first value.
+fn long_history_with_stale_read() -> History<Register> {
     let mut history = History::new();
     for value in 0..200 {
         let value = value.to_string();
@@ -20,12 +21,12 @@ fn long_and_wrong() -> History<Register> {
 }
 
 #[test]
-fn an_explanation_has_no_call_too_many() {
-    let verdict = check(&Register::default(), &long_and_wrong());
+fn explanation_lists_a_minimal_counterexample() {
+    let verdict = check(&Register::default(), &long_history_with_stale_read());
     assert_eq!(verdict.kind, VerdictKind::Violation);
     assert_eq!(verdict.property.as_deref(), Some("LIN"));
-    let said = "late: read 0 (events 801 to 802) has no place in the order: the state was 199 at that time";
-    assert!(verdict.sentence.ends_with(said), "{}", verdict.sentence);
+    let suffix = "late: read 0 (events 801 to 802) has no place in the order: the state was 199 at that time";
+    assert!(verdict.sentence.ends_with(suffix), "{}", verdict.sentence);
     let expected = [
         "no order explains the answers of these 3 calls; without any one of them, there is one:",
         "  writer: write 0 (events 1 to 2)",
@@ -37,7 +38,7 @@ fn an_explanation_has_no_call_too_many() {
 }
 
 #[test]
-fn what_is_not_settled_is_not_ok() {
+fn verdict_is_undecided_if_no_call_returned_or_the_budget_runs_out() {
     let mut history = History::new();
     let none = check(&Register::default(), &history);
     assert_eq!(none.kind, VerdictKind::Undecided);
@@ -49,17 +50,21 @@ fn what_is_not_settled_is_not_ok() {
         steps: 100,
         states: 100,
     };
-    let verdict = check_within(&Register::default(), &long_and_wrong(), budget);
+    let verdict = check_within(
+        &Register::default(),
+        &long_history_with_stale_read(),
+        budget,
+    );
     assert_eq!(verdict.kind, VerdictKind::Undecided);
     assert_eq!(
         verdict.sentence,
-        "the search was given up: 401 calls have too many orders to try them all"
+        "the search ran out of budget: 401 calls have too many possible orders"
     );
 }
 
 #[test]
-fn what_nobody_wrote_is_wrong_however_many_orders_there_are() {
-    let mut history = long_and_wrong();
+fn reading_a_never_written_value_is_detected_with_a_tiny_search_budget() {
+    let mut history = long_history_with_stale_read();
     let call = history.invoke("late", RegisterCall::read(""));
     history.answer(call, RegisterAnswer::Value("never written".into()));
     let budget = Budget {
@@ -69,7 +74,7 @@ fn what_nobody_wrote_is_wrong_however_many_orders_there_are() {
     let verdict = check_within(&Register::default(), &history, budget);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict:?}");
     let expected = [
-        "1 call has no place:",
+        "1 call has an impossible response:",
         "  late: read never written (events 803 to 804)",
     ];
     assert_eq!(verdict.explanation, expected);

@@ -1,34 +1,37 @@
-//! Keys and values with every version of them.
+//! Model of the key-value store, with every version of each key.
 
 mod selection;
 
-use super::fingerprint::Blend;
-use super::leases::Leases;
+use super::fingerprint::FingerprintHasher;
+use super::leases::LeaseTable;
 use super::refusal::Refusal;
-use super::span::Span;
+use super::span::KeyRange;
 use crate::record::{Change, Op, Pair, Reply};
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// One version of a key; without a pair it says that the key was deleted.
+/// One version of a key, written at one revision. If the version holds no key-value pair, it is a tombstone: the key
+/// was deleted at that revision.
 #[derive(Clone, Debug)]
-struct Version {
+struct KeyVersion {
     revision: i64,
     pair: Option<Arc<Pair>>,
 }
 
-/// Keys and values. A clone shares what it holds.
+/// The model's multi-version key-value store, together with its leases. Cloning is cheap, because a clone shares its
+/// memory with the original.
 #[derive(Clone, Debug)]
 pub(crate) struct Keyspace {
     revision: i64,
-    /// Oldest revision that can be read; below 0 as long as nothing was compacted.
+    /// Revision of the last compaction, which is the oldest revision that can still be read. It is -1 if there has been
+    /// no compaction.
     compacted: i64,
-    keys: OrdMap<Text, Vector<Version>>,
-    pub(super) leases: Leases,
-    /// The fingerprints of all versions of all keys, blended.
-    blend: u128,
+    keys: OrdMap<Text, Vector<KeyVersion>>,
+    pub(super) leases: LeaseTable,
+    /// XOR of the hashes of all versions of all keys.
+    versions_hash: u128,
 }
 
 impl Default for Keyspace {
@@ -37,43 +40,47 @@ impl Default for Keyspace {
             revision: 1,
             compacted: -1,
             keys: OrdMap::new(),
-            leases: Leases::default(),
-            blend: 0,
+            leases: LeaseTable::default(),
+            versions_hash: 0,
         }
     }
 }
 
 impl Keyspace {
-    /// Newest revision.
+    /// Returns the current revision.
     pub(crate) fn revision(&self) -> i64 {
         self.revision
     }
 
-    /// Oldest revision that can be read; below 0 as long as nothing was compacted.
+    /// Returns the revision of the last compaction, which is the oldest revision that can still be read. Returns -1 if
+    /// there has been no compaction.
     pub(crate) fn compacted(&self) -> i64 {
         self.compacted
     }
 
-    /// Makes a revision the oldest that can be read. The versions below it are kept: what watches were told of them stays right.
+    /// Compacts the keyspace, so that `revision` becomes the oldest revision that clients can read. The model still
+    /// keeps the older versions of the keys, because the checker needs them to verify earlier watch events.
     pub(super) fn compact(&mut self, revision: i64) {
         self.compacted = revision;
     }
 
-    /// A number that two states share if they hold the same versions, and practically never otherwise.
+    /// Returns a hash of the whole keyspace. The hash covers the current revision, the compacted revision, all versions
+    /// of all keys, and the leases. The chance of a collision is negligible.
     pub(crate) fn fingerprint(&self) -> u128 {
-        let mut blend = Blend::of("keys");
-        blend.number(self.revision.cast_unsigned());
-        blend.number(self.compacted.cast_unsigned());
-        self.blend ^ self.leases.fingerprint() ^ blend.finish()
+        let mut hasher = FingerprintHasher::of("keys");
+        hasher.number(self.revision.cast_unsigned());
+        hasher.number(self.compacted.cast_unsigned());
+        self.versions_hash ^ self.leases.fingerprint() ^ hasher.finish()
     }
 
-    /// Whether the call can be done.
+    /// Checks that the leases, keys and revisions that the call refers to are available.
     ///
     /// # Errors
-    /// What stands against a lease, or the lease of a put; then [`Refusal::FutureRevision`] for what is not yet, and
-    /// [`Refusal::Compacted`] for what is no more.
+    /// Leases and keys are checked first, so an error about a lease or a missing key takes precedence. After that, the
+    /// result is [`Refusal::FutureRevision`] if a requested revision does not exist yet, or [`Refusal::Compacted`] if
+    /// it has been compacted.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
-        // A put by itself is asked for its lease first, one in a transaction for its key.
+        // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
         self.check_each(op, &|op| match op {
             Op::PutWith { key, options, .. }
@@ -100,7 +107,8 @@ impl Keyspace {
         })
     }
 
-    /// Whether `check` holds for the call, or for every one that the transaction would carry out.
+    /// Calls the closure `check` on `op`. If `op` is a transaction, calls the closure instead on each operation in the
+    /// branch that the transaction would take. Stops at the first error.
     fn check_each(
         &self,
         op: &Op,
@@ -123,18 +131,18 @@ impl Keyspace {
         }
     }
 
-    /// Carries out a data call, as one revision if it changes anything.
+    /// Executes a key-value call. Increments the revision once if the call changes anything.
     pub(crate) fn perform(&mut self, op: &Op) -> Reply {
-        let mut work = self.begin();
-        let mut reply = work.run(op);
-        if work.changed() {
+        let mut txn = self.begin();
+        let mut reply = txn.run(op);
+        if txn.changed() {
             self.revision += 1;
         }
         reply.revision = self.revision;
         reply
     }
 
-    /// Answers a call that only reads.
+    /// Returns the response to a read-only call.
     pub(crate) fn look_up(&self, op: &Op) -> Reply {
         let mut reply = match op {
             Op::Get { .. } | Op::GetWith { .. } => self.get(op),
@@ -158,7 +166,7 @@ impl Keyspace {
         reply
     }
 
-    /// The answer to a range, without a header.
+    /// Executes the range read `op` and returns its response. The response header is not filled in.
     pub(super) fn get(&self, op: &Op) -> Reply {
         let Op::Get {
             key,
@@ -187,19 +195,20 @@ impl Keyspace {
         }
     }
 
-    /// The newest version of a key, if it exists.
+    /// Returns the current key-value pair of `key`, or `None` if the key does not exist.
     pub(crate) fn pair(&self, key: &str) -> Option<&Pair> {
         self.keys.get(key)?.last()?.pair.as_deref()
     }
 
-    /// The pairs in a range as they were at a revision, in key order.
+    /// Returns the key-value pairs in a key range at `revision`, in key order.
     pub(crate) fn pairs(&self, key: &str, range_end: &str, revision: i64) -> Vec<&Pair> {
-        let span = Span::new(key, range_end);
+        let span = KeyRange::new(key, range_end);
         let from = self.keys.range::<_, Text>(Text::from(key)..);
         from.take_while(|(key, _)| !span.ends_before(key))
             .filter_map(|(_, versions)| {
                 let after = versions.binary_search_by(|version| {
-                    // Never equal, so what comes back is where the newer ones begin.
+                    // The comparator never returns `Equal`, so the search returns the position of the first newer
+                    // version.
                     version.revision.cmp(&revision).then(Ordering::Less)
                 });
                 let (Ok(after) | Err(after)) = after;
@@ -208,9 +217,9 @@ impl Keyspace {
             .collect()
     }
 
-    /// Every change of the range's keys from a revision on, in order.
+    /// Returns every put and deletion in a key range from revision `from` onwards, in order.
     pub(crate) fn changes(&self, key: &str, range_end: &str, from: i64) -> Vec<Change> {
-        let span = Span::new(key, range_end);
+        let span = KeyRange::new(key, range_end);
         let keys = self.keys.range::<_, Text>(Text::from(key)..);
         let keys = keys.take_while(|(key, _)| !span.ends_before(key));
         let mut changes: Vec<Change> = keys
@@ -227,20 +236,20 @@ impl Keyspace {
         changes
     }
 
-    /// Adds a version of a key.
+    /// Adds a version of a key, or a tombstone if `pair` is `None`.
     pub(super) fn write(&mut self, key: &Text, revision: i64, pair: Option<Pair>) {
-        let mut blend = Blend::of("version");
-        blend.text(key);
-        blend.number(revision.cast_unsigned());
+        let mut hasher = FingerprintHasher::of("version");
+        hasher.text(key);
+        hasher.number(revision.cast_unsigned());
         if let Some(pair) = &pair {
-            blend.text(&pair.value);
-            blend.number(pair.create_revision.cast_unsigned());
-            blend.number(pair.version.cast_unsigned());
+            hasher.text(&pair.value);
+            hasher.number(pair.create_revision.cast_unsigned());
+            hasher.number(pair.version.cast_unsigned());
         }
-        self.blend ^= blend.finish();
-        self.leases.attach(key, 0); // Whoever puts it with a lease says so next.
+        self.versions_hash ^= hasher.finish();
+        self.leases.attach(key, 0); // A put with a lease attaches the key again afterwards.
         let pair = pair.map(Arc::new);
         let versions = self.keys.entry(key.clone()).or_default();
-        versions.push_back(Version { revision, pair });
+        versions.push_back(KeyVersion { revision, pair });
     }
 }

@@ -1,44 +1,51 @@
-//! Whether the writes that nobody saw and the revisions that nobody is known to have made can belong together: a matching
-//! of the two, by what was seen of each key.
+//! Prunes the linearization search with a bipartite matching. Reads of a key can imply writes whose responses were
+//! lost, and some revisions have no known writer. Each such write needs its own revision, and each such revision needs
+//! a write.
 
-use super::{Facts, Known};
+use super::{InferredKeyFacts, KeyObservations};
 use crate::model::Keyspace;
 use crate::record::Pair;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
 
-/// Revisions after `low` and up to `high`, and the unknown writes to one key among them.
+/// An interval of revisions, and the number of times that unanswered calls must have written one key during that
+/// interval. The interval starts just after revision `low` and ends with revision `high`.
 #[derive(Clone, Copy, Debug)]
-struct Stretch {
+struct RevisionInterval {
     low: i64,
     high: i64,
-    unknown: Unknown,
+    writes: UnansweredWriteCount,
 }
 
-/// Unknown writes to a key.
+/// Number of writes to one key, within an interval of revisions, that must have come from unanswered calls. A call is
+/// unanswered if its client received no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unknown {
-    /// Puts, as the versions tell.
+enum UnansweredWriteCount {
+    /// Unanswered calls made exactly this many puts. The number follows from the versions of the key that reads
+    /// returned.
     Exactly(i64),
-    /// A deletion, and whatever it deleted.
+    /// Unanswered calls wrote the key at least once in the interval. The reads show that the key was deleted, and no
+    /// answered call deleted it.
     AtLeastOne,
-    /// Whatever was written was deleted, or not seen.
+    /// Unanswered calls may have written the key any number of times in the interval. No read reveals the number,
+    /// because the key was deleted afterwards or was never read again.
     Any,
 }
 
-impl Unknown {
+impl UnansweredWriteCount {
     fn at_least(self) -> i64 {
         match self {
-            Unknown::Exactly(count) => count,
-            Unknown::AtLeastOne => 1,
-            Unknown::Any => 0,
+            UnansweredWriteCount::Exactly(count) => count,
+            UnansweredWriteCount::AtLeastOne => 1,
+            UnansweredWriteCount::Any => 0,
         }
     }
 }
 
-impl Known<'_> {
-    /// Whether a known call may have deleted the key after the first revision and up to the last.
+impl KeyObservations<'_> {
+    /// Returns whether an answered call may have deleted this key after revision `first` and no later than revision
+    /// `last`.
     fn is_deleted(&self, first: i64, last: i64) -> bool {
         first < last
             && self
@@ -48,7 +55,8 @@ impl Known<'_> {
                 .is_some()
     }
 
-    /// How many of the revisions after the first and up to the last are puts of known calls.
+    /// Returns how many puts of this key are known to have happened after revision `first` and no later than revision
+    /// `last`.
     fn puts_between(&self, first: i64, last: i64) -> i64 {
         if first >= last {
             return 0;
@@ -58,94 +66,117 @@ impl Known<'_> {
     }
 }
 
-/// How many revisions ahead writes are matched.
-const AHEAD: i64 = 300;
+/// Number of revisions that the search looks ahead from the current revision. Within this distance, the search checks
+/// that the writes of unanswered calls can account for the revisions that no known call created.
+const LOOKAHEAD_REVISIONS: i64 = 300;
 
-impl Facts<'_> {
-    /// Whether the revisions that nobody is known to have made and the writes that nobody saw can be matched: each such
-    /// write must have one of these revisions, and each of these revisions must be some write's.
+impl InferredKeyFacts<'_> {
+    /// Returns whether the writes of unanswered calls can still account for the revisions that follow the state `keys`.
+    ///
+    /// Later reads can show that a key was written although no answered call wrote it. There can also be revisions for
+    /// which the call that created them is unknown. Each such write needs one such revision of its own, and each such
+    /// revision needs a write.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
-        if self.is_blurred {
+        if self.has_multi_key_writes {
             return true;
         }
         let from = keys.revision();
-        let mut stretches = Vec::new();
-        for (name, known) in &self.keys {
-            if !self.cut(known, keys.pair(name), from, &mut stretches) {
+        let mut intervals = Vec::new();
+        for (name, observations) in &self.keys {
+            if !self.split_into_intervals(observations, keys.pair(name), from, &mut intervals) {
                 return false;
             }
         }
-        stretches.sort_unstable_by_key(|stretch| stretch.low);
-        // Two one-sided matchings make a two-sided one (Mendelsohn and Dulmage), so each side is looked at alone.
-        self.have_revisions(from, &stretches) && self.have_writes(from, &stretches)
+        intervals.sort_unstable_by_key(|interval| interval.low);
+        // If each side can be fully matched, both can be at once (Mendelsohn and Dulmage), so the sides are checked
+        // separately.
+        self.all_writes_get_revisions(from, &intervals)
+            && self.all_revisions_get_writes(from, &intervals)
     }
 
-    /// Cuts what is known of a key after a revision into stretches of revisions, each with the unknown writes in it; says
-    /// whether the key can come to all that was seen of it.
-    fn cut(
+    /// Works out how many times unanswered calls must have written one key after revision `from`. `observations` holds
+    /// the reads of that key, and `pair` is the key's state at revision `from`.
+    ///
+    /// The reads divide the later revisions into intervals. Each interval is appended to `to`, together with the number
+    /// of unanswered writes that must lie in it. Returns `false` if no sequence of writes can explain the reads.
+    fn split_into_intervals(
         &self,
-        known: &Known<'_>,
+        observations: &KeyObservations<'_>,
         pair: Option<&Pair>,
         from: i64,
-        to: &mut Vec<Stretch>,
+        to: &mut Vec<RevisionInterval>,
     ) -> bool {
-        let mut push = |low: i64, high: i64, unknown: Unknown| {
+        let mut push = |low: i64, high: i64, writes: UnansweredWriteCount| {
             if high > low {
-                to.push(Stretch { low, high, unknown });
+                to.push(RevisionInterval { low, high, writes });
             }
         };
         let (mut last, mut low) = (pair, from);
-        for (at, seen) in known.seen.range(from..from.saturating_add(AHEAD)) {
-            // What was there must have gone before this one came.
-            let goes = |low: i64, high: i64| match last {
-                Some(_) if !known.is_deleted(low, high) => Unknown::AtLeastOne,
-                _ => Unknown::Any,
+        for (at, seen) in observations
+            .seen
+            .range(from..from.saturating_add(LOOKAHEAD_REVISIONS))
+        {
+            // A pair that existed before must have been deleted within the interval.
+            let deletions = |low: i64, high: i64| match last {
+                Some(_) if !observations.is_deleted(low, high) => UnansweredWriteCount::AtLeastOne,
+                _ => UnansweredWriteCount::Any,
             };
             match (last, seen) {
-                (_, None) => push(low, *at, goes(low, *at)),
+                (_, None) => push(low, *at, deletions(low, *at)),
                 (Some(last), Some(seen)) if last.create_revision == seen.create_revision => {
-                    // Nothing was written between the pair that was seen and when that was.
-                    let missing = self.missing(known, last, seen);
+                    // The key was not written between the observed pair's mod revision and the observation.
+                    let missing = self.missing_puts(observations, last, seen);
                     if missing < 0 || seen.mod_revision < last.mod_revision {
                         return false;
                     }
-                    push(low, seen.mod_revision, Unknown::Exactly(missing));
+                    push(
+                        low,
+                        seen.mod_revision,
+                        UnansweredWriteCount::Exactly(missing),
+                    );
                 }
                 (_, Some(seen)) => {
-                    let born = seen.create_revision;
-                    if born <= low {
-                        return false; // Too late for it.
+                    let created = seen.create_revision;
+                    if created <= low {
+                        return false; // The pair would have had to be created earlier.
                     }
                     push(
                         low,
-                        born.saturating_sub(1),
-                        goes(low, born.saturating_sub(1)),
+                        created.saturating_sub(1),
+                        deletions(low, created.saturating_sub(1)),
                     );
-                    let is_made = self.writers.contains_key(&born);
+                    let is_attributed = self.writers.contains_key(&created);
                     push(
-                        born.saturating_sub(1),
-                        born,
-                        Unknown::Exactly(i64::from(!is_made)),
+                        created.saturating_sub(1),
+                        created,
+                        UnansweredWriteCount::Exactly(i64::from(!is_attributed)),
                     );
-                    let puts = known.puts_between(born, seen.mod_revision);
+                    let puts = observations.puts_between(created, seen.mod_revision);
                     let missing = seen.version.saturating_sub(1).saturating_sub(puts);
                     if missing < 0 {
                         return false;
                     }
-                    push(born, seen.mod_revision, Unknown::Exactly(missing));
+                    push(
+                        created,
+                        seen.mod_revision,
+                        UnansweredWriteCount::Exactly(missing),
+                    );
                 }
             }
             (last, low) = (*seen, (*at).max(low));
         }
-        push(low, i64::MAX, Unknown::Any);
+        push(low, i64::MAX, UnansweredWriteCount::Any);
         true
     }
 
-    /// Whether every write that must have come can have a revision of its own. What must be done first is done first, which
-    /// is as good as any other way (Jackson's rule).
-    fn have_revisions(&self, from: i64, stretches: &[Stretch]) -> bool {
-        let needed = |stretch: &&Stretch| stretch.unknown.at_least() > 0;
-        let mut waiting = stretches.iter().filter(needed).peekable();
+    /// Returns whether every write that `intervals` requires can be given a revision of its own, inside its interval.
+    /// Only revisions after `from` that no known call created are available.
+    ///
+    /// Each revision is given to the interval that ends soonest. This greedy choice is optimal, and is known as
+    /// Jackson's rule.
+    fn all_writes_get_revisions(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
+        let needed = |interval: &&RevisionInterval| interval.writes.at_least() > 0;
+        let mut waiting = intervals.iter().filter(needed).peekable();
         let mut open: BinaryHeap<Reverse<(i64, i64)>> = BinaryHeap::new();
         let mut slot = from;
         loop {
@@ -155,9 +186,9 @@ impl Facts<'_> {
                 };
                 slot = slot.max(next.low);
             }
-            slot = self.unmade_after(slot);
-            while let Some(stretch) = waiting.next_if(|stretch| stretch.low < slot) {
-                open.push(Reverse((stretch.high, stretch.unknown.at_least())));
+            slot = self.next_unattributed(slot);
+            while let Some(interval) = waiting.next_if(|interval| interval.low < slot) {
+                open.push(Reverse((interval.high, interval.writes.at_least())));
             }
             let Some(Reverse((high, count))) = open.pop() else {
                 continue;
@@ -171,8 +202,9 @@ impl Facts<'_> {
         }
     }
 
-    /// The first revision after this one that nobody is known to have made.
-    fn unmade_after(&self, revision: i64) -> i64 {
+    /// Returns the first unattributed revision after `revision`. A revision is unattributed if the responses do not
+    /// show which call created it.
+    fn next_unattributed(&self, revision: i64) -> i64 {
         let mut next = revision.saturating_add(1);
         let from = self.writes.partition_point(|made| *made < next);
         for made in &self.writes[from..] {
@@ -184,31 +216,36 @@ impl Facts<'_> {
         next
     }
 
-    /// Whether every revision up to the last that is known, and that no known call made, can be some unknown write's.
-    fn have_writes(&self, from: i64, stretches: &[Stretch]) -> bool {
+    /// Returns whether every revision after `from` can be explained by a write. Only revisions for which the creating
+    /// call is unknown are considered. Each of them must be matched with one of the writes of unanswered calls that
+    /// `intervals` allows.
+    ///
+    /// The check stops at the last revision for which the creating call is known.
+    fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
-        let last = last.min(from.saturating_add(AHEAD));
-        let mut waiting = stretches.iter().peekable();
+        let last = last.min(from.saturating_add(LOOKAHEAD_REVISIONS));
+        let mut waiting = intervals.iter().peekable();
         let mut open: BinaryHeap<Reverse<(i64, i64)>> = BinaryHeap::new();
         let mut any_until = from;
         let mut slot = from;
         loop {
-            slot = self.unmade_after(slot);
+            slot = self.next_unattributed(slot);
             if slot > last {
                 return true;
             }
-            while let Some(stretch) = waiting.next_if(|stretch| stretch.low < slot) {
-                match stretch.unknown {
-                    Unknown::Exactly(count) if count > 0 => {
-                        open.push(Reverse((stretch.high, count)));
+            while let Some(interval) = waiting.next_if(|interval| interval.low < slot) {
+                match interval.writes {
+                    UnansweredWriteCount::Exactly(count) if count > 0 => {
+                        open.push(Reverse((interval.high, count)));
                     }
-                    Unknown::Exactly(_) => {}
-                    Unknown::Any | Unknown::AtLeastOne => {
-                        any_until = any_until.max(stretch.high);
+                    UnansweredWriteCount::Exactly(_) => {}
+                    UnansweredWriteCount::Any | UnansweredWriteCount::AtLeastOne => {
+                        any_until = any_until.max(interval.high);
                     }
                 }
             }
-            // Where any write may be, one is; else the one that can wait least.
+            // An interval that allows any number of writes covers the revision. Otherwise, use the write with the
+            // earliest deadline.
             if slot <= any_until {
                 continue;
             }

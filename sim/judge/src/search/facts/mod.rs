@@ -1,82 +1,100 @@
-//! What answers tell of keys at revisions other than the one at hand. A pair names the revision that wrote it, so one read
-//! tells where a write stands whose own answer was lost, and where nothing can have been written to a key. All of it
-//! follows from the answers of calls that must have a place; a search that heeds it meets contradictions early.
+//! Infers from responses what each key must have held at each revision.
+//!
+//! A returned key-value pair includes the revision that wrote it. One read can therefore locate a write whose own
+//! response was lost, and rule out writes to the key at other revisions. All facts come from the responses of calls
+//! that must be in the linearization. They let the search detect contradictions early.
 
 mod matching;
 
-use super::calls::{Call, Told};
-use crate::model::{Keyspace, Span};
+use super::calls::{CallResult, ObservedCall};
+use crate::model::{KeyRange, Keyspace};
 use crate::record::{Op, Pair, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// The key-value revision that a call's answer tells.
+/// The key-value revision at which a call executed, and whether the call created the next revision. Both facts are
+/// derived from the call's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct At {
-    /// Revision of the state in which it was decided.
+pub(super) struct RevisionOfCall {
+    /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
-    /// Whether it made the next one.
+    /// Whether the call changed a key, and thereby created the next key-value revision.
     pub(super) writes: bool,
 }
 
-/// What is known of one key.
+/// Everything that the responses reveal about one key: the values that reads returned, and the revisions at which the
+/// key was put or deleted.
 #[derive(Debug, Default)]
-struct Known<'h> {
-    /// By revision: the pair that a read found in the state of that revision, or none.
+struct KeyObservations<'h> {
+    /// The results of reading this key, keyed by the revision at which it was read. A result is `None` if the key did
+    /// not exist at that revision.
     seen: BTreeMap<i64, Option<&'h Pair>>,
-    /// Revisions that puts of required calls made.
+    /// Revisions at which some call is known to have written a value to this key.
     puts: BTreeSet<i64>,
-    /// The same of deletions that reach the key.
+    /// Revisions at which this key may have been deleted. At each of them, an answered call deleted a key range that
+    /// may contain the key.
     deletes: BTreeSet<i64>,
 }
 
-/// What is known of all keys.
+/// Facts that the clients' responses reveal about all keys: which values each key had, and at which revisions it was
+/// written.
 #[derive(Debug, Default)]
-pub(super) struct Facts<'h> {
-    keys: BTreeMap<&'h str, Known<'h>>,
-    /// Revisions that required calls made, in order.
+pub(super) struct InferredKeyFacts<'h> {
+    keys: BTreeMap<&'h str, KeyObservations<'h>>,
+    /// The revisions that are known to have been created by a particular call, in ascending order.
     writes: Vec<i64>,
-    /// Those calls, by revision.
+    /// For each key-value revision, the index of the call that created it. A revision has no entry if that call is
+    /// unknown.
     writers: BTreeMap<i64, usize>,
-    /// Whether a call of unknown outcome may write several keys at once, so that revisions and writes are not one to one.
-    is_blurred: bool,
-    /// By revision: the pairs that it wrote, as far as they were seen.
-    wrote: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
+    /// Whether any call of unknown outcome may write several keys at once. If so, several key writes can share one
+    /// revision, and the search cannot assume that each write has a revision of its own.
+    has_multi_key_writes: bool,
+    /// All key-value pairs that appeared in responses. The outer map's key is the pair's mod revision, and the inner
+    /// map's key is the pair's key.
+    pairs_by_revision: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
 }
 
-/// How much an unknown write is needed.
+/// Priority with which the linearization search tries a write of unknown outcome as the next call. The variants are
+/// declared from the highest priority to the lowest, so smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Need {
-    /// What was seen at this revision shows that something like it came before.
-    By(i64),
-    /// Whatever it does, nobody saw.
-    Nobody,
-    /// Another one would have to take it back.
-    Harm,
+pub(super) enum WriteSearchPriority {
+    /// A later read shows that the key must have been written in this way no later than the given revision. The search
+    /// tries such writes first.
+    NeededBy(i64),
+    /// No response shows whether the write took effect. The search tries such a write after the writes that a read
+    /// depends on.
+    Unobserved,
+    /// The write conflicts with the next read of the key. If the write took effect now, another write would have to
+    /// undo it before that read. The search tries such writes last.
+    Conflicting,
 }
 
-/// A pair that somebody saw and nobody can have written.
+/// A key-value pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
-pub(super) struct Orphan {
+pub(super) struct KeyValuePairWithoutWriter {
     pub(super) revision: i64,
     pub(super) key: String,
 }
 
-impl<'h> Facts<'h> {
-    /// Collects what the answers of the required calls tell; `at` says where each stands.
+impl<'h> InferredKeyFacts<'h> {
+    /// Collects the facts that the responses reveal about keys.
+    ///
+    /// `required` holds the indices of the calls whose responses are used. `optional` holds the indices of the calls of
+    /// unknown outcome. `at` has one element for each call: the key-value revision at which the call executed, if that
+    /// revision is known.
     pub(super) fn of(
-        calls: &[Call<'h>],
+        calls: &[ObservedCall<'h>],
         required: &[usize],
         optional: &[usize],
-        at: &[Option<At>],
-    ) -> Facts<'h> {
-        let mut facts = Facts::default();
+        at: &[Option<RevisionOfCall>],
+    ) -> InferredKeyFacts<'h> {
+        let mut facts = InferredKeyFacts::default();
         for call in calls {
-            facts.name_keys(call.op);
+            facts.register_keys(call.op);
         }
         for id in required {
-            if let (Told::Done(reply), Some(at)) = (calls[*id].told, at[*id]) {
-                facts.take(calls[*id].op, reply, at);
+            if let (CallResult::Done(reply), Some(at)) = (calls[*id].result, at[*id]) {
+                facts.record_reply(calls[*id].op, reply, at);
                 if at.writes {
                     facts.writes.push(at.revision.saturating_add(1));
                     facts.writers.insert(at.revision.saturating_add(1), *id);
@@ -84,18 +102,22 @@ impl<'h> Facts<'h> {
             }
         }
         facts.writes.sort_unstable();
-        facts.is_blurred = optional.iter().any(|id| writes_several(calls[*id].op));
-        let seen = facts.keys.iter().flat_map(|(key, known)| {
-            let pairs = known.seen.values().flatten();
+        facts.has_multi_key_writes = optional.iter().any(|id| writes_several(calls[*id].op));
+        let seen = facts.keys.iter().flat_map(|(key, observations)| {
+            let pairs = observations.seen.values().flatten();
             pairs.map(move |pair| (pair.mod_revision, *key, *pair))
         });
         for (revision, key, pair) in seen {
-            facts.wrote.entry(revision).or_default().insert(key, pair);
+            facts
+                .pairs_by_revision
+                .entry(revision)
+                .or_default()
+                .insert(key, pair);
         }
         facts
     }
 
-    fn name_keys(&mut self, op: &'h Op) {
+    fn register_keys(&mut self, op: &'h Op) {
         match op {
             Op::Put { key, .. } => {
                 self.keys.entry(key).or_default();
@@ -104,14 +126,14 @@ impl<'h> Facts<'h> {
                 success, failure, ..
             } => {
                 for op in success.iter().chain(failure) {
-                    self.name_keys(op);
+                    self.register_keys(op);
                 }
             }
             _ => {}
         }
     }
 
-    fn take(&mut self, op: &'h Op, reply: &'h Reply, at: At) {
+    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: RevisionOfCall) {
         for pair in &reply.kvs {
             self.keys.entry(&pair.key).or_default();
         }
@@ -124,19 +146,20 @@ impl<'h> Facts<'h> {
                 count_only,
                 ..
             } => {
-                let whole = !count_only && (*limit == 0 || reply.kvs.len() as i64 == reply.count);
-                if whole {
-                    let then = if *revision > 0 {
+                let is_complete =
+                    !count_only && (*limit == 0 || reply.kvs.len() as i64 == reply.count);
+                if is_complete {
+                    let read_revision = if *revision > 0 {
                         *revision
                     } else {
                         at.revision
                     };
-                    self.see(key, range_end, &reply.kvs, then);
+                    self.record_range(key, range_end, &reply.kvs, read_revision);
                 }
             }
             Op::Put { key, prev_kv, .. } => {
                 if *prev_kv {
-                    self.see(key, "", &reply.kvs, at.revision);
+                    self.record_range(key, "", &reply.kvs, at.revision);
                 }
                 self.note_puts(op, reply, at.revision.saturating_add(1));
             }
@@ -146,7 +169,7 @@ impl<'h> Facts<'h> {
                 prev_kv,
             } => {
                 if *prev_kv || reply.count == 0 {
-                    self.see(key, range_end, &reply.kvs, at.revision);
+                    self.record_range(key, range_end, &reply.kvs, at.revision);
                 }
                 self.note_deletes(op, at);
             }
@@ -159,9 +182,9 @@ impl<'h> Facts<'h> {
                     failure
                 };
                 let each = branch.iter().zip(&reply.responses);
-                // What reads after a write sees that.
+                // Use only the reads before the first write, because later reads see the transaction's own changes.
                 for (op, reply) in each.take_while(|(op, _)| matches!(op, Op::Get { .. })) {
-                    self.take(op, reply, at);
+                    self.record_reply(op, reply, at);
                 }
                 if at.writes {
                     self.note_puts(op, reply, at.revision.saturating_add(1));
@@ -190,17 +213,18 @@ impl<'h> Facts<'h> {
         }
     }
 
-    /// Takes note that the call may have deleted what its ranges hold.
-    fn note_deletes(&mut self, op: &Op, at: At) {
+    /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
+    /// created.
+    fn note_deletes(&mut self, op: &Op, at: RevisionOfCall) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
-                let span = Span::new(key, range_end);
+                let span = KeyRange::new(key, range_end);
                 let from = (Bound::Included(key.as_str()), Bound::Unbounded);
-                for (name, known) in self.keys.range_mut::<str, _>(from) {
+                for (name, observations) in self.keys.range_mut::<str, _>(from) {
                     if span.ends_before(name) {
                         break;
                     }
-                    known.deletes.insert(at.revision.saturating_add(1));
+                    observations.deletes.insert(at.revision.saturating_add(1));
                 }
             }
             Op::Txn {
@@ -214,8 +238,13 @@ impl<'h> Facts<'h> {
         }
     }
 
-    /// Takes over what is now known of calls of unknown outcome: which revision each made.
-    pub(super) fn adopt(&mut self, calls: &[Call<'h>], pinned: &BTreeMap<usize, i64>) {
+    /// Records which revisions were created by unanswered calls, as inferred from later reads. `pinned` maps the index
+    /// of each such call to the revision that the call created.
+    pub(super) fn record_inferred_writers(
+        &mut self,
+        calls: &[ObservedCall<'h>],
+        pinned: &BTreeMap<usize, i64>,
+    ) {
         for (id, revision) in pinned {
             self.writes.push(*revision);
             self.writers.insert(*revision, *id);
@@ -226,10 +255,11 @@ impl<'h> Facts<'h> {
         self.writes.sort_unstable();
     }
 
-    /// Takes note of the content of a range in the state of a revision.
-    fn see(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
-        let span = Span::new(key, range_end);
-        for (name, known) in self
+    /// Records that a read of the given key range at `revision` returned `pairs`. Every other known key in the range is
+    /// recorded as absent at that revision.
+    fn record_range(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
+        let span = KeyRange::new(key, range_end);
+        for (name, observations) in self
             .keys
             .range_mut::<str, _>((Bound::Included(key), Bound::Unbounded))
         {
@@ -237,15 +267,15 @@ impl<'h> Facts<'h> {
                 break;
             }
             let found = pairs.iter().find(|pair| pair.key == *name);
-            known.seen.insert(revision, found);
+            observations.seen.insert(revision, found);
         }
     }
 
-    /// Whether the keys that `op` wrote fit to everything that was seen later: `after` is the state of the revision that
-    /// it made.
-    pub(super) fn allow(&self, op: &Op, after: &Keyspace) -> bool {
+    /// Returns whether the write `op` is consistent with what later reads returned for the keys that it wrote. `after`
+    /// is the keyspace just after `op` was executed.
+    pub(super) fn is_write_consistent(&self, op: &Op, after: &Keyspace) -> bool {
         let revision = after.revision();
-        let made = self.wrote.get(&revision).into_iter().flatten();
+        let made = self.pairs_by_revision.get(&revision).into_iter().flatten();
         for (key, pair) in made {
             if after.pair(key) != Some(*pair) {
                 return false;
@@ -253,8 +283,8 @@ impl<'h> Facts<'h> {
         }
         let mut fits = true;
         for_each_written(op, &mut |key, range_end| {
-            let span = Span::new(key, range_end);
-            for (name, known) in self
+            let span = KeyRange::new(key, range_end);
+            for (name, observations) in self
                 .keys
                 .range::<str, _>((Bound::Included(key), Bound::Unbounded))
             {
@@ -263,15 +293,22 @@ impl<'h> Facts<'h> {
                 }
                 let written = after.pair(name);
                 let is_new = written.is_none_or(|pair| pair.mod_revision == revision);
-                fits &= !is_new || self.fits(known, written, revision);
+                fits &=
+                    !is_new || self.is_consistent_with_next_read(observations, written, revision);
             }
         });
         fits
     }
 
-    /// Whether a key that the revision wrote can come to what was seen of it next.
-    fn fits(&self, known: &Known<'_>, written: Option<&Pair>, revision: i64) -> bool {
-        let Some((_, Some(seen))) = known.seen.range(revision..).next() else {
+    /// Returns whether a write to a key at `revision` is consistent with the next read of that key. For a put,
+    /// `written` is the key-value pair that the put stored. For a deletion, `written` is `None`.
+    fn is_consistent_with_next_read(
+        &self,
+        observations: &KeyObservations<'_>,
+        written: Option<&Pair>,
+        revision: i64,
+    ) -> bool {
+        let Some((_, Some(seen))) = observations.seen.range(revision..).next() else {
             return true;
         };
         if seen.mod_revision <= revision || seen.create_revision > revision {
@@ -279,16 +316,18 @@ impl<'h> Facts<'h> {
                 && (seen.mod_revision > revision || written == Some(*seen));
         }
         let Some(written) = written else {
-            return false; // Deleted here, and yet of an older creation.
+            return false; // The key is deleted here, but is later seen with an earlier create revision.
         };
-        let missing = self.missing(known, written, seen);
+        let missing = self.missing_puts(observations, written, seen);
         written.create_revision == seen.create_revision
             && missing >= 0
-            && missing <= self.unmade(revision, seen.mod_revision)
+            && missing <= self.count_unattributed(revision, seen.mod_revision)
     }
 
-    /// Puts of unknown calls between a pair and what was seen of its key next.
-    fn missing(&self, known: &Known<'_>, pair: &Pair, seen: &Pair) -> i64 {
+    /// Returns how many times unanswered calls must have put a key between two of its versions. `pair` is the earlier
+    /// version, and `seen` is the later one. The result is the difference between their version numbers, minus the
+    /// number of puts that are already known to lie between them.
+    fn missing_puts(&self, observations: &KeyObservations<'_>, pair: &Pair, seen: &Pair) -> i64 {
         if seen.mod_revision <= pair.mod_revision {
             return 0;
         }
@@ -296,83 +335,88 @@ impl<'h> Facts<'h> {
             Bound::Excluded(pair.mod_revision),
             Bound::Included(seen.mod_revision),
         );
-        let by_known = i64::try_from(known.puts.range((from, to)).count()).unwrap_or(i64::MAX);
+        let by_known =
+            i64::try_from(observations.puts.range((from, to)).count()).unwrap_or(i64::MAX);
         seen.version
             .saturating_sub(pair.version)
             .saturating_sub(by_known)
     }
 
-    /// Revisions after the first and up to the last that no required call made.
-    fn unmade(&self, first: i64, last: i64) -> i64 {
+    /// Counts the unattributed revisions after `first`, up to and including `last`. A revision is unattributed if the
+    /// responses do not show which call created it.
+    fn count_unattributed(&self, first: i64, last: i64) -> i64 {
         let upto = |revision: i64| self.writes.partition_point(|made| *made <= revision);
         let made = upto(last) - upto(first);
         last.saturating_sub(first)
             .saturating_sub(i64::try_from(made).unwrap_or(0))
     }
 
-    /// How much an unknown write is needed in this state; less is sooner.
-    pub(super) fn need(&self, op: &Op, state: &Keyspace) -> Need {
+    /// Returns the priority with which the search should try `op` as the next call in `state`. `op` is a write whose
+    /// outcome is unknown. Writes with a smaller priority value are tried first.
+    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WriteSearchPriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
-            return Need::Nobody;
+            return WriteSearchPriority::Unobserved;
         };
-        let Some(known) = self.keys.get(key.as_str()) else {
-            return Need::Nobody;
+        let Some(observations) = self.keys.get(key.as_str()) else {
+            return WriteSearchPriority::Unobserved;
         };
-        let Some((at, seen)) = known.seen.range(state.revision()..).next() else {
-            return Need::Nobody;
+        let Some((at, seen)) = observations.seen.range(state.revision()..).next() else {
+            return WriteSearchPriority::Unobserved;
         };
         let pair = state.pair(key);
         let is_put = matches!(op, Op::Put { .. });
         match (pair, seen) {
             (Some(pair), Some(seen)) if pair.create_revision == seen.create_revision => {
-                if is_put && self.missing(known, pair, seen) > 0 {
-                    return Need::By(seen.mod_revision);
+                if is_put && self.missing_puts(observations, pair, seen) > 0 {
+                    return WriteSearchPriority::NeededBy(seen.mod_revision);
                 }
-                Need::Nobody
+                WriteSearchPriority::Unobserved
             }
-            // What is there now must go before that.
-            (Some(_), _) if !is_put => Need::By(*at),
-            // What comes now must go again.
-            (None, _) if is_put => Need::Harm,
-            _ => Need::Nobody,
+            // The current pair must be deleted before the next observation.
+            (Some(_), _) if !is_put => WriteSearchPriority::NeededBy(*at),
+            // A pair that is put now would have to be deleted again.
+            (None, _) if is_put => WriteSearchPriority::Conflicting,
+            _ => WriteSearchPriority::Unobserved,
         }
     }
 
-    /// What is known of calls of unknown outcome, because somebody saw the pair that one of them must have written: the
-    /// revision that it made, if only one can have.
+    /// Finds the unanswered calls that must have taken effect, because a read returned a key-value pair that no other
+    /// call can have written. `optional` holds the indices of the unanswered calls.
+    ///
+    /// Returns a map from the index of each call that was found to the revision that the call created.
     ///
     /// # Errors
-    /// A pair that nobody can have written.
-    pub(super) fn pin(
+    /// Fails if a read returned a key-value pair that no call at all can have written. The error identifies that pair.
+    pub(super) fn infer_writers(
         &self,
-        calls: &[Call<'_>],
+        calls: &[ObservedCall<'_>],
         optional: &[usize],
-    ) -> Result<BTreeMap<usize, i64>, Orphan> {
+    ) -> Result<BTreeMap<usize, i64>, KeyValuePairWithoutWriter> {
         let mut pinned = BTreeMap::new();
-        for (revision, pairs) in &self.wrote {
-            let can_have = |id: &usize| {
+        for (revision, pairs) in &self.pairs_by_revision {
+            let can_have_written = |id: &usize| {
                 let op = calls[*id].op;
                 pairs
                     .iter()
                     .all(|(key, pair)| may_write(op, key, &pair.value))
             };
-            let orphan = Orphan {
+            let orphan = KeyValuePairWithoutWriter {
                 revision: *revision,
                 key: pairs.keys().next().copied().unwrap_or_default().to_owned(),
             };
             if let Some(writer) = self.writers.get(revision) {
-                if !can_have(writer) {
+                if !can_have_written(writer) {
                     return Err(orphan);
                 }
                 continue;
             }
-            let mut able = optional.iter().copied().filter(can_have);
-            match (able.next(), able.next()) {
+            let mut writers = optional.iter().copied().filter(can_have_written);
+            match (writers.next(), writers.next()) {
                 (None, _) => return Err(orphan),
-                // Which branch a transaction took, and so what else it wrote, nobody knows.
+                // Only puts are pinned. A transaction's branch is unknown, and so are its other writes.
                 (Some(id), None) if matches!(calls[id].op, Op::Put { .. }) => {
                     if pinned.insert(id, *revision).is_some() {
-                        return Err(orphan); // It cannot have written both.
+                        return Err(orphan); // One put cannot create two revisions.
                     }
                 }
                 (Some(_), _) => {}
@@ -382,7 +426,8 @@ impl<'h> Facts<'h> {
     }
 }
 
-/// Calls back with every range that the call may write.
+/// Calls the closure `each` once for every key range that `op` may write. The closure's arguments are the first key and
+/// the range end.
 fn for_each_written(op: &Op, each: &mut dyn FnMut(&str, &str)) {
     match op {
         Op::Put { key, .. } => each(key, ""),
@@ -398,7 +443,7 @@ fn for_each_written(op: &Op, each: &mut dyn FnMut(&str, &str)) {
     }
 }
 
-/// Whether the call can write more than one key.
+/// Returns whether the operation can write more than one key.
 fn writes_several(op: &Op) -> bool {
     let mut written = BTreeSet::new();
     let mut is_range = false;
@@ -409,7 +454,7 @@ fn writes_several(op: &Op) -> bool {
     is_range || written.len() > 1
 }
 
-/// Whether the call can write this value to this key.
+/// Returns whether the operation can write `value` to `key`.
 fn may_write(op: &Op, key: &str, value: &str) -> bool {
     match op {
         Op::Put {

@@ -1,29 +1,43 @@
-//! Which calls may come next, the most promising last.
+//! Selects and ranks the calls that may come next in the linearization. The most promising candidate is last in each
+//! list.
 
-use super::super::state::{State, Step};
-use super::{AHEAD, Found, Search};
+use super::super::state::{CallExecutionResult, SearchState};
+use super::{LOOKAHEAD_EVENTS, LinearizationSearch, SingleSearchResult};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// How often, in a hundred places, a search with luck tries calls that may have happened before those that must have.
-const EAGER: u64 = 3;
+/// Probability, in percent, that a randomised search tries the calls of unknown outcome first when it chooses the next
+/// call. Normally the search first tries the calls that the linearization must include.
+const OPTIONAL_FIRST_PERCENT: u64 = 3;
 
-/// How often, in a hundred pairs, it takes two such calls in the opposite order.
-const SWAPPED: u64 = 20;
+/// Probability, in percent, that a randomised search swaps two neighbouring candidates. This applies to the ranked list
+/// of the calls of unknown outcome that could come next in the linearization.
+const SWAP_PERCENT: u64 = 20;
 
-impl Search<'_, '_, '_, '_> {
-    /// Calls to try here first, and whether the optional ones are among them.
-    pub(super) fn candidates(&mut self, state: &State) -> (Vec<(usize, bool, State)>, bool) {
+impl LinearizationSearch<'_, '_, '_, '_> {
+    /// Returns the first batch of candidates for the next call in the linearization. Each tuple holds a call's index,
+    /// whether the call changes the state, and the state after the call.
+    ///
+    /// The second return value says whether the batch includes the calls of unknown outcome. Usually it does not, and
+    /// the search tries those calls only after the whole batch has failed.
+    pub(super) fn candidates(
+        &mut self,
+        state: &SearchState,
+    ) -> (Vec<(usize, bool, SearchState)>, bool) {
         let mut found = self.next_required(state);
-        let widened = self.is_lucky(EAGER);
-        if widened {
+        let has_optional = self.should_deviate(OPTIONAL_FIRST_PERCENT);
+        if has_optional {
             found.extend(self.next_optional(state));
         }
-        (found, widened)
+        (found, has_optional)
     }
 
-    /// Required calls that may come next and change the state, the most urgent last.
-    fn next_required(&mut self, state: &State) -> Vec<(usize, bool, State)> {
+    /// Returns the calls that the search can append to the linearization in `state`. Only calls that every
+    /// linearization must include are considered, such as answered calls.
+    ///
+    /// Each tuple holds the call's index, whether the call changes the state, and the state after the call. The call
+    /// that must take effect soonest is last in the list.
+    fn next_required(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
         let mut next = self.required.first();
@@ -33,11 +47,15 @@ impl Search<'_, '_, '_, '_> {
                 continue;
             }
             match self.step(state, id) {
-                Step::New(after) if self.permits(id, state, &after) => {
+                CallExecutionResult::Changed(after)
+                    if self.is_transition_allowed(id, state, &after) =>
+                {
                     found.push((id, true, after));
                 }
-                // It can stand here and do nothing.
-                Step::Same if !self.must_change(id) => found.push((id, false, state.clone())),
+                // The call is valid here without changing the state.
+                CallExecutionResult::Unchanged if !self.must_change(id) => {
+                    found.push((id, false, state.clone()))
+                }
                 _ => {}
             }
         }
@@ -45,52 +63,65 @@ impl Search<'_, '_, '_, '_> {
         found
     }
 
-    /// Optional calls that may come next, the most useful last: those that make way for the most urgent call, and of
-    /// these what will be needed soonest.
-    pub(super) fn next_optional(&mut self, state: &State) -> Vec<(usize, bool, State)> {
+    /// Returns the calls of unknown outcome that the search can append to the linearization in `state`. Each tuple
+    /// holds the call's index, whether the call changes the state, and the state after the call.
+    ///
+    /// The list is sorted so that the most promising call is last. Among the calls that the linearization must still
+    /// include, one has the earliest deadline. A candidate is most promising if it makes the response of that call
+    /// correct. Otherwise a candidate ranks higher the sooner some later response depends on it.
+    pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();
-        let urgent = self.ends.first().map(|(_, id)| *id);
-        let wanted = self.wanted(state);
+        let urgent = self.deadlines.first().map(|(_, id)| *id);
+        let wanted = self.needed_by_slices(state);
         let mut next = self.optional.first();
         while let Some(id) = next.filter(|id| self.problem.sent(*id) < deadline) {
             next = self.optional.after(id);
-            let twin = self.problem.twin[id].filter(|twin| self.optional.holds(*twin));
+            let twin = self.problem.previous_identical[id]
+                .filter(|twin| self.optional.was_created_with(*twin));
             if twin.is_some_and(|twin| !self.placed[twin]) || !self.may_be_next(id, state) {
                 continue;
             }
-            if let Step::New(after) = self.step(state, id)
-                && self.permits(id, state, &after)
+            if let CallExecutionResult::Changed(after) = self.step(state, id)
+                && self.is_transition_allowed(id, state, &after)
             {
-                let helps =
-                    urgent.is_some_and(|urgent| !matches!(self.step(&after, urgent), Step::Wrong));
+                let helps = urgent.is_some_and(|urgent| {
+                    !matches!(self.step(&after, urgent), CallExecutionResult::Invalid)
+                });
                 let op = self.problem.call(id).op;
-                let of_key = self.problem.facts().need(op, state.model.keys());
-                let of_part = wanted.get(&id).copied().unwrap_or(usize::MAX);
-                found.push((helps, Reverse((of_key, of_part, id)), after));
+                let key_priority = self.problem.facts().priority(op, state.model.keys());
+                let slice_deadline = wanted.get(&id).copied().unwrap_or(usize::MAX);
+                found.push((helps, Reverse((key_priority, slice_deadline, id)), after));
             }
         }
         found.sort_by_key(|(helps, need, _)| (*helps, *need));
-        for place in 1..found.len() {
-            if self.is_lucky(SWAPPED) {
-                found.swap(place - 1, place);
+        for index in 1..found.len() {
+            if self.should_deviate(SWAP_PERCENT) {
+                found.swap(index - 1, index);
             }
         }
-        let bare = found.into_iter();
-        bare.map(|(_, Reverse((.., id)), after)| (id, true, after))
+        let ranked = found.into_iter();
+        ranked
+            .map(|(_, Reverse((.., id)), after)| (id, true, after))
             .collect()
     }
 
-    /// The optional calls that some order of each user's part makes use of from here on, and by which event.
-    fn wanted(&mut self, state: &State) -> BTreeMap<usize, usize> {
+    /// Finds out which calls of unknown outcome are probably needed soon. To do so, it linearizes the remaining calls
+    /// of each user and each role separately, starting from `state`.
+    ///
+    /// Returns the calls of unknown outcome that those linearizations use. The map's key is the index of such a call.
+    /// The value is the index of the history event by which the call must take effect.
+    fn needed_by_slices(&mut self, state: &SearchState) -> BTreeMap<usize, usize> {
         let mut wanted = BTreeMap::new();
-        let until = self.deadline().saturating_add(AHEAD);
-        for part in self.parts {
-            let found = self.search_rest(part, state, until);
-            let Found::Order(order) = found else { continue };
+        let until = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
+        for part in self.slices {
+            let found = self.look_ahead(part, state, until);
+            let SingleSearchResult::Order(order) = found else {
+                continue;
+            };
             let mut deadline = usize::MAX;
             for id in order.into_iter().rev() {
-                if self.required.holds(id) {
+                if self.required.was_created_with(id) {
                     deadline = self.problem.ended(id);
                 } else {
                     let by = wanted.entry(id).or_insert(deadline);
@@ -101,8 +132,9 @@ impl Search<'_, '_, '_, '_> {
         wanted
     }
 
-    /// Whether a search with luck deviates from what is best on the whole.
-    fn is_lucky(&mut self, percent: u64) -> bool {
-        self.luck.as_mut().is_some_and(|luck| luck.chance(percent))
+    /// Decides at random whether the search deviates from its usual ranking of the candidate calls. In a randomised
+    /// search, the result is true in `percent` out of 100 cases. In any other search, the result is always false.
+    fn should_deviate(&mut self, percent: u64) -> bool {
+        self.rng.as_mut().is_some_and(|luck| luck.chance(percent))
     }
 }

@@ -1,334 +1,428 @@
-//! The search for an order: depth first, with what need not be tried left out, and what has been tried remembered.
+//! Depth-first search for a linearization of the calls, with pruning and memoisation.
 //!
-//! Left out, and why that loses no order:
-//! - A call that must have a place, may stand here and changes nothing is put here at once: taking it out of any order and
-//!   putting it here leaves every other call as it was.
-//! - The same holds for the write that makes the next revision once every reader of this one has its place, because
-//!   revisions keep other writes and reads away, and nothing else looks at keys; and for a login while nothing that could
-//!   still come before its end would move its user's epoch.
-//! - A call of unknown outcome is tried only where it changes something, after its earlier twin, and not at a revision
-//!   that another call is known to have made.
-//! - A state that was reached before with the same calls and no more of the optional ones gives nothing new.
+//! To *place* a call is to append it to the order. A *required* call must be placed, because it was answered or is
+//! known to have taken effect. An *optional* call has an unknown outcome and may be left out. A *slice* is the subset
+//! of the calls that concern one user or role.
 //!
-//! The path is a list of frames, so that no history is too long for the stack. The file is long because the path, what waits
-//! for a place and the look ahead into the parts read each other at every step.
+//! The pruning rules, and why they lose no valid order:
+//! - A required call that is valid in the current state and changes nothing is placed immediately. Moving it here from
+//!   anywhere in a valid order affects no other call.
+//! - The write of the next revision is placed immediately once all readers of the current revision are placed.
+//!   Revisions exclude all other writes and reads, and no other call depends on keys.
+//! - A login is placed immediately if no call that could still precede its return would invalidate its token.
+//! - An optional call is tried only where it changes the state, only after an identical earlier one, and never at a
+//!   revision that another call is known to have created.
+//! - A state is skipped if it was reached before with the same required calls and a subset of the optional ones.
+//!
+//! The search uses an explicit stack of frames, so that long histories cannot overflow the call stack.
+//!
+//! The file is long because the stack, the unplaced calls and the lookahead into slices depend on each other at every
+//! step.
 
 mod candidates;
-mod placing;
+mod placement;
 
-use super::calls::Told;
-use super::problem::Problem;
-use super::state::{Scope, State, Step};
-use crate::linearizability::{Budget, List};
-use crate::random::Random;
+use super::calls::CallResult;
+use super::problem::LinearizationSearchInput;
+use super::state::{CallExecutionResult, SearchScope, SearchState};
+use crate::linearizability::{Budget, IndexLinkedList};
+use crate::random::Rng;
 use crate::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a search came to.
+/// Result of one depth-first search for a linearization, without restarts.
 #[derive(Debug)]
-pub(super) enum Found {
-    /// These calls in this order explain every answer.
+pub(super) enum SingleSearchResult {
+    /// The search found a linearization that explains every response. The field holds the indices of the calls in that
+    /// order.
     Order(Vec<usize>),
-    /// There is no order; this is the longest beginning of one.
-    Nothing(Vec<usize>),
-    /// Not settled; the same.
+    /// No valid order of the calls exists. Holds the longest valid partial order that the search reached.
+    NoOrder(Vec<usize>),
+    /// The search reached its step or state limit. Holds the longest valid partial order found so far.
     OverBudget(Vec<usize>),
 }
 
-/// Most steps of one look at a user's part; a part that needs more is taken to have an order.
-const PART_STEPS: u64 = 20_000;
+/// Maximum number of steps in one lookahead. A lookahead is a nested search that checks whether the remaining calls of
+/// one user or role (a slice of the history) can still be linearized. If a lookahead reaches this limit, the main
+/// search assumes that they can.
+const SLICE_STEPS_MAX: u64 = 20_000;
 
-/// How many of the parts that failed last are looked at again when the search goes back.
-const DOUBTFUL: usize = 6;
+/// Number of slices that the search checks again each time it backtracks. A slice is the subset of the calls that
+/// concern one user or one role. The search picks the slices that most recently led to a dead end.
+const RECHECKED_SLICES: usize = 6;
 
-/// How many events ahead it is looked for what will be needed.
-const AHEAD: usize = 400;
+/// Number of history events that a limited lookahead covers. A lookahead is a nested search that checks whether the
+/// remaining calls of one user or role can still be linearized. The events are counted from the first return event of a
+/// call that is not yet in the linearization.
+const LOOKAHEAD_EVENTS: usize = 400;
 
-/// Sets of optional calls remembered for each state; more are not worth comparing.
-const SETS_MAX: usize = 16;
+/// Maximum number of earlier visits that the search remembers for one state.
+///
+/// For each visit, the search stores which calls of unknown outcome it had linearized on the way to the state. Every
+/// later visit is compared with all stored visits, and comparing with more of them is not worth the time.
+const VISITS_PER_STATE_MAX: usize = 16;
 
-/// A place on the path with alternatives.
-struct Frame {
-    state: State,
-    /// Calls placed when it was reached.
+/// One frame on the stack of the depth-first linearization search. It holds a state at which the search must choose the
+/// next call, and the choices that it has not tried yet.
+struct SearchStackFrame {
+    state: SearchState,
+    /// Length that the partial linearization had when this stack frame was pushed. Backtracking to this frame truncates
+    /// the linearization to this length.
     length: usize,
-    /// Alternatives that are left, best last: the call, whether it changes anything, and the state after it.
-    left: Vec<(usize, bool, State)>,
-    /// Whether the optional calls have been looked at.
-    widened: bool,
+    /// The calls that could come next in the linearization and that the search has not tried yet. The most promising
+    /// call is last. Each tuple holds the call's index, whether the call changes the state, and the state after the
+    /// call.
+    candidates: Vec<(usize, bool, SearchState)>,
+    /// Whether the calls of unknown outcome have already been added to `candidates`. The search normally adds them only
+    /// after all other candidates have failed.
+    has_optional: bool,
 }
 
-/// A search under way.
-pub(super) struct Search<'p, 'g, 'c, 'h> {
-    problem: &'p Problem<'g, 'c, 'h>,
+/// One depth-first search for a linearization of a history's calls. The struct holds the partial linearization that has
+/// been built so far, and the calls that remain.
+pub(super) struct LinearizationSearch<'p, 'g, 'c, 'h> {
+    problem: &'p LinearizationSearchInput<'g, 'c, 'h>,
     placed: Vec<bool>,
     order: Vec<usize>,
-    /// Unplaced required and optional calls, as lists: the call after each, and before each.
-    required: List,
-    optional: List,
-    /// Ends of the unplaced required calls.
-    ends: BTreeSet<(usize, usize)>,
-    /// Unplaced required calls that look at each revision without making the next.
+    /// Indices of the calls that must still be added to the linearization. A call must be added if it was answered, or
+    /// if it is otherwise known to have taken effect.
+    required: IndexLinkedList,
+    optional: IndexLinkedList,
+    /// The deadline of each call that must still be added to the linearization, stored as `(deadline, call index)`. A
+    /// deadline is the index of the history event before which the call must take effect.
+    deadlines: BTreeSet<(usize, usize)>,
+    /// For each key-value revision, the number of calls that read the store at that revision and are not yet in the
+    /// linearization. Calls that write are not counted.
     readers: BTreeMap<i64, u32>,
-    /// The required call that makes the revision after each.
+    /// The writes that must still be added to the linearization. Each entry maps a key-value revision `r` to the index
+    /// of the call that creates revision `r + 1`.
     writers: BTreeMap<i64, usize>,
-    /// In a part: unplaced required calls at each place among the revisions.
-    ranks: BTreeMap<(i64, bool), u32>,
-    /// Unplaced required calls at each auth revision.
-    probes: BTreeMap<u64, u32>,
-    /// Unplaced required calls that were told that a revision is yet to come.
-    early: u32,
-    /// Auth changes that certainly come before each unplaced probe and still wait: by the probe, with its auth revision.
-    due: BTreeMap<usize, (u64, u64)>,
-    /// In a part: how many auth changes that nobody reckons with fit in before each probe, and how many have been made.
-    room: BTreeMap<usize, u64>,
-    uses: u64,
-    /// Of each placed call, whether it is one of these.
-    spent: Vec<bool>,
-    /// What concerns each user, to be looked at after each step that touches it.
-    parts: &'p [Problem<'g, 'c, 'h>],
-    /// The numbers of the parts, in the order in which they are looked at.
-    ranking: Vec<usize>,
-    /// For each login: the calls that may move its user's epoch before its end.
-    movers: BTreeMap<usize, Vec<usize>>,
-    /// Which required calls are placed, as a hash, and which optional ones, as a set.
-    placed_blend: u128,
-    used: Vec<u64>,
-    memory: BTreeMap<u128, Vec<Box<[u64]>>>,
+    /// Counts the calls that must still be added to the linearization. The map's key is the pair `(key-value revision
+    /// at which the call executed, whether the call writes)`.
+    ///
+    /// Only a search over the calls of one user or role uses these counts. They let it add the calls in the order of
+    /// their revisions.
+    remaining_by_revision: BTreeMap<(i64, bool), u32>,
+    /// Counts the successful AuthStatus calls that are not yet in the linearization. The map's key is the auth revision
+    /// that the calls returned.
+    auth_status_calls: BTreeMap<u64, u32>,
+    /// Number of calls that are not yet in the linearization and that failed with etcd's error "required revision is a
+    /// future revision".
+    future_revision_errors: u32,
+    /// One entry for each AuthStatus call that is not yet in the linearization, keyed by the call's index. The value is
+    /// a pair. Its first element is the auth revision that the call returned. Its second element is the number of auth
+    /// changes that must still be linearized before the call.
+    pending_auth_changes: BTreeMap<usize, (u64, u64)>,
+    /// For each AuthStatus call, the number of extra auth changes that may still be linearized before that call. With
+    /// more of them, the auth revision would exceed the value that the call returned. Changes that are already known to
+    /// precede the call do not count as extra.
+    ///
+    /// Only a search over the calls of one user or role uses this map.
+    extra_changes_allowed: BTreeMap<usize, u64>,
+    extra_changes_made: u64,
+    /// One flag for each call in the partial linearization, which says whether the call is an extra change. An extra
+    /// change is a call that incremented the auth revision, although the search could not know in advance that it
+    /// would. `extra_changes_made` is the number of flags that are true.
+    is_extra_change: Vec<bool>,
+    /// One search input for each slice of the history. A slice is the subset of the calls that concern one user or one
+    /// role. Whenever the search linearizes a call that affects a slice, it checks that the rest of that slice can
+    /// still be linearized.
+    slices: &'p [LinearizationSearchInput<'g, 'c, 'h>],
+    /// The order in which the search checks the elements of `slices`, as a list of indices. When the calls of a slice
+    /// turn out not to be linearizable, that slice moves to the front, because it is likely to fail again.
+    slice_order: Vec<usize>,
+    /// For each login, the concurrent calls that may invalidate the login's token. All calls are given by their index.
+    /// Such a call creates the login's user, deletes that user, changes that user's password, or disables auth.
+    token_invalidators: BTreeMap<usize, Vec<usize>>,
+    /// Hash of the set of calls that have been added to the linearization so far. The hash omits calls of unknown
+    /// outcome, which a linearization need not include. The bit set `placed_optional` records which of those calls have
+    /// been added.
+    placed_hash: u128,
+    placed_optional: Vec<u64>,
+    visited: BTreeMap<u128, Vec<Box<[u64]>>>,
     steps: u64,
     budget: Budget,
     best: Vec<usize>,
     best_required: usize,
-    /// What varies the order in which alternatives are tried; nothing, for the order that is best on the whole.
-    luck: Option<Random>,
+    /// Random number generator that shuffles the order in which the search tries candidate calls. If it is `None`, the
+    /// search always tries the most promising call first.
+    rng: Option<Rng>,
 }
 
-impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
-    /// A search that has not begun.
+impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
+    /// Creates a linearization search over the calls in `problem`, without running it.
+    ///
+    /// Each element of `parts` holds only the calls that concern one user or one role. The search checks these smaller
+    /// sets of calls as it goes, to detect dead ends early. `parts` may be empty.
     pub(super) fn new(
-        problem: &'p Problem<'g, 'c, 'h>,
-        parts: &'p [Problem<'g, 'c, 'h>],
+        problem: &'p LinearizationSearchInput<'g, 'c, 'h>,
+        parts: &'p [LinearizationSearchInput<'g, 'c, 'h>],
         budget: Budget,
-    ) -> Search<'p, 'g, 'c, 'h> {
-        let count = problem.ground.calls.len();
-        let mut search = Search {
+    ) -> LinearizationSearch<'p, 'g, 'c, 'h> {
+        let count = problem.constraints.calls.len();
+        let mut search = LinearizationSearch {
             problem,
             placed: vec![false; count],
             order: Vec::new(),
-            required: List::of(&problem.required, count),
-            optional: List::of(&problem.optional, count),
-            ends: BTreeSet::new(),
+            required: IndexLinkedList::of(&problem.required, count),
+            optional: IndexLinkedList::of(&problem.optional, count),
+            deadlines: BTreeSet::new(),
             readers: BTreeMap::new(),
             writers: BTreeMap::new(),
-            ranks: BTreeMap::new(),
-            probes: BTreeMap::new(),
-            early: 0,
-            due: BTreeMap::new(),
-            room: BTreeMap::new(),
-            uses: 0,
-            spent: Vec::new(),
-            parts,
-            ranking: (0..parts.len()).collect(),
-            movers: BTreeMap::new(),
-            placed_blend: 0,
-            used: vec![0; count.div_ceil(64)],
-            memory: BTreeMap::new(),
+            remaining_by_revision: BTreeMap::new(),
+            auth_status_calls: BTreeMap::new(),
+            future_revision_errors: 0,
+            pending_auth_changes: BTreeMap::new(),
+            extra_changes_allowed: BTreeMap::new(),
+            extra_changes_made: 0,
+            is_extra_change: Vec::new(),
+            slices: parts,
+            slice_order: (0..parts.len()).collect(),
+            token_invalidators: BTreeMap::new(),
+            placed_hash: 0,
+            placed_optional: vec![0; count.div_ceil(64)],
+            visited: BTreeMap::new(),
             steps: 0,
             budget,
             best: Vec::new(),
             best_required: 0,
-            luck: None,
+            rng: None,
         };
-        // Probes last: they count what waits before them.
+        // Register the probes last, because each one counts the unplaced auth changes before it.
         let (probes, others): (Vec<usize>, Vec<usize>) = problem
             .required
             .iter()
             .partition(|id| matches!(problem.call(**id).op, Op::AuthStatus {}));
         for id in others.into_iter().chain(probes) {
-            search.expect(id, true);
+            search.set_pending(id, true);
         }
-        search.find_movers();
+        search.find_epoch_changers();
         search
     }
 
-    /// Searches for the rest of an order of a user's part, from this state on, as far as the calls that end by an event.
-    fn search_rest(&mut self, part: &Problem<'g, 'c, 'h>, state: &State, until: usize) -> Found {
-        let rest = part.rest(&self.placed, until);
+    /// Checks whether the remaining calls of one user or role can still be linearized, by running a nested search that
+    /// starts from `state`.
+    ///
+    /// `part` holds the calls of that user or role. Calls that are already in the linearization are skipped. `until` is
+    /// the index of a history event, and the nested search may omit calls that return after that event.
+    fn look_ahead(
+        &mut self,
+        part: &LinearizationSearchInput<'g, 'c, 'h>,
+        state: &SearchState,
+        until: usize,
+    ) -> SingleSearchResult {
+        let rest = part.remainder(&self.placed, until);
         let budget = Budget {
-            steps: PART_STEPS,
+            steps: SLICE_STEPS_MAX,
             states: usize::MAX,
         };
-        let mut search = Search::new(&rest, &[], budget);
+        let mut search = LinearizationSearch::new(&rest, &[], budget);
         let revision = state.model.accounts().revision();
-        let room = self.due.iter().map(|(probe, (shown, due))| {
-            let taken = revision.saturating_add(*due);
-            (*probe, shown.saturating_sub(taken))
-        });
-        search.room = room
-            .filter(|(probe, _)| search.required.holds(*probe))
+        let room = self
+            .pending_auth_changes
+            .iter()
+            .map(|(probe, (reported, due))| {
+                let taken = revision.saturating_add(*due);
+                (*probe, reported.saturating_sub(taken))
+            });
+        search.extra_changes_allowed = room
+            .filter(|(probe, _)| search.required.was_created_with(*probe))
             .collect();
-        let found = search.run_from(state.clone());
+        let result = search.run_from(state.clone());
         self.steps += search.steps;
-        found
+        result
     }
 
-    /// Whether every user's part still has an order from here on: to the end, if the call touches it, and for some way if
-    /// the call only takes room that others may need.
-    fn leaves_hope(&mut self, id: usize, state: &State) -> bool {
+    /// Returns whether every slice can still be linearized, now that the call `id` has been added to the linearization.
+    /// A slice is the subset of the calls that concern one user or one role.
+    ///
+    /// If the call affects a slice, all remaining calls of that slice are searched. The other slices are searched only
+    /// if the call has an unknown outcome and may increment the auth revision. Those searches cover only the next
+    /// `LOOKAHEAD_EVENTS` events of the history.
+    fn slices_remain_solvable(&mut self, id: usize, state: &SearchState) -> bool {
         let op = self.problem.call(id).op;
-        let takes_room = self.optional.holds(id) && uses_up(op);
-        let ahead = self.deadline().saturating_add(AHEAD);
-        for rank in 0..self.ranking.len() {
-            let number = self.ranking[rank];
-            let part = &self.parts[number];
-            let Scope::Part(slice) = part.scope else {
+        let uses_auth_revision = self.optional.was_created_with(id) && may_bump_auth_revision(op);
+        let ahead = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
+        for rank in 0..self.slice_order.len() {
+            let number = self.slice_order[rank];
+            let part = &self.slices[number];
+            let SearchScope::Slice(slice) = part.scope else {
                 continue;
             };
-            let until = if slice.changes_with(op) || slice.is_login(op) {
+            let until = if slice.is_affected_by(op) || slice.is_login(op) {
                 usize::MAX
-            } else if takes_room {
+            } else if uses_auth_revision {
                 ahead
             } else {
                 continue;
             };
-            if matches!(self.search_rest(part, state, until), Found::Nothing(_)) {
-                // What fails is likely to fail again, so it is asked first.
-                self.ranking[..=rank].rotate_right(1);
+            if matches!(
+                self.look_ahead(part, state, until),
+                SingleSearchResult::NoOrder(_)
+            ) {
+                // A slice that has failed is likely to fail again, so move it to the front.
+                self.slice_order[..=rank].rotate_right(1);
                 return false;
             }
         }
         true
     }
 
-    /// The same search with alternatives tried in an order of its own.
-    pub(super) fn varied(mut self, attempt: u64) -> Self {
-        self.luck = (attempt > 0).then_some(Random(attempt));
+    /// Makes the search vary at random the order in which it tries candidate calls. `attempt` is the number of this
+    /// attempt, and is used as the random seed. If `attempt` is 0, the search is not randomised and always tries the
+    /// most promising call first.
+    pub(super) fn randomised(mut self, attempt: u64) -> Self {
+        self.rng = (attempt > 0).then_some(Rng(attempt));
         self
     }
 
-    /// Steps taken so far.
+    /// Returns the number of steps taken so far.
     pub(super) fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// Searches.
-    pub(super) fn run(&mut self) -> Found {
-        self.run_from(State::default())
+    /// Runs the search until it has a result or exhausts its budget.
+    pub(super) fn run(&mut self) -> SingleSearchResult {
+        self.run_from(SearchState::default())
     }
 
-    fn run_from(&mut self, state: State) -> Found {
-        let mut frames: Vec<Frame> = Vec::new();
-        let mut state = self.settle(state);
-        let mut hopeful = true;
+    fn run_from(&mut self, state: SearchState) -> SingleSearchResult {
+        let mut frames: Vec<SearchStackFrame> = Vec::new();
+        let mut state = self.place_safe_calls(state);
+        let mut is_viable = true;
         loop {
             self.note_best();
-            if self.ends.is_empty() {
-                return Found::Order(std::mem::take(&mut self.order));
+            if self.deadlines.is_empty() {
+                return SingleSearchResult::Order(std::mem::take(&mut self.order));
             }
-            if hopeful && self.is_new(&state) {
+            if is_viable && self.visit(&state) {
                 let (left, widened) = self.candidates(&state);
-                frames.push(Frame {
+                frames.push(SearchStackFrame {
                     state,
                     length: self.order.len(),
-                    left,
-                    widened,
+                    candidates: left,
+                    has_optional: widened,
                 });
             }
             loop {
-                if self.steps > self.budget.steps || self.memory.len() > self.budget.states {
-                    return Found::OverBudget(std::mem::take(&mut self.best));
+                if self.steps > self.budget.steps || self.visited.len() > self.budget.states {
+                    return SingleSearchResult::OverBudget(std::mem::take(&mut self.best));
                 }
                 let Some(frame) = frames.last_mut() else {
-                    return Found::Nothing(std::mem::take(&mut self.best));
+                    return SingleSearchResult::NoOrder(std::mem::take(&mut self.best));
                 };
-                self.back_to(frame.length);
-                if let Some((id, changes, next)) = frame.left.pop() {
+                self.backtrack_to(frame.length);
+                if let Some((id, changes, next)) = frame.candidates.pop() {
                     self.place(id, changes);
-                    state = self.settle(next);
-                    hopeful = self.leaves_hope(id, &state);
+                    state = self.place_safe_calls(next);
+                    is_viable = self.slices_remain_solvable(id, &state);
                     break;
                 }
-                if frame.widened {
+                if frame.has_optional {
                     frames.pop();
                     self.jump_back(&mut frames);
                 } else {
-                    frame.widened = true;
-                    frame.left = self.next_optional(&frame.state);
+                    frame.has_optional = true;
+                    frame.candidates = self.next_optional(&frame.state);
                 }
             }
         }
     }
 
-    /// Drops the frames from which, whatever alternatives they have left, one of the parts that failed lately has no order.
-    fn jump_back(&mut self, frames: &mut Vec<Frame>) {
+    /// Backtracks over several stack frames at once, to leave a dead end quickly.
+    ///
+    /// The top frame is popped if the remaining calls of some user or role cannot be linearized from the frame's state.
+    /// This happens even if the frame still has untried candidates, and it is repeated for the next frame. Only the
+    /// users and roles that most recently led to a dead end are checked.
+    fn jump_back(&mut self, frames: &mut Vec<SearchStackFrame>) {
         while let Some(frame) = frames.last() {
-            self.back_to(frame.length);
+            self.backtrack_to(frame.length);
             let state = frame.state.clone();
-            let doubtful = self.ranking.iter().take(DOUBTFUL);
-            let doubtful: Vec<usize> = doubtful.copied().collect();
+            let recently_failed = self.slice_order.iter().take(RECHECKED_SLICES);
+            let recently_failed: Vec<usize> = recently_failed.copied().collect();
             let fails = |search: &mut Self, number: usize| {
-                let part = &search.parts[number];
+                let part = &search.slices[number];
                 matches!(
-                    search.search_rest(part, &state, usize::MAX),
-                    Found::Nothing(_)
+                    search.look_ahead(part, &state, usize::MAX),
+                    SingleSearchResult::NoOrder(_)
                 )
             };
-            if !doubtful.into_iter().any(|number| fails(self, number)) {
+            if !recently_failed
+                .into_iter()
+                .any(|number| fails(self, number))
+            {
                 return;
             }
             frames.pop();
         }
     }
 
-    /// Walks along an order that is known to be right, and says where the search would not have gone along it.
+    /// Tests the search's pruning rules, by appending the calls in `order` to the linearization one by one. `order`
+    /// must be a valid linearization. Returns an error at the first call that the pruning rules would have rejected.
     #[cfg(test)]
     pub(super) fn follow(&mut self, order: &[usize]) -> Result<(), String> {
-        let mut state = State::default();
+        let mut state = SearchState::default();
         for id in order.iter().copied() {
-            let id = self.first_like(id);
-            let is_required = self.required.holds(id);
-            if self.placed[id] || !(is_required || self.optional.holds(id)) {
+            let id = self.first_identical(id);
+            let is_required = self.required.was_created_with(id);
+            if self.placed[id] || !(is_required || self.optional.was_created_with(id)) {
                 continue;
             }
             let (changes, after) = match self.step(&state, id) {
-                Step::Wrong if is_required => {
-                    return Err(format!("wrong: {:?}", self.problem.call(id)));
+                CallExecutionResult::Invalid if is_required => {
+                    return Err(format!("invalid response: {:?}", self.problem.call(id)));
                 }
-                Step::Same if self.must_change(id) => {
+                CallExecutionResult::Unchanged if self.must_change(id) => {
                     return Err(format!("changes nothing: {:?}", self.problem.call(id)));
                 }
-                Step::Same if is_required => (false, state.clone()),
-                Step::Wrong | Step::Same => continue,
-                // Behind the last revision that anybody saw, lost writes are left out.
-                Step::New(after) if !is_required && self.is_unseen(&state, &after) => continue,
-                Step::New(after) if self.permits(id, &state, &after) => (true, after),
-                Step::New(_) => return Err(format!("not permitted: {:?}", self.problem.call(id))),
+                CallExecutionResult::Unchanged if is_required => (false, state.clone()),
+                CallExecutionResult::Invalid | CallExecutionResult::Unchanged => continue,
+                // The search omits lost writes after the last observed revision.
+                CallExecutionResult::Changed(after)
+                    if !is_required && self.is_unseen(&state, &after) =>
+                {
+                    continue;
+                }
+                CallExecutionResult::Changed(after)
+                    if self.is_transition_allowed(id, &state, &after) =>
+                {
+                    (true, after)
+                }
+                CallExecutionResult::Changed(_) => {
+                    return Err(format!("not permitted: {:?}", self.problem.call(id)));
+                }
             };
             if self.problem.sent(id) > self.deadline() {
                 return Err(format!("too late: {:?}", self.problem.call(id)));
             }
             self.place(id, changes);
             state = after;
-            if !self.leaves_hope(id, &state) {
-                return Err(format!("no hope after {:?}", self.problem.call(id)));
+            if !self.slices_remain_solvable(id, &state) {
+                return Err(format!(
+                    "the remaining calls of one user or role have no valid order after {:?}",
+                    self.problem.call(id)
+                ));
             }
         }
         Ok(())
     }
 
-    /// The first call that waits and is exactly like this one, if its answer is lost.
+    /// Returns the call that the search would try in place of the call `id`. If the outcome of `id` is unknown, this is
+    /// the first call with the same token and operation that is not yet in the linearization. Otherwise it is `id`
+    /// itself.
     #[cfg(test)]
-    fn first_like(&self, id: usize) -> usize {
+    fn first_identical(&self, id: usize) -> usize {
         let call = self.problem.call(id);
-        if !matches!(call.told, Told::Unknown) || matches!(call.op, Op::Login { .. }) {
+        if !matches!(call.result, CallResult::Unknown) || matches!(call.op, Op::Login { .. }) {
             return id;
         }
         let is_like = |other: &usize| {
-            let known = self.required.holds(*other) || self.optional.holds(*other);
+            let known =
+                self.required.was_created_with(*other) || self.optional.was_created_with(*other);
             let other_call = self.problem.call(*other);
             known
                 && !self.placed[*other]
-                && matches!(other_call.told, Told::Unknown)
+                && matches!(other_call.result, CallResult::Unknown)
                 && other_call.token == call.token
                 && other_call.op == call.op
         };
@@ -336,37 +430,42 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
     }
 
     #[cfg(test)]
-    fn is_unseen(&self, before: &State, after: &State) -> bool {
+    fn is_unseen(&self, before: &SearchState, after: &SearchState) -> bool {
         let revision = before.model.kv_revision();
         let last = self.readers.keys().chain(self.writers.keys()).max();
         after.model.kv_revision() != revision && last <= Some(&revision)
     }
 
     fn note_best(&mut self) {
-        let required = self.problem.required.len() - self.ends.len();
+        let required = self.problem.required.len() - self.deadlines.len();
         if required > self.best_required || self.best.is_empty() {
             self.best_required = required;
             self.best.clone_from(&self.order);
         }
     }
 
-    /// Before which event the next call must stand.
+    /// Returns the earliest deadline among the calls that the linearization must still include. A deadline is the index
+    /// of the history event before which a call must take effect. The next call in the linearization must therefore
+    /// take effect before that event.
     fn deadline(&self) -> usize {
-        self.ends.first().map_or(usize::MAX, |(end, _)| *end)
+        self.deadlines.first().map_or(usize::MAX, |(end, _)| *end)
     }
 
-    fn step(&mut self, state: &State, id: usize) -> Step {
+    fn step(&mut self, state: &SearchState, id: usize) -> CallExecutionResult {
         self.steps += 1;
         let (call, scope) = (self.problem.call(id), self.problem.scope);
-        if self.required.holds(id) {
+        if self.required.was_created_with(id) {
             state.step(call, scope)
         } else {
             state.step_unknown(call, scope)
         }
     }
 
-    /// Places every call that can stand here and need not stand anywhere else.
-    fn settle(&mut self, mut state: State) -> State {
+    /// Appends to the linearization all calls that are safe to append now, and returns the resulting state.
+    ///
+    /// A call is safe to append if it is valid in the current state, and if delaying it could not help to find a
+    /// linearization. The search need not try any other position for such a call.
+    fn place_safe_calls(&mut self, mut state: SearchState) -> SearchState {
         let mut moved = true;
         while moved {
             moved = false;
@@ -380,14 +479,16 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
                     continue;
                 }
                 match self.step(&state, id) {
-                    Step::Wrong => {}
-                    Step::Same if !self.may_matter_later(id) => {
+                    CallExecutionResult::Invalid => {}
+                    CallExecutionResult::Unchanged if !self.may_matter_later(id) => {
                         self.place(id, false);
                         moved = true;
                     }
-                    Step::Same => {}
-                    Step::New(after) => {
-                        if self.permits(id, &state, &after) && self.is_free(id, &state, &after) {
+                    CallExecutionResult::Unchanged => {}
+                    CallExecutionResult::Changed(after) => {
+                        if self.is_transition_allowed(id, &state, &after)
+                            && self.is_safe_to_place(id, &state, &after)
+                        {
                             self.place(id, true);
                             state = after;
                             moved = true;
@@ -399,53 +500,67 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
         state
     }
 
-    /// Whether the call, although it changes nothing here, may change something elsewhere. What a call to keys changes is
-    /// told by its answer, and others fail where they have nothing to do.
+    /// Returns whether the call `id` could change the state if it came later in the linearization, given that it
+    /// changes nothing now. An example is a call that grants a role which the user has at the moment.
+    ///
+    /// For most calls the result is false. The response of a key-value call already shows what the call changed. Most
+    /// other calls fail if they have nothing to change.
     fn may_matter_later(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         let depends = matches!(
             op,
             Op::GrantRole { .. } | Op::AuthEnable {} | Op::AuthDisable {}
         );
-        let is_refused = matches!(self.problem.call(id).told, Told::Refused(_));
+        let is_refused = matches!(self.problem.call(id).result, CallResult::Refused(_));
         (depends && !is_refused) || self.must_change(id)
     }
 
-    /// Whether the call is known to have changed something that the scope knows.
+    /// Returns whether the call `id` must change the state at its position in the linearization. This is true if the
+    /// call got no response, but other responses prove that it changed some state that this search tracks. The search
+    /// rejects any position at which such a call would change nothing.
     fn must_change(&self, id: usize) -> bool {
         let knows = match self.problem.scope {
-            Scope::Whole => true,
-            Scope::Part(slice) => slice.changes_with(self.problem.call(id).op),
+            SearchScope::Whole => true,
+            SearchScope::Slice(slice) => slice.is_affected_by(self.problem.call(id).op),
         };
-        knows && self.required.holds(id) && self.problem.is_certain(id)
+        knows && self.required.was_created_with(id) && self.problem.is_certain(id)
     }
 
-    /// A cheap look before a step.
-    fn may_be_next(&self, id: usize, state: &State) -> bool {
-        let waits = |other: &usize| self.required.holds(*other) && !self.placed[*other];
-        if self.problem.behind(id).iter().any(waits) {
+    /// Returns whether the call `id` might come next in the linearization. This is a cheap test that the search makes
+    /// before it executes the call on the model. It checks only two things: that all calls which must precede this call
+    /// are already linearized, and that the call's key-value revision fits.
+    fn may_be_next(&self, id: usize, state: &SearchState) -> bool {
+        let waits = |other: &usize| self.required.was_created_with(*other) && !self.placed[*other];
+        if self.problem.predecessors(id).iter().any(waits) {
             return false;
         }
-        match (self.problem.scope, self.problem.at(id)) {
-            (Scope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
-            // A part counts no revisions, but keeps to their order.
-            (Scope::Part(_), Some(at)) => {
-                let first = self.ranks.first_key_value();
+        match (self.problem.scope, self.problem.position(id)) {
+            (SearchScope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
+            // A slice does not track revision numbers, but it respects their order.
+            (SearchScope::Slice(_), Some(at)) => {
+                let first = self.remaining_by_revision.first_key_value();
                 first.is_none_or(|(first, _)| *first >= (at.revision, at.writes))
             }
             (_, None) => true,
         }
     }
 
-    /// Whether the step leaves nobody behind who needs the state before it.
-    fn permits(&self, id: usize, before: &State, after: &State) -> bool {
-        if matches!(self.problem.scope, Scope::Part(_)) {
-            return self.has_room(id); // Its revisions are not the cluster's.
+    /// Returns whether the call `id` may change the state from `before` to `after` at this point of the linearization.
+    ///
+    /// The change is not allowed if it would rule out the response of a call that is not linearized yet. An example is
+    /// a read whose response shows the state `before`.
+    fn is_transition_allowed(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
+        if matches!(self.problem.scope, SearchScope::Slice(_)) {
+            return self.fits_before_auth_status_calls(id); // A slice's revisions differ from the cluster's.
         }
         let revision = before.model.kv_revision();
         if after.model.kv_revision() != revision {
             let keys = after.model.keys();
-            if !self.problem.facts().allow(self.problem.call(id).op, keys) {
+            if !self
+                .problem
+                .facts()
+                .is_write_consistent(self.problem.call(id).op, keys)
+            {
                 return false;
             }
             let is_known = self.writers.get(&revision) == Some(&id);
@@ -461,7 +576,7 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
             let last = self.readers.last_key_value().map(|(last, _)| *last);
             let last_write = self.writers.last_key_value().map(|(last, _)| *last);
             if !is_known && last.max(last_write) <= Some(revision) {
-                return false; // Nobody would see it.
+                return false; // No call would observe the write.
             }
         }
         let revision = before.model.accounts().revision();
@@ -470,53 +585,75 @@ impl<'p, 'g, 'c, 'h> Search<'p, 'g, 'c, 'h> {
             return true;
         }
         let sent_before = |probe: &usize| self.problem.ended(id) < self.problem.sent(*probe);
-        let waits = self.required.holds(id) && self.counts(id);
-        !self.probes.contains_key(&revision)
-            && self.due.iter().all(|(probe, (shown, due))| {
-                let due = due - u64::from(waits && sent_before(probe));
-                next + due <= *shown
-            })
+        let waits = self.required.was_created_with(id) && self.must_bump_auth_revision(id);
+        !self.auth_status_calls.contains_key(&revision)
+            && self
+                .pending_auth_changes
+                .iter()
+                .all(|(probe, (reported, due))| {
+                    let due = due - u64::from(waits && sent_before(probe));
+                    next + due <= *reported
+                })
     }
 
-    /// Whether one more such auth change can come before every probe that waits.
-    fn has_room(&self, id: usize) -> bool {
-        if !self.would_spend(id) {
+    /// Returns whether the call `id` can be appended to the linearization without making the auth revision too high.
+    /// The auth revision is too high if it exceeds the value returned by an AuthStatus call that is not yet in the
+    /// linearization.
+    ///
+    /// Always returns true if the call cannot increment the auth revision. Also always returns true if the call is
+    /// known to increment it, because the search has counted that increment in advance.
+    fn fits_before_auth_status_calls(&self, id: usize) -> bool {
+        if !self.would_be_extra_change(id) {
             return true;
         }
-        let mut waiting = self.room.iter().filter(|(probe, _)| !self.placed[**probe]);
-        waiting.all(|(_, room)| self.uses < *room)
+        let mut waiting = self
+            .extra_changes_allowed
+            .iter()
+            .filter(|(probe, _)| !self.placed[**probe]);
+        waiting.all(|(_, room)| self.extra_changes_made < *room)
     }
 
-    /// Whether a call that changes the state may just as well stand here as later.
-    fn is_free(&self, id: usize, before: &State, after: &State) -> bool {
+    /// Returns whether the search can append the call `id` to the linearization now, without also trying later
+    /// positions for it. The call changes the state from `before` to `after`.
+    ///
+    /// This is safe if moving the call from any later position to the current one can never make a valid order invalid.
+    fn is_safe_to_place(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
         if after.model.kv_revision() != before.model.kv_revision() {
-            return self.early == 0;
+            return self.future_revision_errors == 0;
         }
-        let movers = self.movers.get(&id);
+        let movers = self.token_invalidators.get(&id);
         movers.is_some_and(|movers| movers.iter().all(|mover| self.placed[*mover]))
     }
 
-    /// Whether nothing as good as this state has been reached before; from now on it has.
-    fn is_new(&mut self, state: &State) -> bool {
-        let key = self.placed_blend ^ state.fingerprint(self.problem.scope);
-        let sets = self.memory.entry(key).or_default();
-        let is_part = |part: &[u64], whole: &[u64]| {
+    /// Records that the search has reached `state`. Returns `false` if the search can skip the state because an earlier
+    /// visit covers this one.
+    ///
+    /// An earlier visit covers this one if two conditions hold. First, both visits have linearized the same calls, not
+    /// counting calls of unknown outcome. Second, every call of unknown outcome that the earlier visit had linearized
+    /// is also linearized now.
+    fn visit(&mut self, state: &SearchState) -> bool {
+        let key = self.placed_hash ^ state.fingerprint(self.problem.scope);
+        let sets = self.visited.entry(key).or_default();
+        let is_subset = |part: &[u64], whole: &[u64]| {
             part.iter()
                 .zip(whole)
                 .all(|(part, whole)| part & !whole == 0)
         };
-        if sets.iter().any(|seen| is_part(seen, &self.used)) {
+        if sets
+            .iter()
+            .any(|seen| is_subset(seen, &self.placed_optional))
+        {
             return false;
         }
-        if sets.len() < SETS_MAX {
-            sets.push(self.used.clone().into_boxed_slice());
+        if sets.len() < VISITS_PER_STATE_MAX {
+            sets.push(self.placed_optional.clone().into_boxed_slice());
         }
         true
     }
 }
 
-/// Whether the call, once accepted, adds one to the auth revision whatever the state.
-fn always_counts(op: &Op) -> bool {
+/// Returns whether the operation increments the auth revision whenever it succeeds.
+fn always_bumps_auth_revision(op: &Op) -> bool {
     matches!(
         op,
         Op::UserAdd { .. }
@@ -530,7 +667,8 @@ fn always_counts(op: &Op) -> bool {
     )
 }
 
-/// Whether the call, if it changes anything, adds one to the auth revision.
-fn uses_up(op: &Op) -> bool {
-    always_counts(op) || matches!(op, Op::GrantRole { .. } | Op::AuthDisable {})
+/// Returns whether `op` is a kind of operation that can increment the auth revision. Such an operation increments it
+/// unless the operation changes nothing, like granting a role that the user already has.
+fn may_bump_auth_revision(op: &Op) -> bool {
+    always_bumps_auth_revision(op) || matches!(op, Op::GrantRole { .. } | Op::AuthDisable {})
 }

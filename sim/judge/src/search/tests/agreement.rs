@@ -1,52 +1,59 @@
-//! The search says what trying every order says.
+//! Tests that the search agrees with brute force.
 
-use super::super::problem::Ground;
-use super::super::solve::{Proof, Solved, solve, solve_by_parts};
+use super::super::problem::CallOrderConstraints;
+use super::super::solve::{LinearizationResult, NonLinearizabilityProof, solve, solve_with_slices};
 use super::super::{Budget, calls};
-use super::{brute, small};
-use crate::random::{Random, thorough};
+use super::{brute_force, small_histories};
+use crate::random::{Rng, thorough};
 use crate::record::History;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use std::cell::Cell;
 
-/// More than enough for a dozen calls.
-pub(super) const AMPLE: Budget = Budget {
+/// Limits on the steps and the stored states of a linearization search. They are more than enough for a history of a
+/// dozen calls.
+pub(super) const AMPLE_BUDGET: Budget = Budget {
     steps: 1_000_000,
     states: 100_000,
 };
 
-/// The history of a seed, as it was made or with one thing changed.
+/// Generates the small history for `seed`. If `mutated` is true, one random change is then made to the history, such as
+/// altering a response.
 fn history(seed: u64, mutated: bool) -> History {
-    let right = small::make(seed);
+    let original = small_histories::generate(seed);
     if !mutated {
-        return right;
+        return original;
     }
-    let copy = right.clone();
-    small::mutate(right, &mut Random(!seed)).unwrap_or(copy)
+    let copy = original.clone();
+    small_histories::mutate(original, &mut Rng(!seed)).unwrap_or(copy)
 }
 
-/// Whether there is an order, if the search and trying every order say the same.
-fn agreed(history: &History, by_parts: bool) -> Result<bool, String> {
-    let calls = calls::read(history).expect("the generator knows its refusals");
-    let solved = if by_parts {
-        match Ground::new(&calls, |_| true) {
-            Ok(ground) => solve_by_parts(&calls, ground, AMPLE),
-            Err(contradiction) => Solved::Nothing(Proof::Contradiction(contradiction)),
+/// Checks the history with both the linearization search and the brute-force checker. If they agree, returns whether
+/// the history is linearizable. If they disagree, returns an error.
+fn compare_with_brute_force(history: &History, use_slices: bool) -> Result<bool, String> {
+    let calls = calls::read(history).expect("the generator produces only known errors");
+    let solved = if use_slices {
+        match CallOrderConstraints::new(&calls, |_| true) {
+            Ok(constraints) => solve_with_slices(&calls, constraints, AMPLE_BUDGET),
+            Err(contradiction) => {
+                LinearizationResult::NoOrder(NonLinearizabilityProof::Contradiction(contradiction))
+            }
         }
     } else {
-        solve(&calls, |_| true, AMPLE)
+        solve(&calls, |_| true, AMPLE_BUDGET)
     };
-    let expected = brute::has_order(history);
+    let expected = brute_force::has_order(history);
     match solved {
-        Solved::Order(_) if expected => Ok(true),
-        Solved::Nothing(_) if !expected => Ok(false),
-        other => Err(format!("an order exists: {expected}, but {other:?}")),
+        LinearizationResult::Order(_) if expected => Ok(true),
+        LinearizationResult::NoOrder(_) if !expected => Ok(false),
+        other => Err(format!(
+            "brute force finds an order: {expected}; the search returned {other:?}"
+        )),
     }
 }
 
 #[test]
-fn random_small_histories_are_settled_as_by_trying_every_order() {
+fn search_agrees_with_brute_force_on_small_random_histories() {
     let cases: u32 = thorough(30_000, 100_000);
     let (possible, impossible) = (Cell::new(0), Cell::new(0));
     let mut runner = TestRunner::new_with_rng(
@@ -57,14 +64,17 @@ fn random_small_histories_are_settled_as_by_trying_every_order() {
         },
         TestRng::deterministic_rng(RngAlgorithm::ChaCha),
     );
-    // Many mutations leave a history that is right all the same.
-    let drawn = (any::<u64>(), 0..4_u8);
-    let outcome = runner.run(&drawn, |(seed, kind)| {
+    // Mutate three in four histories, because many mutations leave a history valid.
+    let strategy = (any::<u64>(), 0..4_u8);
+    let outcome = runner.run(&strategy, |(seed, kind)| {
         let mutated = kind > 0;
-        // The parts' help is dear, and small histories rarely need it: it is tried on some of them.
-        let settled = agreed(&history(seed, mutated), seed % 4 == 0);
-        let has_order = settled.map_err(TestCaseError::fail)?;
-        prop_assert!(has_order || mutated, "a right history has an order");
+        // Slices are expensive and small histories rarely reach them, so force their use for some seeds.
+        let compared = compare_with_brute_force(&history(seed, mutated), seed % 4 == 0);
+        let has_order = compared.map_err(TestCaseError::fail)?;
+        prop_assert!(
+            has_order || mutated,
+            "an unmutated history must have an order"
+        );
         let counter = if has_order { &possible } else { &impossible };
         counter.set(counter.get() + 1);
         Ok(())

@@ -1,8 +1,8 @@
-//! Tests of the search: against one that tries every order, on histories that hold hints that it must not need, and for
-//! what it says when there is no order.
+//! Tests of the linearization search: agreement with brute force, soundness of the pruning, and the explanations of
+//! violations.
 
 mod agreement;
-mod brute;
-mod shortcuts;
-mod shrinking;
-mod small;
+mod brute_force;
+mod minimisation;
+mod pruning;
+mod small_histories;

@@ -1,68 +1,69 @@
-//! `bugs`: the kill table. Each planted bug is looked for with the scenarios that were written to show it, or with plans
-//! drawn from seeds.
+//! The `bugs` command: enables each planted bug in turn and runs plans to detect it, either the scenarios written for
+//! that bug or generated plans. It prints one row per bug that shows how the bug was detected (the "kill table").
 
-mod by_chance;
-mod by_script;
+mod random_search;
 mod row;
+mod scenario_search;
 
 use super::run::scenarios;
-use super::{Exit, Failure};
-use crate::cli::args::Hunt;
-use crate::cli::checked_args::{CheckedArgs, planted};
-use crate::cli::options::Format;
+use super::{CommandError, ExitStatus};
+use crate::cli::args::BugsCommandArgs;
+use crate::cli::checked_args::{ValidatedArgs, bugs_by_slug};
+use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use gatehouse::planted::Bug;
-use row::text;
+use row::format_row;
 use std::io::Write;
 
-/// Tries every planted bug, or those named.
+/// Executes the `bugs` command: tries to detect each planted bug named on the command line, or all of them if none is
+/// named.
 ///
 /// # Errors
-/// Bad input, or a stdout that is gone.
+/// Returns an error if the arguments are invalid or stdout cannot be written.
 pub(crate) fn execute(
-    hunt: &Hunt,
-    args: &CheckedArgs,
+    bugs_args: &BugsCommandArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
+) -> Result<ExitStatus, CommandError> {
     let mut bugs: Vec<Bug> = args.bugs.clone();
-    for slug in &hunt.slugs {
-        bugs.extend(planted(slug).map_err(Failure::Usage)?);
+    for slug in &bugs_args.slugs {
+        bugs.extend(bugs_by_slug(slug).map_err(CommandError::Usage)?);
     }
     if bugs.is_empty() {
         bugs.extend(Bug::ALL);
     }
     let scenarios = scenarios(&[])?;
-    let mut exit = Exit::Expected;
-    let (hunted, mut seeds_to_find) = (bugs.len(), Vec::new());
+    let mut exit = ExitStatus::Success;
+    let (total, mut seeds_to_find) = (bugs.len(), Vec::new());
     for bug in bugs {
-        let line = if hunt.random {
-            by_chance::hunt(bug, hunt, args)
+        let line = if bugs_args.random {
+            random_search::search(bug, bugs_args, args)
         } else {
-            by_script::hunt(bug, &scenarios, &hunt.seeds, args)
+            scenario_search::search(bug, &scenarios, &bugs_args.seeds, args)
         };
         seeds_to_find.extend(line.seeds_to_find);
         if !line.found {
-            exit = Exit::Violation;
+            exit = ExitStatus::Violation;
         }
         match args.format {
-            Format::Json => json_line(out, &line)?,
-            Format::Text => writeln!(out, "{}", text(&line, args))?,
+            OutputFormat::Json => json_line(out, &line)?,
+            OutputFormat::Text => writeln!(out, "{}", format_row(&line, args))?,
         }
-        // The next row takes a while.
+        // Flush each row, because the next search takes a while.
         out.flush()?;
     }
-    if args.format == Format::Text {
+    if args.format == OutputFormat::Text {
         let found = seeds_to_find.len();
         writeln!(
             out,
-            "{found} of {hunted} planted bugs found by a property that must notice them"
+            "detected {found} of {total} planted bugs (a bug counts only if it violated a property that is listed for it)"
         )?;
-        if hunt.random && found > 0 {
+        if bugs_args.random && found > 0 {
             seeds_to_find.sort_unstable();
-            let (median, most) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
+            let (median, max) = (seeds_to_find[found / 2], seeds_to_find[found - 1]);
             writeln!(
                 out,
-                "seeds until one is found: median {median}, most {most}"
+                "seeds needed to detect a bug: median {median}, maximum {max}"
             )?;
         }
     }

@@ -1,40 +1,45 @@
-//! A row of the kill table.
+//! Rows of the table that the `bugs` command prints. Each row shows whether and how one planted bug was detected.
 
-use crate::cli::checked_args::CheckedArgs;
+use crate::cli::checked_args::ValidatedArgs;
 use gatehouse::planted::Bug;
-use gatehouse_sim::run::Run;
+use gatehouse_sim::run::FinishedRun;
 use serde::Serialize;
 
-/// One row of the kill table.
+/// Result of trying to detect one planted bug. The `bugs` command prints it as a table row or as a JSON line.
 #[derive(Serialize)]
-pub(super) struct BugLine {
+pub(super) struct BugDetectionResult {
     pub(super) bug: &'static str,
-    /// Whether a property that must notice it did.
+    /// Whether the bug caused a violation of one of the properties in `expected`.
     pub(super) found: bool,
     pub(super) property: Option<String>,
-    /// The properties of which one must notice it.
+    /// Ids of the checker properties, such as `P6`, that the bug is expected to violate. A violation of any one of them
+    /// counts as a detection.
     pub(super) expected: &'static [&'static str],
     pub(super) scenario: Option<String>,
     pub(super) seed: Option<u64>,
     pub(super) seeds_to_find: Option<usize>,
-    /// Runs made, and how many of them showed the bug.
+    /// Number of runs that were executed. The next field, `runs_found`, says how many of them detected the bug.
     pub(super) runs: usize,
     pub(super) runs_found: usize,
-    /// Runs until it shows, from a starting point drawn at random: the median over all of them. None if it lies beyond
-    /// the last run.
+    /// Median number of runs that it takes to detect the bug.
+    ///
+    /// The executed runs form a sequence. From each position in the sequence, the runs up to and including the next
+    /// detection are counted, and the median of these counts is taken. The value is `None` if at least half of the
+    /// positions have no such detection.
     pub(super) median_runs_to_find: Option<usize>,
     pub(super) seconds_to_find: Option<f64>,
-    /// Calls of the smallest plan that still shows it; unknown unless it was made smaller.
+    /// Number of calls in the minimised plan, or `None` if the plan was not minimised.
     pub(super) shrunk_ops: Option<u64>,
-    /// What `replay` must be told to show it again, of a drawn plan.
+    /// Arguments for the `replay` command that reproduce the bug. Set only for a generated plan.
     pub(super) again: Option<String>,
     pub(super) sentence: Option<String>,
 }
 
-impl BugLine {
-    /// What a run says that found `bug`, or that none did; the figures are left at nothing.
-    pub(super) fn new(bug: Bug, found: Option<Run>) -> BugLine {
-        BugLine {
+impl BugDetectionResult {
+    /// Creates the result for `bug`. `found` is the run that detected the bug, if any. The run counts and timings are
+    /// left empty.
+    pub(super) fn new(bug: Bug, found: Option<FinishedRun>) -> BugDetectionResult {
+        BugDetectionResult {
             bug: bug.slug(),
             found: found.is_some(),
             expected: bug.properties(),
@@ -53,14 +58,14 @@ impl BugLine {
     }
 }
 
-/// Whether the judge has found the bug, by a property that must notice it and not by one that happens to be broken too.
-pub(super) fn is_right(bug: Bug, run: &Run) -> bool {
+/// Whether `run` violated a property that is expected to detect `bug`. A violation of another property does not count.
+pub(super) fn is_detected_by_expected_property(bug: Bug, run: &FinishedRun) -> bool {
     let property = run.verdict.property.as_deref();
     run.found_bug() && property.is_some_and(|property| bug.properties().contains(&property))
 }
 
-/// The row for people.
-pub(super) fn text(line: &BugLine, args: &CheckedArgs) -> String {
+/// Formats the result for one planted bug as a row of the `bugs` command's text output.
+pub(super) fn format_row(line: &BugDetectionResult, args: &ValidatedArgs) -> String {
     let (Some(scenario), Some(seed), Some(seconds)) =
         (&line.scenario, line.seed, line.seconds_to_find)
     else {
@@ -68,19 +73,21 @@ pub(super) fn text(line: &BugLine, args: &CheckedArgs) -> String {
         return format!("{}: NOT FOUND by {by} in {runs} runs", line.bug);
     };
     let (bug, sentence) = (line.bug, line.sentence.as_deref().unwrap_or_default());
-    let property = line.property.as_deref().unwrap_or("the judge");
+    let property = line.property.as_deref().unwrap_or("the checker");
     if let Some(again) = &line.again {
         return format!(
-            "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    {sentence}\n    \
-             again: {} replay {again} --bug {bug}",
+            "{bug}: found by {property} in {scenario}, seed {seed}, after {} seeds and {seconds:.2} s\n    \
+             {sentence}\n    again: {} replay {again} --bug {bug}",
             line.runs, args.program
         );
     }
     let median = line.median_runs_to_find;
-    let median = median.map_or("beyond them".to_owned(), |runs| format!("{runs} run(s)"));
+    let median = median.map_or("unknown (too few detections)".to_owned(), |runs| {
+        format!("{runs} run(s)")
+    });
     format!(
-        "{bug}: found by {property} in {scenario}, first with seed {seed} after {seconds:.2} s; in {} of {} runs, median \
-         {median}\n    {sentence}",
+        "{bug}: detected as a violation of {property} in {scenario}, first with seed {seed} after {seconds:.2} s; \
+         detected in {} of {} runs; median runs needed to detect it: {median}\n    {sentence}",
         line.runs_found, line.runs
     )
 }

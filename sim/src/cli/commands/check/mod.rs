@@ -1,13 +1,13 @@
-//! `check`: judges stored histories, this simulator's own and those of others.
+//! The `check` command: checks stored histories, recorded by this simulator or by Jepsen.
 
 mod files;
-mod foreign;
-mod own;
+mod jepsen;
+mod native;
 
-use super::{Exit, Failure};
-use crate::cli::checked_args::CheckedArgs;
-use crate::cli::options::Format;
-use files::histories;
+use super::{CommandError, ExitStatus};
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::options::OutputFormat;
+use files::find_histories;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::input_file;
 use gatehouse_judge::jepsen::Object;
@@ -16,75 +16,80 @@ use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Write};
 use std::path::{Path, PathBuf};
 
-/// Bytes in which a history shows whose it is.
-const BEGINNING: u64 = 1 << 10;
+/// Number of leading bytes that are read to detect a history's format.
+const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
-/// Judges the histories in `paths`, which are files and folders. Those of others are judged as `object`, or as what their
-/// calls show.
+/// Runs the `check` command on the histories in `paths`. Each path is a history file or a directory of such files.
+///
+/// `object` applies only to Jepsen histories. It selects the data model to check against, such as a register. If it is
+/// `None`, the model is inferred from the calls in the history.
 ///
 /// # Errors
-/// A history alone cannot be read, a folder has none, or stdout is gone. Where there are several, those that cannot be read
-/// are named, and the others judged.
+/// Returns an error if a directory contains no history, if stdout cannot be written, or if there is just one history
+/// and it cannot be read. With several histories, unreadable ones are reported on stderr and the rest are still
+/// checked.
 pub(crate) fn execute(
     paths: &[PathBuf],
     object: Option<Object>,
-    args: &CheckedArgs,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<Exit, Failure> {
-    let files = histories(paths)?;
+) -> Result<ExitStatus, CommandError> {
+    let files = find_histories(paths)?;
     if files == paths && files.len() == 1 {
-        let (exit, _) = judge(&files[0], object, true, args, out)?;
+        let (exit, _) = check_file(&files[0], object, true, args, out)?;
         return Ok(exit);
     }
-    let mut worst = Exit::Expected;
+    let mut worst = ExitStatus::Success;
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for file in &files {
-        let (exit, said) = match judge(file, object, false, args, out) {
+        let (exit, label) = match check_file(file, object, false, args, out) {
             Ok((exit, kind)) => (exit, kind.word()),
-            Err(Failure::History(error)) => {
-                // What was said of the others comes first. Nothing can be done about a stderr that is gone.
+            Err(CommandError::History(error)) => {
+                // Flush so that earlier results appear before the error. A failed write to stderr cannot be reported.
                 out.flush()?;
                 let _ = writeln!(io::stderr(), "gatehouse-sim: {error}");
-                (Exit::Usage, "unreadable")
+                (ExitStatus::Usage, "unreadable")
             }
             Err(other) => return Err(other),
         };
         worst = worst.worse(exit);
-        *counts.entry(said).or_default() += 1;
+        *counts.entry(label).or_default() += 1;
     }
-    if matches!(args.format, Format::Text) {
+    if matches!(args.format, OutputFormat::Text) {
         let counts: Vec<String> = counts
             .iter()
-            .map(|(said, n)| format!("{n} {said}"))
+            .map(|(label, n)| format!("{n} {label}"))
             .collect();
         writeln!(out, "{} histories: {}", files.len(), counts.join(", "))?;
     }
     Ok(worst)
 }
 
-/// Judges one history; says how the command would end if there were no other, and the verdict. If it is the only one, there is
-/// more to say of it, and its name need not be said.
-fn judge(
+/// Checks one history file, and returns the exit status and the verdict for it. `is_only_file` says whether the command
+/// checks no other file. In that case the output has more detail and omits the file name.
+fn check_file(
     file: &Path,
     object: Option<Object>,
-    is_alone: bool,
-    args: &CheckedArgs,
+    is_only_file: bool,
+    args: &ValidatedArgs,
     out: &mut impl Write,
-) -> Result<(Exit, VerdictKind), Failure> {
-    let failed = |cause| HistoryError::Io {
+) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    let io_error = |cause| HistoryError::Io {
         file: file.to_owned(),
         cause,
     };
-    let input = input_file::open(file).map_err(failed)?;
-    // What is read of a pipe is gone, so this is read once.
-    let mut beginning = Vec::new();
-    let mut most = (&input).take(BEGINNING);
-    most.read_to_end(&mut beginning).map_err(failed)?;
-    let is_own = own::begins(&beginning);
-    let input = beginning.as_slice().chain(BufReader::new(input));
+    let input = input_file::open(file).map_err(io_error)?;
+    // The input may be a pipe, which can be read only once, so the prefix is chained back in front of the rest.
+    let mut prefix = Vec::new();
+    let mut limited = (&input).take(FORMAT_PREFIX_BYTES);
+    limited.read_to_end(&mut prefix).map_err(io_error)?;
+    let is_native = native::matches_prefix(&prefix);
+    let input = prefix.as_slice().chain(BufReader::new(input));
     match object {
-        None if is_own => own::judge(file, input, is_alone, args, out),
-        Some(_) if is_own && !beginning.is_empty() => Err(Failure::History(own::no_model(file))),
-        _ => foreign::judge(file, input, object, args, out),
+        None if is_native => native::check(file, input, is_only_file, args, out),
+        Some(_) if is_native && !prefix.is_empty() => {
+            Err(CommandError::History(native::model_not_allowed_error(file)))
+        }
+        _ => jepsen::check(file, input, object, args, out),
     }
 }

@@ -1,110 +1,117 @@
-//! A snapshot of etcd that has been stored, as a backup.
+//! Reads an etcd snapshot file as a backup.
 
 use super::super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::super::error::BackupError;
 use super::super::status::BackupStatus;
-use super::survey::{KEY, Survey};
-use super::version::Entry;
-use crate::bolt::{Cursor, Database, Value};
+use super::metadata::{EtcdSnapshotMetadata, KEY_BUCKET};
+use super::version::EtcdKeyBucketRow;
+use crate::bolt::{BoltDatabase, BoltValue, BucketCursor};
 use crate::storage::record::encode_kv;
-use crate::storage::sealed::seal;
-use crate::storage::snapshot::{Portable as _, Row, RowTable};
+use crate::storage::row_checksum::append_checksum;
+use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
 use crate::storage::tables::KV;
 use crc32c::crc32c_append;
 use std::io::{Read, Seek};
 
-/// Bytes of rows that are given at a time.
+/// Soft limit on the total size in bytes of one batch of rows that is read from an etcd snapshot.
 const ROWS_BYTES_SOFT_MAX: usize = 8 << 20;
 
-/// A snapshot of etcd that has been stored.
-pub(in crate::storage::snapshot::backup) struct EtcdFile<F> {
-    database: Database<F>,
-    /// Whether the file ends with its checksum, which matches.
-    checked: bool,
-    /// What all but the versions of keys say, once somebody wants to know.
-    survey: Option<Survey>,
-    /// Behind the versions that were given.
-    versions: Option<Cursor>,
+/// Reader for a backup file in etcd's snapshot format.
+pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
+    database: BoltDatabase<F>,
+    /// Whether the file ends with a checksum, which `open` has verified.
+    has_checksum: bool,
+    /// Everything in the etcd snapshot except the key versions, such as users, roles and leases. It is `None` until it
+    /// is first needed.
+    metadata: Option<EtcdSnapshotMetadata>,
+    /// Cursor into etcd's `key` bucket. It points just after the last key version that this reader has returned.
+    versions: Option<BucketCursor>,
 }
 
-impl<F: Read + Seek> EtcdFile<F> {
-    /// Reads all of `file`, which has this length, if it has a checksum.
+impl<F: Read + Seek> EtcdSnapshotFile<F> {
+    /// Opens `file`, which is `length` bytes long, and verifies its checksum if it has one.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a [`BackupError`] if the file is unreadable, damaged or not a bbolt database.
     pub(in crate::storage::snapshot::backup) fn open(
         mut file: F,
         length: u64,
-    ) -> Result<EtcdFile<F>, BackupError> {
-        let beyond = length % BLOCK_BYTES;
-        let checked = beyond == CHECKSUM_BYTES;
-        let content = length - beyond;
-        // What it is comes first: the checksum of another program's file means nothing.
-        Database::open(&mut file, content)?;
-        if !checked && beyond != 0 {
-            return Err(BackupError::Damaged("its end is missing"));
+    ) -> Result<EtcdSnapshotFile<F>, BackupError> {
+        let remainder = length % BLOCK_BYTES;
+        let has_checksum = remainder == CHECKSUM_BYTES;
+        let content = length - remainder;
+        // Check the file type first, because a checksum error would be misleading for a file of another program.
+        BoltDatabase::open(&mut file, content)?;
+        if !has_checksum && remainder != 0 {
+            return Err(BackupError::Damaged("the end of the backup is missing"));
         }
-        if checked && !matches(&mut file, length)? {
-            return Err(BackupError::Damaged("it does not match its checksum"));
+        if has_checksum && !matches(&mut file, length)? {
+            return Err(BackupError::Damaged(
+                "the backup does not match its checksum",
+            ));
         }
-        Ok(EtcdFile {
-            database: Database::open(file, content)?,
-            checked,
-            survey: None,
+        Ok(EtcdSnapshotFile {
+            database: BoltDatabase::open(file, content)?,
+            has_checksum,
+            metadata: None,
             versions: None,
         })
     }
 
-    fn survey(&mut self) -> Result<&Survey, BackupError> {
-        let survey = match self.survey.take() {
+    fn metadata(&mut self) -> Result<&EtcdSnapshotMetadata, BackupError> {
+        let metadata = match self.metadata.take() {
             Some(known) => known,
-            None => Survey::of(&mut self.database)?,
+            None => EtcdSnapshotMetadata::read(&mut self.database)?,
         };
-        Ok(self.survey.insert(survey))
+        Ok(self.metadata.insert(metadata))
     }
 
-    /// See [`super::super::BackupFile::remarks`].
+    /// Returns warnings for the operator who restores the backup. See [`super::super::BackupFile::remarks`].
     pub(in crate::storage::snapshot::backup) fn remarks(
         &mut self,
     ) -> Result<Vec<String>, BackupError> {
-        let mut remarks = self.survey()?.remarks.clone();
-        if !self.checked {
-            let what = "there is no checksum at its end, so that damage to values goes unnoticed";
+        let mut remarks = self.metadata()?.remarks.clone();
+        if !self.has_checksum {
+            let what = "the file has no trailing checksum, so damaged values cannot be detected";
             remarks.push(what.to_owned());
         }
         Ok(remarks)
     }
 
-    /// The next rows as this program stores them; `None` behind the last.
+    /// Returns the next batch of rows, converted to the store's format, or `None` after the last one.
     ///
     /// # Errors
-    /// As [`EtcdFile::open`].
+    /// Fails in the same cases as [`EtcdSnapshotFile::open`].
     pub(in crate::storage::snapshot::backup) fn rows(
         &mut self,
-    ) -> Result<Option<Vec<Row>>, BackupError> {
+    ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         let Some(versions) = &mut self.versions else {
-            let survey = self.survey()?;
-            let (rows, bucket) = (survey.rows.clone(), survey.versions.clone());
-            self.versions = Some(Cursor::new(bucket));
+            let metadata = self.metadata()?;
+            let (rows, bucket) = (metadata.rows.clone(), metadata.versions.clone());
+            self.versions = Some(BucketCursor::new(bucket));
             return Ok(Some(rows));
         };
-        let survey = self.survey.as_ref().expect("it came before the versions");
+        let metadata = self
+            .metadata
+            .as_ref()
+            .expect("the metadata is read before the key versions");
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while bytes < ROWS_BYTES_SOFT_MAX {
             let Some(stored) = versions.next(&mut self.database)? else {
                 break;
             };
-            let Entry::Version(place, version) = Entry::read(stored)? else {
+            let EtcdKeyBucketRow::Version(version_key, version) = EtcdKeyBucketRow::read(stored)?
+            else {
                 continue;
             };
-            if !survey.history.keeps(place, &version.key) {
+            if !metadata.history.keeps(version_key, &version.key) {
                 continue;
             }
-            let key = (place.at.main, place.at.sub);
-            let value = seal(KV, &key, encode_kv(&version));
+            let key = (version_key.at.main, version_key.at.sub);
+            let value = append_checksum(KV, &key, encode_kv(&version));
             bytes += value.len();
-            rows.push(Row {
-                table: RowTable::Kv,
+            rows.push(EncodedSnapshotRow {
+                table: SnapshotRowTable::Kv,
                 key: <(i64, i64)>::pack(&key),
                 value: value.into(),
             });
@@ -112,10 +119,10 @@ impl<F: Read + Seek> EtcdFile<F> {
         Ok((!rows.is_empty()).then_some(rows))
     }
 
-    /// What it holds, in the same figures as `etcdctl snapshot status` gives.
+    /// Returns the same summary as `etcdctl snapshot status`.
     ///
     /// # Errors
-    /// As [`EtcdFile::open`].
+    /// Fails in the same cases as [`EtcdSnapshotFile::open`].
     pub(in crate::storage::snapshot::backup) fn status(
         mut self,
     ) -> Result<BackupStatus, BackupError> {
@@ -123,16 +130,18 @@ impl<F: Read + Seek> EtcdFile<F> {
         let (mut revision, mut total_keys) = (0, 0);
         for (name, bucket) in self.database.buckets()? {
             hash = crc32c_append(hash, &name);
-            let mut rows = Cursor::new(bucket);
+            let mut rows = BucketCursor::new(bucket);
             while let Some(row) = rows.next(&mut self.database)? {
                 total_keys += 1;
                 hash = crc32c_append(hash, &row.key);
-                if let Value::Bytes(value) = &row.value {
+                if let BoltValue::Bytes(value) = &row.value {
                     hash = crc32c_append(hash, value);
                 }
-                if name == KEY {
+                if name == KEY_BUCKET {
                     let main = row.key.first_chunk();
-                    let main = main.ok_or(BackupError::Damaged("a revision cannot be read"))?;
+                    let main = main.ok_or(BackupError::Damaged(
+                        "a row of the `key` bucket has an invalid revision",
+                    ))?;
                     revision = i64::from_be_bytes(*main);
                 }
             }

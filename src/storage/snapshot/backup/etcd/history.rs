@@ -1,67 +1,74 @@
-//! Which versions of keys count: a compaction may have been asked for, and not have removed all that it is to remove.
+//! Decides which key versions of an etcd snapshot to restore. The snapshot may still hold compacted versions, because
+//! etcd removes them in the background.
 
 use super::super::error::BackupError;
-use super::version::{Entry, Place};
-use crate::bolt::{Bucket, Cursor, Database, Value};
+use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
+use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use crate::state::KvRevision;
-use crate::storage::load::Revisions;
+use crate::storage::revision_gaps::RevisionGapChecker;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 use xxhash_rust::xxh3::Xxh3;
 
-/// Which versions of keys count.
-pub(super) struct History {
-    /// Newest revision.
+/// Summary of the key-value history in an etcd snapshot. It holds the newest revision and the compacted revision. It
+/// also identifies the key versions that etcd has compacted but not yet deleted, so that a restore can skip them.
+pub(super) struct EtcdRevisionHistory {
+    /// Latest key-value revision in the etcd snapshot.
     pub(super) newest: i64,
-    /// Oldest revision that can be read; -1 as long as nothing was compacted.
+    /// Revision up to which etcd has compacted its history. It is the oldest revision that can still be read. The value
+    /// is -1 if etcd has never compacted.
     pub(super) compacted: i64,
-    /// Of all versions: tells members apart that were made from different files.
+    /// Hash of all key versions in the snapshot. The members of a restored cluster use it to detect that they were
+    /// restored from different snapshot files.
     pub(super) digest: u64,
-    /// Of each key, its last version up to that revision.
+    /// Maps each key to the revision of its last change at or before the compacted revision.
     last: BTreeMap<Bytes, KvRevision>,
 }
 
-impl History {
-    /// Reads all `versions`, those before revision `compacted` having been given up.
+impl EtcdRevisionHistory {
+    /// Scans all key versions in etcd's `key` bucket, which is at the location `versions`, and returns a summary of
+    /// them. `compacted` is the revision of etcd's latest compaction, even if that compaction was only scheduled and
+    /// has not finished.
     ///
     /// # Errors
-    /// [`BackupError::Damaged`] if one cannot be read, or is missing.
+    /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.
     pub(super) fn read<F: Read + Seek>(
-        database: &mut Database<F>,
-        versions: Bucket,
+        database: &mut BoltDatabase<F>,
+        versions: BucketLocation,
         mut compacted: i64,
-    ) -> Result<History, BackupError> {
-        let mut revisions = Revisions::after(compacted);
+    ) -> Result<EtcdRevisionHistory, BackupError> {
+        let mut revisions = RevisionGapChecker::after(compacted);
         let (mut last, mut newer) = (BTreeMap::new(), BTreeMap::new());
         let mut digest = Xxh3::new();
-        let mut cursor = Cursor::new(versions);
+        let mut cursor = BucketCursor::new(versions);
         while let Some(row) = cursor.next(database)? {
-            if let Value::Bytes(value) = &row.value {
+            if let BoltValue::Bytes(value) = &row.value {
                 digest.update(&row.key);
                 digest.update(value);
             }
-            match Entry::read(row)? {
-                Entry::Version(Place { at, .. }, version) => {
+            match EtcdKeyBucketRow::read(row)? {
+                EtcdKeyBucketRow::Version(EtcdRevisionKey { at, .. }, version) => {
                     let key = Bytes::copy_from_slice(&version.key);
                     if at.main <= compacted {
                         last.insert(key, at);
                     } else {
                         newer.insert(key, at);
-                        let follows = revisions.follow(at);
+                        let follows = revisions.advance(at);
                         follows.map_err(|_| BackupError::Damaged("a revision is missing"))?;
                     }
                 }
-                // What is older can only be told from what is missing if it is all given up.
-                Entry::Raised(revision) if revision > compacted => {
+                // A revision bump leaves a gap. Treat all earlier revisions as compacted, so that the gap is not
+                // mistaken for damage.
+                EtcdKeyBucketRow::RevisionBump(revision) if revision > compacted => {
                     compacted = revision;
-                    revisions = Revisions::after(revision);
+                    revisions = RevisionGapChecker::after(revision);
                     last.append(&mut newer);
                 }
-                Entry::Raised(_) => {}
+                EtcdKeyBucketRow::RevisionBump(_) => {}
             }
         }
-        Ok(History {
+        Ok(EtcdRevisionHistory {
             newest: revisions.newest(),
             compacted,
             digest: digest.digest(),
@@ -69,9 +76,14 @@ impl History {
         })
     }
 
-    /// Whether the version of `key` at this place counts. A watch from the compacted revision gets all changes of that one.
-    pub(super) fn keeps(&self, place: Place, key: &Bytes) -> bool {
-        let is_last = || self.last.get(key) == Some(&place.at);
-        place.at.main >= self.compacted || (!place.tombstone && is_last())
+    /// Returns whether a version of `key` should be restored from the etcd snapshot. `version_key` holds the revision
+    /// of that version.
+    ///
+    /// Every version at or after the compacted revision is kept. This includes the compacted revision itself, because a
+    /// watch that starts there needs its changes. An older version is kept only if it was still the key's current value
+    /// at the compacted revision.
+    pub(super) fn keeps(&self, version_key: EtcdRevisionKey, key: &Bytes) -> bool {
+        let is_last = || self.last.get(key) == Some(&version_key.at);
+        version_key.at.main >= self.compacted || (!version_key.tombstone && is_last())
     }
 }

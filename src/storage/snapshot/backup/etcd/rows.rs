@@ -1,56 +1,61 @@
-//! The rows of a small bucket, in memory.
+//! Loads a small bbolt bucket into memory.
 
 use super::super::error::BackupError;
-use crate::bolt::{Bucket, Cursor, Database, Value};
+use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-/// Far beyond every number that a cluster counts up to, and far enough from the end to count on.
+/// Largest counter or revision that is accepted from an etcd snapshot. No real cluster reaches this value. It is also
+/// far enough below `i64::MAX` that the restored cluster can keep counting without overflow.
 pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
-/// The rows of a small bucket.
+/// The rows of a small bbolt bucket, loaded into memory.
 #[derive(Default)]
-pub(super) struct Rows(pub(super) BTreeMap<Bytes, Bytes>);
+pub(super) struct InMemoryBoltBucket(pub(super) BTreeMap<Bytes, Bytes>);
 
-impl Rows {
+impl InMemoryBoltBucket {
     pub(super) fn read<F: Read + Seek>(
-        database: &mut Database<F>,
-        bucket: Bucket,
-    ) -> Result<Rows, BackupError> {
+        database: &mut BoltDatabase<F>,
+        bucket: BucketLocation,
+    ) -> Result<InMemoryBoltBucket, BackupError> {
         let mut rows = BTreeMap::new();
-        let mut cursor = Cursor::new(bucket);
+        let mut cursor = BucketCursor::new(bucket);
         while let Some(row) = cursor.next(database)? {
-            let Value::Bytes(value) = row.value else {
-                let what = "a bucket stands where a value belongs";
+            let BoltValue::Bytes(value) = row.value else {
+                let what = "a nested bucket appears where a value is expected";
                 return Err(BackupError::Damaged(what));
             };
-            // A slice would keep the whole page.
+            // Copy the bytes, because a slice would keep the whole page in memory.
             let [key, value] = [row.key, value].map(|bytes| Bytes::copy_from_slice(&bytes));
             rows.insert(key, value);
         }
-        Ok(Rows(rows))
+        Ok(InMemoryBoltBucket(rows))
     }
 
-    /// What stands under `name`.
+    /// Returns the value stored under `name`.
     pub(super) fn get(&self, name: &str) -> Option<&Bytes> {
         self.0.get(name.as_bytes())
     }
 
-    /// The number with which the value of `name` begins, big-endian; `None` if there is no such row.
+    /// Reads the row whose key is `name`, and returns the big-endian number in the first 8 bytes of its value. Returns
+    /// `None` if there is no such row.
     pub(super) fn number(&self, name: &str) -> Result<Option<i64>, BackupError> {
         let Some(value) = self.get(name) else {
             return Ok(None);
         };
         let number = value.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
         match number.filter(|number| (0..=NUMBER_MAX).contains(number)) {
-            None => Err(BackupError::Damaged("a number is not possible")),
-            possible => Ok(possible),
+            None => Err(BackupError::Damaged(
+                "a stored counter or revision has too few bytes or is out of range",
+            )),
+            valid => Ok(valid),
         }
     }
 
-    /// The same of something that is counted from 1.
-    pub(super) fn count(&self, name: &str) -> Result<u64, BackupError> {
+    /// Returns the number stored under `name`, but at least 1. A missing row or a stored 0 gives 1. Use this for
+    /// counters that start at 1, such as the raft term.
+    pub(super) fn positive_number(&self, name: &str) -> Result<u64, BackupError> {
         let number = self.number(name)?.unwrap_or(1);
         Ok(number.unsigned_abs().max(1))
     }

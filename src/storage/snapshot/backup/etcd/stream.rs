@@ -1,58 +1,69 @@
-//! A backup on its way to a client: the database of an etcd that has this state. It is written while it is sent, a few pages at a
-//! time; no file is made.
+//! Streams the replicated state to a client as an etcd database. The pages are generated while they are sent, a few at
+//! a time, without a temporary file.
 
 use super::super::checksum::CHECKSUM_BYTES;
-use super::contents::{Rows, buckets};
-use super::survey::KEY;
-use super::version::row;
-use crate::bolt::{Pages, Tree};
+use super::contents::{BucketContents, buckets};
+use super::metadata::KEY_BUCKET;
+use super::version::encode_row;
+use crate::bolt::{PageWriter, TreeBuilder};
 use crate::state::KvRevision;
 use crate::storage::StorageError;
 use crate::storage::record::decode_kv;
-use crate::storage::sealed::unseal;
-use crate::storage::snapshot::{Place, Portable as _, RowTable, Snapshot};
+use crate::storage::row_checksum::verify_checksum;
+use crate::storage::snapshot::{
+    SnapshotCursor, SnapshotRowKey as _, SnapshotRowTable, StoreSnapshot,
+};
 use crate::storage::tables::KV;
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 use std::io;
 
-/// Bytes of a page, as bbolt has them on most machines.
+/// Size of a page in the generated bbolt file, in bytes. bbolt itself uses this size on most machines.
 const PAGE_BYTES: u64 = 4096;
 
-/// Bytes of rows that are read at a time. A simulated run has little data and wants several pieces.
+/// Soft limit on the total size in bytes of the rows that are read at a time. It is small in the simulation build, so
+/// that even a small backup is sent in several chunks.
 const ROWS_BYTES_SOFT_MAX: usize = if cfg!(simulated) { 1 << 10 } else { 1 << 20 };
 
-/// A backup on its way to a client.
-pub struct Backup {
-    source: Source,
-    /// The first two pages, until they have been given.
-    begin: Option<Vec<u8>>,
-    pages: Writer,
-    /// Of all bytes given so far.
+/// A backup in etcd's snapshot format, generated chunk by chunk while it is sent to a client.
+pub struct BackupStream {
+    source: BackupSource,
+    /// The two bbolt meta pages at the start of the file, or `None` once they have been sent.
+    meta_pages: Option<Vec<u8>>,
+    writer: BackupWriter,
+    /// Running SHA-256 of all bytes returned so far.
     digest: Sha256,
     left: u64,
 }
 
-/// What is written.
-struct Source {
-    snapshot: Snapshot,
-    /// Every bucket but that of the versions of keys, which are read when their turn comes.
-    others: BTreeMap<&'static str, Rows>,
+/// The data from which a backup is generated.
+struct BackupSource {
+    snapshot: StoreSnapshot,
+    /// Contents of all bbolt buckets of the backup except the `key` bucket. The `key` bucket is not held in memory,
+    /// because its rows are read from `snapshot` while the backup is sent.
+    other_buckets: BTreeMap<&'static str, BucketContents>,
 }
 
-impl Backup {
-    /// Reads all rows of `snapshot` once: the first page says where the last one stands, and a backup says beforehand how long it is.
+impl BackupStream {
+    /// Prepares to stream `snapshot` as a backup in bbolt format.
+    ///
+    /// This function scans all rows once to compute the layout of the bbolt pages. The layout must be known before the
+    /// first byte is sent, for two reasons. The file starts with meta pages that hold the number of the root page. The
+    /// client also receives the total size first.
     ///
     /// # Errors
-    /// The store cannot be read: the member stops.
-    pub(crate) fn new(snapshot: Snapshot) -> io::Result<Backup> {
+    /// Returns an error if the store cannot be read. The member then stops.
+    pub(crate) fn new(snapshot: StoreSnapshot) -> io::Result<BackupStream> {
         let image = snapshot.without_versions();
-        let others = buckets(image.map_err(|failure| reported(&snapshot, failure))?);
-        let source = Source { snapshot, others };
-        let mut counted = Writer {
-            counts: true,
-            ..Writer::default()
+        let others = buckets(image.map_err(|failure| report_failure(&snapshot, failure))?);
+        let source = BackupSource {
+            snapshot,
+            other_buckets: others,
+        };
+        let mut counted = BackupWriter {
+            count_only: true,
+            ..BackupWriter::default()
         };
         let root = loop {
             if let Some(root) = counted.next(&source)? {
@@ -61,24 +72,24 @@ impl Backup {
             counted.pages.take();
         };
         let count = counted.pages.count();
-        Ok(Backup {
+        Ok(BackupStream {
             source,
-            begin: Some(Pages::first_two(PAGE_BYTES, root, count)),
-            pages: Writer::default(),
+            meta_pages: Some(PageWriter::first_two(PAGE_BYTES, root, count)),
+            writer: BackupWriter::default(),
             digest: Sha256::new(),
             left: count * PAGE_BYTES + CHECKSUM_BYTES,
         })
     }
 
-    /// Bytes that are still to come.
+    /// Returns the number of bytes of the backup that have not been read yet.
     pub fn left(&self) -> u64 {
         self.left
     }
 
-    /// What comes next, a mebibyte or so; `None` at the end. Blocks on the disk.
+    /// Returns the next chunk of the backup, about 1 MiB in size, or `None` at the end. Blocks on disk I/O.
     ///
     /// # Errors
-    /// As [`Backup::new`].
+    /// Returns an error if the store cannot be read. The member then stops.
     pub fn read(&mut self) -> io::Result<Option<Bytes>> {
         let bytes = match self.left {
             0 => return Ok(None),
@@ -91,57 +102,67 @@ impl Backup {
     }
 
     fn next_pages(&mut self) -> io::Result<Vec<u8>> {
-        let mut bytes = self.begin.take().unwrap_or_default();
+        let mut bytes = self.meta_pages.take().unwrap_or_default();
         while bytes.is_empty() {
-            self.pages.next(&self.source)?;
-            bytes = self.pages.pages.take();
+            self.writer.next(&self.source)?;
+            bytes = self.writer.pages.take();
         }
         Ok(bytes)
     }
 }
 
-/// Writes the pages, a few with each call. It knows nothing but what it has written, so that all writers of one source write the same.
-struct Writer {
-    pages: Pages,
-    versions: Tree,
-    place: Place,
-    /// Whether nobody wants what it writes, but only how much.
-    counts: bool,
+/// Generates the bbolt pages of a backup, a few pages at a time.
+///
+/// Each backup is generated twice. The first pass only counts the pages, and the second pass sends them to the client.
+/// The writer is deterministic, so both passes produce the same page layout.
+struct BackupWriter {
+    pages: PageWriter,
+    versions: TreeBuilder,
+    cursor: SnapshotCursor,
+    /// Whether this writer only counts the pages of the backup instead of sending them. Counting needs only the size of
+    /// each value, so large values are not read.
+    count_only: bool,
 }
 
-impl Default for Writer {
+impl Default for BackupWriter {
     fn default() -> Self {
-        Writer {
-            pages: Pages::new(PAGE_BYTES),
-            versions: Tree::default(),
-            place: Place::VERSIONS,
-            counts: false,
+        BackupWriter {
+            pages: PageWriter::new(PAGE_BYTES),
+            versions: TreeBuilder::default(),
+            cursor: SnapshotCursor::KV_START,
+            count_only: false,
         }
     }
 }
 
-impl Writer {
-    /// Goes on. Gives the page with which the tree of buckets begins once all are written.
-    fn next(&mut self, source: &Source) -> io::Result<Option<u64>> {
-        let read = match self.counts {
-            true => source.snapshot.lengths(&self.place, ROWS_BYTES_SOFT_MAX),
-            false => source.snapshot.rows(&self.place, ROWS_BYTES_SOFT_MAX),
+impl BackupWriter {
+    /// Converts the next batch of rows to bbolt pages. Returns `None` if more rows remain. After the last batch,
+    /// returns the page number of the database's root page, which lists the buckets.
+    fn next(&mut self, source: &BackupSource) -> io::Result<Option<u64>> {
+        let read = match self.count_only {
+            true => source
+                .snapshot
+                .rows_with_zeroed_blobs(&self.cursor, ROWS_BYTES_SOFT_MAX),
+            false => source.snapshot.rows(&self.cursor, ROWS_BYTES_SOFT_MAX),
         };
-        let (rows, next) = read.map_err(|failure| reported(&source.snapshot, failure))?;
-        for stored in rows.iter().take_while(|row| row.table == RowTable::Kv) {
-            let (key, value) = version(&stored.key, &stored.value)
-                .map_err(|failure| reported(&source.snapshot, failure))?;
+        let (rows, next) = read.map_err(|failure| report_failure(&source.snapshot, failure))?;
+        for stored in rows
+            .iter()
+            .take_while(|row| row.table == SnapshotRowTable::Kv)
+        {
+            let (key, value) = to_etcd_row(&stored.key, &stored.value)
+                .map_err(|failure| report_failure(&source.snapshot, failure))?;
             self.versions.row(&key, &value, &mut self.pages);
         }
-        if let Some(next) = next.filter(Place::is_among_versions) {
-            self.place = next;
+        if let Some(next) = next.filter(SnapshotCursor::is_in_kv_table) {
+            self.cursor = next;
             return Ok(None);
         }
-        let mut names = Tree::default();
+        let mut names = TreeBuilder::default();
         let versions = std::mem::take(&mut self.versions).finish(&mut self.pages);
-        let mut roots = BTreeMap::from([(KEY, versions)]);
-        for (name, rows) in &source.others {
-            let mut tree = Tree::default();
+        let mut roots = BTreeMap::from([(KEY_BUCKET, versions)]);
+        for (name, rows) in &source.other_buckets {
+            let mut tree = TreeBuilder::default();
             for (key, value) in rows {
                 tree.row(key, value, &mut self.pages);
             }
@@ -154,15 +175,17 @@ impl Writer {
     }
 }
 
-fn version(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError> {
-    let key = <(i64, i64)>::unpack(key).expect("packed by the snapshot");
+fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError> {
+    let key = <(i64, i64)>::unpack(key)
+        .expect("the row key can be decoded, because the snapshot has just encoded it");
     let (main, sub) = key;
-    let version = decode_kv(unseal(KV, &key, stored)?)?;
-    Ok(row(KvRevision { main, sub }, version))
+    let version = decode_kv(verify_checksum(KV, &key, stored)?)?;
+    Ok(encode_row(KvRevision { main, sub }, version))
 }
 
-/// The next one to read it might be given something wrong, so the member has to know.
-fn reported(snapshot: &Snapshot, failure: StorageError) -> io::Error {
+/// Reports the read error `failure` to the member, which then stops so that it cannot serve corrupt data. Returns the
+/// same failure as an I/O error.
+fn report_failure(snapshot: &StoreSnapshot, failure: StorageError) -> io::Error {
     let error = io::Error::other(failure.to_string());
     snapshot.health.report(failure);
     error

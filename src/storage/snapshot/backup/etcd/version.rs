@@ -1,48 +1,53 @@
-//! A row of bucket `key`: one version of one key. Its own key is the revision, `_` and the number of the change within it, each
-//! number in 8 bytes, big-endian; `t` follows if the key was deleted.
+//! Rows of etcd's `key` bucket, each of which holds one version of one key. The row key is the main revision, `_` and
+//! the sub revision, each number as 8 big-endian bytes, followed by `t` for a tombstone.
 
 use super::super::error::BackupError;
 use super::rows::NUMBER_MAX;
-use crate::bolt::{Row, Value};
+use crate::bolt::{BoltRow, BoltValue};
 use crate::pb::mvccpb;
 use crate::state::{KvRecord, KvRevision};
 use bytes::Bytes;
 use prost::Message as _;
 
-/// What a row of the bucket says.
-pub(super) enum Entry {
-    /// There is this version.
-    Version(Place, KvRecord),
-    /// The revisions up to this one were left out, by somebody who restored a snapshot and wanted newer ones.
-    Raised(i64),
+/// A decoded row of etcd's `key` bucket.
+pub(super) enum EtcdKeyBucketRow {
+    /// One version of a key. The fields are the row's decoded key, which holds the revision, and the row's decoded
+    /// value.
+    Version(EtcdRevisionKey, KvRecord),
+    /// A marker row that `etcdutl snapshot restore --bump-revision` writes when it advances the revision. The field is
+    /// the new revision. The revisions that were skipped have no rows.
+    RevisionBump(i64),
 }
 
-impl Entry {
+impl EtcdKeyBucketRow {
+    /// Decodes a row of the `key` bucket, in which etcd stores every version of every key.
+    ///
     /// # Errors
-    /// [`BackupError::Damaged`] for what etcd never writes.
-    pub(super) fn read(row: Row) -> Result<Entry, BackupError> {
-        const ODD: BackupError = BackupError::Damaged("a version of a key cannot be read");
-        let place = Place::parse(&row.key).ok_or(ODD)?;
-        let Value::Bytes(value) = row.value else {
-            return Err(ODD);
+    /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
+    pub(super) fn read(row: BoltRow) -> Result<EtcdKeyBucketRow, BackupError> {
+        const INVALID_VERSION: BackupError =
+            BackupError::Damaged("a key version cannot be decoded");
+        let version_key = EtcdRevisionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
+        let BoltValue::Bytes(value) = row.value else {
+            return Err(INVALID_VERSION);
         };
-        if value.is_empty() && !place.tombstone {
-            return Ok(Entry::Raised(place.at.main));
+        if value.is_empty() && !version_key.tombstone {
+            return Ok(EtcdKeyBucketRow::RevisionBump(version_key.at.main));
         }
-        let version = place.version(value).ok_or(ODD)?;
-        Ok(Entry::Version(place, version))
+        let version = version_key.decode_version(value).ok_or(INVALID_VERSION)?;
+        Ok(EtcdKeyBucketRow::Version(version_key, version))
     }
 }
 
-/// The row, key and value, in which a version stands.
-pub(super) fn row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
-    let mut place = number(at);
+/// Encodes a key version as the key and value of a row in the `key` bucket.
+pub(super) fn encode_row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
+    let mut version_key = encode_revision(at);
     let mut row = mvccpb::KeyValue {
         key: version.key,
         ..mvccpb::KeyValue::default()
     };
     if version.tombstone {
-        place.push(b't');
+        version_key.push(b't');
     } else {
         row = mvccpb::KeyValue {
             create_revision: version.create_revision,
@@ -53,38 +58,40 @@ pub(super) fn row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
             ..row
         };
     }
-    (place, row.encode_to_vec())
+    (version_key, row.encode_to_vec())
 }
 
-/// A revision as etcd stores it.
-pub(super) fn number(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
+/// Encodes a revision in etcd's format.
+pub(super) fn encode_revision(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
     [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
 }
 
-/// Where a version stands in the history.
+/// The decoded key of a row in etcd's `key` bucket. It consists of a revision, and of a flag that is set if the row
+/// records a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct EtcdRevisionKey {
     pub(super) at: KvRevision,
-    /// Whether it says that the key is gone.
+    /// Whether this row of etcd's `key` bucket records that a client's key was deleted.
     pub(super) tombstone: bool,
 }
 
-impl Place {
-    /// `None` for what etcd never writes.
-    fn parse(key: &[u8]) -> Option<Place> {
+impl EtcdRevisionKey {
+    /// Parses the key of a row in etcd's `key` bucket. Returns `None` for a row key that etcd would never write.
+    fn parse(key: &[u8]) -> Option<EtcdRevisionKey> {
         let (main, rest) = key.split_first_chunk()?;
-        let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
+        let (sub, suffix) = rest.strip_prefix(b"_")?.split_first_chunk()?;
         let (main, sub) = (i64::from_be_bytes(*main), i64::from_be_bytes(*sub));
-        let possible =
-            (1..=NUMBER_MAX).contains(&main) && sub >= 0 && [&b""[..], b"t"].contains(&mark);
-        possible.then_some(Place {
+        let is_valid =
+            (1..=NUMBER_MAX).contains(&main) && sub >= 0 && [&b""[..], b"t"].contains(&suffix);
+        is_valid.then_some(EtcdRevisionKey {
             at: KvRevision { main, sub },
-            tombstone: !mark.is_empty(),
+            tombstone: !suffix.is_empty(),
         })
     }
 
-    /// The version that stands here; `None` for what etcd never writes here.
-    fn version(self, row: Bytes) -> Option<KvRecord> {
+    /// Decodes `row`, the value that etcd's `key` bucket stores under this row key. Returns `None` if the value is
+    /// invalid, or if its revisions do not agree with the revision in `self`.
+    fn decode_version(self, row: Bytes) -> Option<KvRecord> {
         let row = mvccpb::KeyValue::decode(row).ok()?;
         if self.tombstone {
             return Some(KvRecord {
@@ -94,8 +101,8 @@ impl Place {
             });
         }
         let main = self.at.main;
-        let possible = row.mod_revision == main && row.version > 0;
-        (possible && (1..=main).contains(&row.create_revision)).then_some(KvRecord {
+        let is_valid = row.mod_revision == main && row.version > 0;
+        (is_valid && (1..=main).contains(&row.create_revision)).then_some(KvRecord {
             key: row.key,
             value: row.value,
             create_revision: row.create_revision,
@@ -111,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_read_as_it_was_written() {
+    fn key_version_round_trips_through_etcd_format() {
         let at = KvRevision { main: 7, sub: 1 };
         let key = Bytes::from_static(b"k");
         let put = KvRecord {
@@ -128,30 +135,30 @@ mod tests {
             ..KvRecord::default()
         };
         for version in [put, deletion] {
-            let (key, value) = row(at, version.clone());
-            let place = Place::parse(&key).unwrap();
-            assert_eq!(place.at, at);
-            assert_eq!(place.version(value.into()), Some(version));
+            let (key, value) = encode_row(at, version.clone());
+            let version_key = EtcdRevisionKey::parse(&key).unwrap();
+            assert_eq!(version_key.at, at);
+            assert_eq!(version_key.decode_version(value.into()), Some(version));
         }
     }
 
     #[test]
-    fn only_what_etcd_writes_is_a_place() {
+    fn malformed_row_keys_in_etcd_key_bucket_are_rejected() {
         let key = b"\0\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01";
         let at = KvRevision { main: 7, sub: 1 };
         let tombstone = [&key[..], b"t"].concat();
         assert_eq!(
-            [&key[..], &tombstone].map(Place::parse),
-            [false, true].map(|tombstone| Some(Place { at, tombstone }))
+            [&key[..], &tombstone].map(EtcdRevisionKey::parse),
+            [false, true].map(|tombstone| Some(EtcdRevisionKey { at, tombstone }))
         );
-        let odd = [&key[..], b"x"].concat();
+        let bad_suffix = [&key[..], b"x"].concat();
         for other in [
             &key[..16],
-            &odd,
+            &bad_suffix,
             b"",
             b"\xff\0\0\0\0\0\0\x07_\0\0\0\0\0\0\0\x01",
         ] {
-            assert_eq!(Place::parse(other), None, "{other:?}");
+            assert_eq!(EtcdRevisionKey::parse(other), None, "{other:?}");
         }
     }
 }

@@ -1,14 +1,15 @@
-//! Compactions that nobody asked for: in time, too early, too late, and where there should be none.
+//! Tests of automatic compaction: on time, too early, too late, and while it is disabled.
 
-use super::script::{Script, put};
-use super::{breaks, is_undecided, passes};
+use super::script::{TestHistoryBuilder, put};
+use super::{assert_passes, assert_undecided, assert_violates};
 use crate::record::{Op, Retention, What};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 
-/// A cluster with a leader, which keeps this much.
-fn script(retention: Option<Retention>) -> Script {
-    let mut script = Script::new();
+/// Returns a history builder for a cluster that has elected a leader. `retention` configures the cluster's automatic
+/// compaction, and `None` disables it.
+fn script(retention: Option<Retention>) -> TestHistoryBuilder {
+    let mut script = TestHistoryBuilder::new();
     script.retention = retention;
     script.push(What::Role {
         member: 1,
@@ -18,16 +19,17 @@ fn script(retention: Option<Retention>) -> Script {
     script
 }
 
-/// Writes revision 2 and, a second later, revision 3, and gives their calls.
-fn write_two(script: &mut Script) -> [u64; 2] {
-    let first = script.done("a", 1, None, put("/k", "1"));
+/// Records two puts, one second apart. They create the key-value revisions 2 and 3. Returns the call numbers of the two
+/// puts.
+fn write_two(script: &mut TestHistoryBuilder) -> [u64; 2] {
+    let first = script.execute("a", 1, None, put("/k", "1"));
     script.wait_ms(1_000);
-    [first, script.done("a", 1, None, put("/k", "1"))]
+    [first, script.execute("a", 1, None, put("/k", "1"))]
 }
 
 #[test]
-fn what_is_older_than_the_retention_may_go() {
-    // Revision 2 was the newest one until a second ago, and revision 1 a second longer.
+fn automatic_compaction_must_keep_revisions_within_the_retention_period() {
+    // At the compaction, revision 3 is one second old and revision 2 is two seconds old.
     for (ms, oldest, is_early) in [
         (900, 2, false),
         (1_900, 2, false),
@@ -41,45 +43,55 @@ fn what_is_older_than_the_retention_may_go() {
         script.compact(oldest, "ok");
         if is_early {
             let words = [
-                "the cluster itself compacted",
-                &format!("{ms} ms are to be kept"),
+                "the cluster automatically compacted",
+                &format!("the retention is {ms} ms"),
             ];
-            breaks(&script.history(), "P17", &[], &words);
+            assert_violates(&script.history(), "P17", &[], &words);
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
     }
 }
 
 #[test]
-fn so_many_revisions_are_kept() {
+fn automatic_compaction_must_keep_the_configured_number_of_revisions() {
     for (count, is_early) in [(1, false), (2, true)] {
         let mut script = script(Some(Retention::Revisions(count)));
         write_two(&mut script);
         script.compact(2, "ok");
         if is_early {
-            breaks(&script.history(), "P17", &[], &["2 more are to be kept"]);
+            assert_violates(
+                &script.history(),
+                "P17",
+                &[],
+                &["the retention is 2 revisions"],
+            );
         } else {
-            passes(&script.history());
+            assert_passes(&script.history());
         }
     }
 }
 
 #[test]
-fn a_cluster_that_was_told_nothing_compacts_nothing() {
+fn automatic_compaction_is_a_violation_when_no_retention_is_configured() {
     let mut script = script(None);
     write_two(&mut script);
     script.wait_ms(10_000);
     script.compact(2, "ok");
-    breaks(&script.history(), "P17", &[], &["was to keep everything"]);
+    assert_violates(
+        &script.history(),
+        "P17",
+        &[],
+        &["automatic compaction is disabled"],
+    );
 }
 
 #[test]
-fn what_is_much_older_than_the_retention_must_go() {
-    // A second for what is kept, one until the next compaction, 300 ms for looks and 4 s for everything else.
+fn revisions_older_than_the_retention_must_be_compacted_in_time() {
+    // The limit is 1 s of retention, 1 s of compaction interval, 300 ms of sampling and 4 s of slack.
     for (retention, ms, due) in [
         (Retention::TimeMs(1_000), 6_300, 2),
-        // Revision 2 is kept, too, and so nothing must go before revision 3 is there.
+        // With a retention of two revisions, no compaction is due before revision 3 is written.
         (Retention::Revisions(2), 304_000, 1),
     ] {
         for (after_ms, is_late, is_disturbed) in [
@@ -103,26 +115,26 @@ fn what_is_much_older_than_the_retention_must_go() {
             if is_late {
                 let words = [format!("up to revision {due}")];
                 let words = words.each_ref().map(String::as_str);
-                breaks(&script.history(), "P17", &[begun], &words);
+                assert_violates(&script.history(), "P17", &[begun], &words);
             } else {
-                passes(&script.history());
+                assert_passes(&script.history());
             }
         }
     }
 }
 
 #[test]
-fn whoever_compacts_counts() {
+fn automatic_compaction_is_not_required_after_a_manual_compaction() {
     let mut script = script(Some(Retention::TimeMs(1_000)));
     write_two(&mut script);
-    script.done("a", 1, None, Op::Compact { revision: 3 });
+    script.execute("a", 1, None, Op::Compact { revision: 3 });
     script.compact(3, COMPACTED);
     script.wait_ms(100_000);
-    passes(&script.history());
+    assert_passes(&script.history());
 }
 
 #[test]
-fn a_compaction_is_decided_where_it_stands() {
+fn automatic_compaction_must_have_the_result_that_the_model_expects() {
     let after = |decision: &str| {
         let mut script = script(Some(Retention::TimeMs(1)));
         write_two(&mut script);
@@ -131,16 +143,11 @@ fn a_compaction_is_decided_where_it_stands() {
         script.compact(3, decision);
         script.history()
     };
-    passes(&after("ok"));
-    breaks(
-        &after(COMPACTED),
-        "P1",
-        &[],
-        &["should have been carried out"],
-    );
-    is_undecided(&after("corrupt cluster"), "which the model does not know");
+    assert_passes(&after("ok"));
+    assert_violates(&after(COMPACTED), "P1", &[], &["should have been accepted"]);
+    assert_undecided(&after("corrupt cluster"), "which the model does not know");
 
-    // What was compacted is gone, for whoever asks.
+    // A read at an automatically compacted revision is rejected.
     let mut script = script(Some(Retention::TimeMs(1)));
     write_two(&mut script);
     script.wait_ms(1_000);
@@ -156,5 +163,5 @@ fn a_compaction_is_decided_where_it_stands() {
         in_parts: false,
     };
     script.read_at("a", 2, None, old, index);
-    passes(&script.history());
+    assert_passes(&script.history());
 }

@@ -1,0 +1,156 @@
+//! Discards the outcomes of local reads, such as serializable gets, at members that are catching up after a restart.
+//!
+//! A killed member restarts from the state on its disk, which may be older than the test plan. Until the member has
+//! caught up, it can return data that none of the plan's calls wrote.
+
+use gatehouse_judge::record::{Event, Outcome, What};
+use std::collections::BTreeMap;
+
+/// Prefix of the description of a history event that reports a killed member. The member's number follows the prefix,
+/// as in `kill n2`.
+const KILL_PREFIX: &str = "kill n";
+
+/// Two counts that show whether a member may still be catching up after a restart. The first is the number of times
+/// that the member has been killed. The second is the value that the first count had when the member last served a
+/// linearizable call. If the counts differ, the member may still be catching up.
+#[derive(Clone, Copy, Default)]
+struct MemberKillCounts {
+    killed: u32,
+    caught_up: u32,
+}
+
+/// A call that has not returned yet.
+struct PendingCall {
+    member: u64,
+    is_local: bool,
+    /// The member's kill counts at the time when the call was sent.
+    kills: MemberKillCounts,
+}
+
+/// Finds the reads that a member served from its local state, such as serializable gets, while it was still catching up
+/// after being killed. Sets the outcome of each such read to unknown, so that the checker ignores the possibly stale
+/// result.
+pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
+    let mut members: BTreeMap<u64, MemberKillCounts> = BTreeMap::new();
+    let mut calls = BTreeMap::new();
+    for event in events {
+        match &mut event.what {
+            What::Fault { what } => {
+                let killed = what.strip_prefix(KILL_PREFIX);
+                if let Some(killed) = killed.and_then(|member| member.parse().ok()) {
+                    members.entry(killed).or_default().killed += 1;
+                }
+            }
+            What::Invoke {
+                call, member, op, ..
+            } => {
+                let pending = PendingCall {
+                    member: *member,
+                    is_local: op.is_local(),
+                    kills: *members.entry(*member).or_default(),
+                };
+                calls.insert(*call, pending);
+            }
+            What::Return { call, outcome } => {
+                let Some(pending) = calls.remove(call) else {
+                    continue;
+                };
+                let current = members.entry(pending.member).or_default();
+                let was_killed = current.killed != pending.kills.killed;
+                if pending.is_local
+                    && (was_killed || pending.kills.killed != pending.kills.caught_up)
+                {
+                    *outcome = unknown("the member restarted and may have served stale data");
+                } else if !pending.is_local && !was_killed && matches!(outcome, Outcome::Ok(_)) {
+                    current.caught_up = current.killed;
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Sets the outcome of every call to unknown, so that the checker draws no conclusions from the responses.
+pub(crate) fn discard_all_outcomes(events: &mut [Event]) {
+    for event in events {
+        if let What::Return { outcome, .. } = &mut event.what {
+            *outcome = unknown("the cluster went down before its revisions could be read");
+        }
+    }
+}
+
+fn unknown(reason: &str) -> Outcome {
+    Outcome::Unknown {
+        code: "Unknown".into(),
+        message: reason.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_judge::record::Op;
+
+    #[test]
+    fn serializable_reads_are_discarded_while_a_restarted_member_catches_up() {
+        let get = |serializable| Op::Get {
+            key: "a".into(),
+            range_end: "".into(),
+            serializable,
+            limit: 0,
+            revision: 0,
+            count_only: false,
+            in_parts: false,
+        };
+        let invoke = |call, member, local| What::Invoke {
+            call,
+            client: "alice".into(),
+            member,
+            token: None,
+            op: Box::new(get(local)),
+        };
+        let response = |call| What::Return {
+            call,
+            outcome: Outcome::Ok(Box::default()),
+        };
+        let what = KILL_PREFIX.to_owned() + "1";
+        let events = [
+            invoke(1, 1, true),
+            response(1),
+            invoke(2, 1, true),
+            What::Fault { what },
+            response(2),
+            invoke(3, 1, true),
+            invoke(4, 2, true),
+            response(3),
+            response(4),
+            invoke(5, 1, false),
+            response(5),
+            invoke(6, 1, true),
+            response(6),
+        ];
+        let events = events.into_iter().map(|what| Event { at_us: 0, what });
+        let mut events: Vec<Event> = events.collect();
+        discard_stale_local_reads(&mut events);
+        let kept = events.iter().filter_map(|event| match &event.what {
+            What::Return { call, outcome } => matches!(outcome, Outcome::Ok(_)).then_some(*call),
+            _ => None,
+        });
+        assert_eq!(kept.collect::<Vec<_>>(), [1, 4, 5, 6]);
+    }
+
+    #[test]
+    fn discarding_outcomes_marks_every_call_as_unknown() {
+        let outcome = Outcome::Ok(Box::default());
+        let response = What::Return { call: 1, outcome };
+        let mut events = [Event {
+            at_us: 0,
+            what: response,
+        }];
+        discard_all_outcomes(&mut events);
+        let What::Return { outcome, .. } = &events[0].what else {
+            unreachable!("the event is a return")
+        };
+        assert!(matches!(outcome, Outcome::Unknown { .. }));
+    }
+}

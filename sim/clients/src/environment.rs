@@ -1,0 +1,87 @@
+//! The interface between clients and their environment: the cluster under test and the history recorder.
+
+use crate::labels::StepLabels;
+use crate::plan::{ExternalJwt, MemberSelector, Plan};
+use crate::rng::Rng;
+use gatehouse::platform::Channel;
+use gatehouse_judge::record::{AuthStatus, Op, Reply, Signed, What};
+use std::borrow::Cow;
+use std::sync::Arc;
+use tonic::metadata::AsciiMetadataValue;
+
+pub use crate::deprecated::environment::*;
+
+/// The environment in which the clients of one run execute. It gives the clients access to the plan, the cluster and
+/// the recorder of the history. No method of this trait waits, so recording a call does not change the timing of the
+/// run.
+pub trait ClientEnvironment: Send + Sync + 'static {
+    /// Returns the plan that is being run.
+    fn plan(&self) -> &Arc<Plan>;
+
+    /// Returns the run's seed, which determines every random choice in the run.
+    fn seed(&self) -> u64;
+
+    /// Returns the shared record of which labelled steps of the plan have been sent and which have finished. Steps use
+    /// this record to wait for each other.
+    fn labels(&self) -> &StepLabels;
+
+    /// Records in the history that `client` sends `op` to `member`, and returns the number that identifies this new
+    /// call. If the call carries an auth token, `token` is the number of the earlier call that produced the auth token.
+    fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
+
+    /// Records an event in the history.
+    fn event(&self, what: What);
+
+    /// Reports that the outcome of `call` differs from the `expect` field of its step. `sentence` describes the
+    /// mismatch.
+    fn unmet(&self, call: u64, sentence: String);
+
+    /// Returns a channel to `member`. If the cluster uses TLS, `certificate` is the CN of the client certificate to
+    /// present.
+    fn connect(&self, member: u64, certificate: Option<&str>) -> Channel;
+
+    /// Returns whether the cluster is known to have a leader.
+    fn has_leader(&self) -> bool;
+
+    /// Picks one member that matches the selector `members`, and returns its member number. If the selector is a list,
+    /// its members are picked in turn. The caller keeps the position in the list in `turn`, and this method increments
+    /// it.
+    fn choose(&self, members: &MemberSelector, turn: &mut usize, rng: &mut Rng) -> u64;
+
+    /// Returns the raft ID of the member with this number, or `None` if it has never been in the cluster.
+    fn id_of(&self, member: u64) -> Option<u64>;
+
+    /// Returns the peer URL of a member, as needed to add the member to the cluster.
+    fn peer_url(&self, member: u64) -> String;
+
+    /// Returns the actual password for the placeholder `id`. Plans and histories refer to passwords by placeholders
+    /// such as `alice-1`.
+    fn password(&self, id: &str) -> String;
+
+    /// Returns the claims of `token`, the auth token that call number `call` produced. Returns `None` if the token is a
+    /// simple token, not a JWT.
+    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed>;
+
+    /// Creates and signs a JWT on the client side, without a login. `issue` describes the JWT. `told` is the cluster's
+    /// AuthStatus response, from which the JWT takes its auth revision. Returns `None` if this environment has no
+    /// signing key.
+    fn issue(&self, told: AuthStatus, issue: &ExternalJwt) -> Option<String>;
+
+    /// Returns the token to send with a call that has no token of its own. The set-up steps need such a token on a real
+    /// cluster that already has auth enabled. The default implementation returns `None`.
+    fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
+        None
+    }
+
+    /// Prepares an operation for sending: translates the plan's keys, user names, role names and revisions to those
+    /// used in the cluster. The default returns the operation unchanged.
+    fn outward<'o>(&self, op: &'o Op) -> Cow<'o, Op> {
+        Cow::Borrowed(op)
+    }
+
+    /// Translates a reply that was received from the cluster, so that it uses the keys, names and revisions of the
+    /// plan. This reverses the translation of the request. The default implementation returns the reply unchanged.
+    fn inward(&self, _op: &Op, reply: Reply) -> Reply {
+        reply
+    }
+}

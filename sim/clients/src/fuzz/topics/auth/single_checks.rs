@@ -1,0 +1,99 @@
+//! Adds a client that repeats a call whose outcome depends on exactly one auth check. If a call could be denied for
+//! several reasons, a missing check would go unnoticed. The check is one of:
+//!
+//! - the permission for a comparison in a nested transaction;
+//! - the permission for a single key at the end of a granted key range;
+//! - the rule that `root` cannot be deleted or lose its role.
+
+use crate::fuzz::initial_state::ALICES_ROLE;
+use crate::fuzz::ops::{grant_permission, login_as, plain_txn, revoke_role, serializable_get};
+use crate::fuzz::steps::{ANY_MEMBER, after, insert_before_auth_enable, new_client, repeated};
+use crate::plan::{ClientSpec, PlanStep};
+use crate::rng::Rng;
+use gatehouse_judge::record::{Compare, GrantKind, Op, Operand};
+
+/// Probability that a generated plan gets a client whose calls are allowed or denied by exactly one auth check.
+const SEED_SHARE: f64 = 0.25;
+
+/// Longest pause between the client's calls, in milliseconds.
+const PAUSE_MS_MAX: u64 = 600;
+
+/// The auth check that a generated client tests. The client's calls are built so that this check alone decides whether
+/// they are allowed.
+#[derive(Clone, Copy)]
+enum AuthCheckUnderTest {
+    /// The permission check for a comparison inside a nested transaction.
+    InnerComparison,
+    /// The check of a permission on one single key. The user also has a permission on a range that ends at this key,
+    /// and so excludes the key.
+    LastKey,
+    /// The check that prevents the user `root` from being deleted, or from losing the role `root`, while auth is
+    /// enabled.
+    Root,
+}
+
+/// In a random share of the plans, adds a client whose calls are allowed or denied by exactly one auth check. Also adds
+/// the set-up steps that the client needs.
+pub(in crate::fuzz) fn add_broad(
+    setup: &mut Vec<PlanStep>,
+    clients: &mut Vec<ClientSpec>,
+    rng: &mut Rng,
+) {
+    if !rng.chance(SEED_SHARE) {
+        return;
+    }
+    let checks = [
+        AuthCheckUnderTest::InnerComparison,
+        AuthCheckUnderTest::LastKey,
+        AuthCheckUnderTest::Root,
+    ];
+    let (user, ops) = match rng.one_of(&checks) {
+        AuthCheckUnderTest::InnerComparison => ("alice", vec![inner_comparison(rng)]),
+        AuthCheckUnderTest::LastKey => {
+            insert_before_auth_enable(setup, grant_last_key());
+            ("alice", vec![serializable_get("c")])
+        }
+        // While auth is disabled, deleting `root` would succeed and break the later steps that need it.
+        AuthCheckUnderTest::Root if !auth_stays_enabled(setup, clients) => return,
+        AuthCheckUnderTest::Root => ("boss", attempts_to_remove_root()),
+    };
+    let mut steps = vec![after(0, PAUSE_MS_MAX, login_as(user))];
+    steps.extend(
+        ops.into_iter()
+            .map(|op| repeated(op, rng.between(2, 5), PAUSE_MS_MAX)),
+    );
+    clients.push(new_client("insister", ANY_MEMBER, steps));
+}
+
+/// Returns a transaction that contains a nested transaction. The nested transaction reads the key `a`, which the user
+/// `alice` may read. Its comparison is on another key, which that user usually may not read.
+fn inner_comparison(rng: &mut Rng) -> Op {
+    let compare = Compare {
+        key: rng.one_of(&["c", "d"]).into(),
+        equals: Operand::Value("first".into()),
+    };
+    plain_txn(vec![Op::Txn {
+        compare: vec![compare],
+        success: vec![serializable_get("a")],
+        failure: Vec::new(),
+    }])
+}
+
+/// Returns the operation that grants the role of the user `alice` read access to the single key `c`. The role already
+/// has access to the range from `a` to `c`, which excludes `c` itself.
+fn grant_last_key() -> Op {
+    grant_permission(ALICES_ROLE, GrantKind::Read, "c", "")
+}
+
+fn attempts_to_remove_root() -> Vec<Op> {
+    let delete = Op::UserDelete {
+        user: "root".into(),
+    };
+    vec![revoke_role("root", "root"), delete]
+}
+
+fn auth_stays_enabled(setup: &[PlanStep], clients: &[ClientSpec]) -> bool {
+    let is = |wanted: Op| move |step: &PlanStep| step.op == wanted;
+    let mut steps = clients.iter().flat_map(|client| &client.steps);
+    setup.iter().any(is(Op::AuthEnable {})) && !steps.any(is(Op::AuthDisable {}))
+}

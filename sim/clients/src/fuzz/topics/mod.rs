@@ -1,0 +1,22 @@
+//! The workloads of generated plans, with one module for each topic, such as leases or watches. The modules do not use
+//! each other.
+//!
+//! Most modules have two entry points:
+//!
+//! - `add_broad` extends a broad plan (many workloads, random faults) for some seeds, with races and edge cases that
+//!   random calls rarely produce. It has its own RNG, and adds its clients at the end so that the other clients keep
+//!   their numbers.
+//! - `add_focused` adds the workload to a focused plan (one workload, one fault scenario).
+
+pub(super) mod auth;
+pub(super) mod jwt;
+pub(super) mod keys;
+pub(super) mod leases;
+pub(super) mod locks;
+pub(super) mod maintenance;
+pub(super) mod membership;
+pub(super) mod pollers;
+pub(super) mod stale_reads;
+pub(super) mod tokens;
+pub(super) mod v2;
+pub(super) mod watches;

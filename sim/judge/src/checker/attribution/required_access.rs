@@ -1,0 +1,127 @@
+//! Lists the key range permissions that a key-value call requires. If a call was wrongly allowed, the permissions that
+//! its user lacked show whether the call disclosed data, and whether the mistake was at the boundary of a granted range
+//! (P14).
+
+use crate::model::{AuthAccounts, KeyRange};
+use crate::record::{GrantKind, Op};
+
+/// One access that a call needs permission for: either a read or a write of one key range.
+#[derive(Clone, Debug)]
+pub(crate) struct RequiredKeyAccess {
+    pub(crate) key_range: KeyRange,
+    pub(crate) to_write: bool,
+    /// Whether the operation that needs this access is inside a nested transaction.
+    pub(crate) is_nested: bool,
+}
+
+/// Returns the key ranges that `op` needs permission to read or write. The list is empty if `op` touches no keys.
+pub(crate) fn of(op: &Op) -> Vec<RequiredKeyAccess> {
+    let mut needs = Vec::new();
+    collect(op, 0, &mut needs);
+    needs
+}
+
+fn collect(op: &Op, depth: u32, needs: &mut Vec<RequiredKeyAccess>) {
+    let mut add = |key: &str, range_end: &str, to_write| {
+        needs.push(RequiredKeyAccess {
+            key_range: KeyRange::new(key, range_end),
+            to_write,
+            is_nested: depth > 1,
+        });
+    };
+    match op {
+        Op::Get { key, range_end, .. }
+        | Op::GetWith { key, range_end, .. }
+        | Op::Watch { key, range_end, .. }
+        | Op::WatchWith { key, range_end, .. } => {
+            add(key, range_end, false);
+        }
+        Op::Put { key, prev_kv, .. } | Op::PutWith { key, prev_kv, .. } => {
+            add(key, "", true);
+            if *prev_kv {
+                add(key, "", false);
+            }
+        }
+        Op::Delete {
+            key,
+            range_end,
+            prev_kv,
+        } => {
+            add(key, range_end, true);
+            if *prev_kv {
+                add(key, range_end, false);
+            }
+        }
+        Op::Txn {
+            compare,
+            success,
+            failure,
+        } => {
+            for compare in compare {
+                needs.push(RequiredKeyAccess {
+                    key_range: KeyRange::new(&compare.key, compare.range_end()),
+                    to_write: false,
+                    is_nested: depth > 0,
+                });
+            }
+            for op in success.iter().chain(failure) {
+                collect(op, depth + 1, needs);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Returns the key accesses that `op` requires and that `user` has no permission for. Each access is a read or a write
+/// of one key range.
+pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<RequiredKeyAccess> {
+    let lacks = |need: &RequiredKeyAccess| !accounts.allows(user, need.to_write, &need.key_range);
+    of(op).into_iter().filter(lacks).collect()
+}
+
+/// Whether a mistake at a key range boundary would explain why `op` was wrongly allowed. The function looks at the key
+/// ranges that `op` needs and that `user` has no permission for. Each of them must overlap or adjoin a range that the
+/// user was granted.
+///
+/// Returns `false` if one of these ranges is in a nested transaction. The likely cause is then a bug in the handling of
+/// nested transactions.
+pub(crate) fn is_missing_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
+    let lacking = lacking(accounts, user, op);
+    let at_boundary = |need: &RequiredKeyAccess| {
+        let held = granted_ranges(accounts, user, need.to_write);
+        !need.is_nested && held.iter().any(|held| held.touches(&need.key_range))
+    };
+    !lacking.is_empty() && lacking.iter().all(at_boundary)
+}
+
+/// Whether a mistake at a key range boundary could explain why `op` was wrongly denied.
+///
+/// This is the case if `op` needs a key range that `user` may access only in one of these ways:
+/// - through several permissions together,
+/// - through a permission whose range has no upper bound,
+/// - through a permission that the server may merge with an adjacent permission.
+pub(crate) fn is_covered_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
+    of(op).iter().any(|need| {
+        let held = granted_ranges(accounts, user, need.to_write);
+        let is_plain = |span: &KeyRange| {
+            let neighbours = held.iter().filter(|other| other.touches(span)).count();
+            span.covers(&need.key_range) && !span.is_open() && neighbours == 1 // A span always touches itself.
+        };
+        !held.iter().any(is_plain)
+    })
+}
+
+/// Returns the key ranges that `user` has been granted, with one range for each permission. If `to_write` is true,
+/// these are the ranges that the user may write. Otherwise they are the ranges that the user may read.
+fn granted_ranges(accounts: &AuthAccounts, user: &str, to_write: bool) -> Vec<KeyRange> {
+    let unwanted = if to_write {
+        GrantKind::Read
+    } else {
+        GrantKind::Write
+    };
+    let grants = accounts.grants_of(user).into_iter();
+    grants
+        .filter(|grant| grant.kind != unwanted)
+        .map(|grant| KeyRange::new(&grant.key, &grant.range_end))
+        .collect()
+}

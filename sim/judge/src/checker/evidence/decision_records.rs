@@ -1,0 +1,73 @@
+//! Checks that every successful call has either a log entry or a record of the state from which it was served, and that
+//! no member retries a call endlessly.
+
+use super::describe;
+use super::log::AgreedLog;
+use super::run::{ClientCall, ClientCallTable};
+use crate::checker::findings::CheckFindings;
+use crate::record::Op;
+
+/// Maximum number of times that a member may evaluate one call against its current state. A higher count indicates an
+/// endless retry loop.
+///
+/// Most calls are evaluated only once. A member may retry a login, but gives up after this many attempts.
+const EVALUATIONS_MAX: u64 = 8;
+
+/// Checks that the history records where each successful call was decided. The call must have a log entry, or a member
+/// must have recorded the state from which it served the call.
+///
+/// The function also checks that no member evaluated a call more than `EVALUATIONS_MAX` times.
+pub(crate) fn check(run: &ClientCallTable<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
+    for call in run.calls.values() {
+        if call.evaluations > EVALUATIONS_MAX {
+            let sentence = format!(
+                "{} was evaluated {} times on n{}; the member appears to be in an endless retry loop",
+                describe::call(call),
+                call.evaluations,
+                call.member
+            );
+            let detected_at = call.returned.map_or(call.invoked, |(end, _)| end);
+            findings.violation(detected_at.event, "P17", &sentence, vec![call.number]);
+        } else if call.is_ok() {
+            check_call(call, log, findings);
+        }
+    }
+}
+
+fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
+    let Some((end, _)) = call.returned else {
+        return;
+    };
+    let calls = vec![call.number];
+    match log.deciding_entry(call.number) {
+        Some(entry) if entry.first_applied > end => {
+            let sentence = format!(
+                "{} was answered at {}, before any member had applied it",
+                describe::call(call),
+                describe::time(end)
+            );
+            findings.violation(end.event, "LIN", &sentence, calls);
+        }
+        Some(_) => {} // The replay checks the response.
+        None if call.is_read() && call.served.is_some() => {}
+        // A health check reveals no state.
+        None if matches!(call.op, Op::Health { .. }) => {}
+        // The member's steps for a lock or an election are recorded as separate calls.
+        None if call.op.place().is_some() => {}
+        None if call.proposed => {
+            let sentence = format!(
+                "{} was acknowledged at {}, but no member ever applied it",
+                describe::call(call),
+                describe::time(end)
+            );
+            findings.violation(end.event, "P11", &sentence, calls);
+        }
+        None => {
+            let sentence = format!(
+                "the history does not record where {} was decided: it has no log entry, and no member recorded serving it",
+                describe::call(call)
+            );
+            findings.undecided(end.event, sentence, calls);
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Checks rejected calls for which the log index of the rejection is unknown or cannot be trusted.
+//!
+//! The error must be correct in at least one state that the call may have seen, that is, at some log index within the
+//! call's real-time bounds. A restart, a lagging member or a snapshot installation does not excuse a wrong error.
+
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::CheckFindings;
+use super::jwt_expiry;
+use super::pass::ReplayState;
+use crate::checker::evidence::describe::ViolationKind;
+use crate::inconclusive_errors::is_inconclusive;
+use crate::model::Refusal;
+use crate::record::{Op, Outcome};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+/// Checks the errors of rejected calls for which the checker does not know the log index of the rejection. Either the
+/// member recorded no index, or the recorded index cannot be trusted. Each error must be correct in at least one state
+/// that the call may have seen.
+#[derive(Default)]
+pub(super) struct RejectedCallChecker {
+    refusals: BTreeMap<u64, Refusal>,
+    /// Call numbers of the rejected calls. The map's key is the lowest log index whose state the call may have seen.
+    by_first_index: BTreeMap<u64, Vec<u64>>,
+    /// Call numbers of the rejected calls. The map's key is the highest log index whose state the call may have seen.
+    by_last_index: BTreeMap<u64, Vec<u64>>,
+    /// The rejected calls whose error the checker has not been able to justify yet, by call number. An error is
+    /// justified once the log replay reaches a state in which the error is correct. A call is listed only while the
+    /// replay is at a state that the call may have seen.
+    unjustified: BTreeMap<u64, Refusal>,
+    /// Two counters of the reference model, as they were when the calls in `unjustified` were last checked. The first
+    /// counts auth changes, and the second counts invalidated tokens. Most errors need to be checked again only after
+    /// one of these counters has changed.
+    last_checked: (u64, u64),
+}
+
+impl RejectedCallChecker {
+    /// Creates the checker, and collects the history's rejected calls. If a call failed with an error message that the
+    /// reference model does not know, the function reports to `findings` that the call cannot be checked.
+    pub(super) fn of(
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) -> RejectedCallChecker {
+        let mut checker = RejectedCallChecker::default();
+        for call in evidence.run.calls.values() {
+            let Some((end, Outcome::Refused { code, message })) = call.known_outcome() else {
+                continue;
+            };
+            if evidence.log.deciding_entry(call.number).is_some()
+                || is_inconclusive(call.op, code, message)
+            {
+                continue;
+            }
+            let Some(refusal) = Refusal::from_message(message) else {
+                let sentence = format!(
+                    "{} was refused with `{}`, which the model does not know",
+                    describe::call(call),
+                    message.escape_debug()
+                );
+                findings.undecided(end.event, sentence, vec![call.number]);
+                continue;
+            };
+            let is_login = matches!(call.op, Op::Login { .. });
+            if refusal == Refusal::InvalidToken && jwt_expiry::may_be_expired(evidence, call) {
+                continue;
+            }
+            if refusal == Refusal::OldRevision && !call.has_jwt {
+                let sentence = format!(
+                    "{} was refused with `{}`, an error that is correct only for a call with a JWT",
+                    describe::call(call),
+                    refusal.text()
+                );
+                findings.violation(end.event, "P18", &sentence, vec![call.number]);
+                continue;
+            }
+            let trusts_view = refusal != Refusal::InvalidToken;
+            if call.served.is_some() && trusts_view && !is_login {
+                continue; // The check of view reads covers it at that index.
+            }
+            let window = evidence.bounds.of_call(call.number);
+            // A serializable read may use a stale state. An invalid-token error may not: lag does not justify it.
+            let low = if call.is_serializable() && trusts_view {
+                window.local_low.max(window.floor)
+            } else {
+                window.low
+            };
+            checker.refusals.insert(call.number, refusal);
+            checker
+                .by_first_index
+                .entry(low)
+                .or_default()
+                .push(call.number);
+            checker
+                .by_last_index
+                .entry(window.high.max(low))
+                .or_default()
+                .push(call.number);
+        }
+        checker
+    }
+
+    /// Checks the errors of rejected calls against one state of the reference model. `indices` is the range of log
+    /// indices that have this state, and `pass.model` must hold this state.
+    ///
+    /// A call's error must be correct in at least one of the states that the call may have seen. If this state is the
+    /// last of them and the error was correct in none, the method reports a violation.
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &ReplayState<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut CheckFindings,
+    ) {
+        let generation = pass.model.accounts().generation();
+        let mut to_try: BTreeSet<u64> = BTreeSet::new();
+        for call in self
+            .by_first_index
+            .range(indices.clone())
+            .flat_map(|(_, calls)| calls)
+        {
+            let refusal = self.refusals[call];
+            self.unjustified.insert(*call, refusal);
+            to_try.insert(*call);
+        }
+        // Only an auth change or an invalidated token can justify an error that the previous state did not.
+        let now = (generation, pass.model.invalidated_tokens());
+        if now != self.last_checked {
+            self.last_checked = now;
+            to_try.extend(self.unjustified.keys());
+        }
+        // Lock and election calls are the exception. They fail for any reason that fails a write, such as an expired
+        // lease.
+        let writes = |call: &&u64| pass.evidence.run.call(**call).op.place().is_some();
+        to_try.extend(self.unjustified.keys().filter(writes));
+        for call in to_try {
+            if is_justified(pass, pass.evidence.run.call(call), self.unjustified[&call]) {
+                self.unjustified.remove(&call);
+            }
+        }
+        for call in self
+            .by_last_index
+            .range(indices)
+            .flat_map(|(_, calls)| calls)
+        {
+            if let Some(refusal) = self.unjustified.remove(call) {
+                report(pass, pass.evidence.run.call(*call), refusal, findings);
+            }
+        }
+    }
+}
+
+/// Whether `refusal` is a correct error for `call` in the current model state.
+fn is_justified(pass: &ReplayState<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
+    let model = &pass.model;
+    if let Op::Login { user, password } = call.op {
+        return match refusal {
+            Refusal::AuthFailed => !model.accounts().is_password(user, password),
+            Refusal::NotEnabled => !model.accounts().is_enabled(),
+            // This error is returned only if the password is correct.
+            Refusal::VerifyOnly => {
+                let signed = pass.evidence.history.header.signed.as_ref();
+                signed.is_some_and(|signed| signed.verify_only.contains(&call.member))
+                    && model.accounts().is_password(user, password)
+            }
+            _ => false,
+        };
+    }
+    match refusal {
+        // The token has been invalidated, which is permanent, or was never issued.
+        Refusal::InvalidToken => call.token.is_some_and(|login| !model.is_token_valid(login)),
+        // A lock waiter whose user is deleted loses the permission. The token's validity matters only for new calls.
+        Refusal::PermissionDenied if call.op.place().is_some() && is_user_deleted(pass, call) => {
+            true
+        }
+        // A token is ignored while auth is disabled, so its holder waits as an anonymous caller.
+        Refusal::UserEmpty
+            if call.op.place().is_some()
+                && call.token.is_some_and(|login| !model.is_token_valid(login)) =>
+        {
+            model.accounts().is_enabled()
+        }
+        refusal => {
+            let refuses = |caller| model.decide(caller, call.op) == Err(refusal);
+            refuses(call.caller()) || call.op.place().is_some() && refuses(call.caller().waiting())
+        }
+    }
+}
+
+/// Whether the user named by the call's credential does not exist.
+fn is_user_deleted(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+    let user = pass.evidence.run.user_of(call);
+    !user.is_empty() && pass.model.accounts().user(user).is_none()
+}
+
+/// Builds the part of a violation message which says that a rejected token was valid. `login` is the call number of the
+/// login that issued the token.
+///
+/// Usually the member was lagging and did not wait until it had applied the login's log entry. In that case the text
+/// also gives the member's applied index.
+fn describe_valid_token(pass: &ReplayState<'_>, call: &ClientCall<'_>, login: u64) -> String {
+    let valid = format!("the token of login {login} was valid throughout the call");
+    let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
+        return valid;
+    };
+    let applied = pass
+        .evidence
+        .applied_indices
+        .of_member(call.member, end.event);
+    let seen = call.served.map_or(applied, |served| served.index);
+    if seen >= token.index {
+        return valid;
+    }
+    let (member, issued) = (call.member, token.index);
+    format!(
+        "{valid}: n{member} had applied the log up to index {seen}, and the token was issued at index {issued}"
+    )
+}
+
+fn report(
+    pass: &ReplayState<'_>,
+    call: &ClientCall<'_>,
+    refusal: Refusal,
+    findings: &mut CheckFindings,
+) {
+    let Some((end, _)) = call.known_outcome() else {
+        return;
+    };
+    let kind = match refusal {
+        Refusal::InvalidToken if call.token.is_some() => ViolationKind::RejectedToken,
+        _ => ViolationKind::Refused,
+    };
+    let text = describe::headline_with_call(pass.evidence.run, call, kind);
+    let (property, sentence) = match (call.op, refusal) {
+        (Op::Login { user, password }, Refusal::AuthFailed) => {
+            let sentence = format!(
+                "{text} was refused, but `{password}` was {user}'s password throughout the call"
+            );
+            ("P5", sentence)
+        }
+        (Op::Login { .. }, Refusal::NotEnabled) => (
+            "P5",
+            format!(
+                "{text} was refused as if auth were disabled, but auth was enabled throughout the call"
+            ),
+        ),
+        (_, Refusal::InvalidToken) => {
+            let token = match call.token {
+                Some(login) => describe_valid_token(pass, call, login),
+                None => "no token was presented".to_owned(),
+            };
+            (
+                "P7",
+                format!("{text} was refused with `invalid auth token`, but {token}"),
+            )
+        }
+        (_, refusal) => {
+            let property = match refusal {
+                Refusal::PermissionDenied | Refusal::UserEmpty => "P3",
+                _ => "P1",
+            };
+            let why = refusal.text();
+            (
+                property,
+                format!(
+                    "{text} was refused with `{why}`, but no state during the call justifies this error"
+                ),
+            )
+        }
+    };
+    findings.violation(end.event, property, &sentence, vec![call.number]);
+}

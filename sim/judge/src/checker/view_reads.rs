@@ -1,0 +1,244 @@
+//! Checks calls that have no log entry because a member answered them from a read view (a snapshot of its state at one
+//! applied index).
+//!
+//! Each call is checked when the replay reaches that index, so one replay is enough. Results that need the complete
+//! replay are collected for later checks.
+
+use super::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
+use super::evidence::{ClientCall, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::{ReplayState, TokenUse};
+use crate::model::Refusal;
+use crate::record::Outcome;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// A serializable read that succeeded although the caller's access had already been revoked when the read was sent. The
+/// revocation either removed a permission or invalidated the caller's token.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReadAfterRevocation {
+    pub(super) call: u64,
+    /// Log index of the change that revoked the caller's access.
+    pub(super) revoked_at: u64,
+}
+
+/// Checks the calls that have no log entry, because a member answered them directly from its own state. Most of these
+/// calls are reads.
+///
+/// The check runs while the raft log is replayed. It also collects results that later checks need.
+#[derive(Debug, Default)]
+pub(super) struct ReadResponseChecker {
+    /// The calls that a member answered from its own state, without writing a log entry. Each element holds the log
+    /// index of that state and the call number. The list is sorted by log index.
+    served: Vec<(u64, u64)>,
+    /// Call numbers of the linearizable calls that were answered from a stale state. The map's key is the lowest log
+    /// index whose state the call was allowed to see.
+    outdated: BTreeMap<u64, Vec<u64>>,
+    /// Call numbers of the serializable reads that were served by a lagging member. Such a read did not see a log entry
+    /// that the cluster had acknowledged before the read was sent. The map's key is the highest log index that had been
+    /// acknowledged at that time.
+    lagging: BTreeMap<u64, Vec<u64>>,
+    /// Serializable reads whose response looks wrong, by call number. The response does not match the state at the log
+    /// index that the member reported for the read.
+    ///
+    /// A later check tries the other log indices from which the member was allowed to serve the read. The map's value
+    /// is the violation to report if none of them matches.
+    pub(super) mismatches: BTreeMap<u64, PropertyViolation>,
+    /// Serializable reads that succeeded although the caller's access had already been revoked when the read was sent.
+    /// The revocation either removed a permission or invalidated the caller's token.
+    pub(super) stale: Vec<ReadAfterRevocation>,
+    /// The calls that successfully used a token, among the calls that this checker has examined so far. A call is
+    /// listed only if it needed its token.
+    pub(super) uses: Vec<TokenUse>,
+}
+
+impl ReadResponseChecker {
+    /// Creates the checker, and collects the calls that members answered without writing a log entry. The function also
+    /// checks that no member served an older state than it had served before.
+    pub(super) fn of(
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) -> ReadResponseChecker {
+        let mut checker = ReadResponseChecker::default();
+        let bounds = &evidence.bounds;
+        for call in evidence.run.calls.values() {
+            if let Some(index) = evidence.view_index(call) {
+                checker.served.push((index, call.number));
+                let low = bounds.of_call(call.number).low;
+                if call.is_serializable() && call.is_ok() && index < low {
+                    checker.lagging.entry(low).or_default().push(call.number);
+                }
+            }
+        }
+        checker.served.sort_unstable();
+        for call in bounds.outdated_reads.keys() {
+            let low = bounds.of_call(*call).low;
+            checker.outdated.entry(low).or_default().push(*call);
+        }
+        checker.check_monotonic_reads(evidence, findings);
+        checker
+    }
+
+    /// Checks that reads on one member never go back in time. A member must not serve an older state than it has served
+    /// before, even after a restart. A new member must not serve any read before it has caught up.
+    fn check_monotonic_reads(
+        &mut self,
+        evidence: &IndexedHistory<'_>,
+        findings: &mut CheckFindings,
+    ) {
+        for call in evidence
+            .run
+            .calls
+            .values()
+            .filter(|call| call.is_serializable())
+        {
+            let (Some(served), Some((end, _))) = (call.served, call.known_outcome()) else {
+                continue;
+            };
+            let (number, floor) = (&call.number, evidence.bounds.of_call(call.number).floor);
+            if served.index >= floor {
+                continue;
+            }
+            let sentence = format!(
+                "{} was served from index {}, which is too old: either n{} had already served index {floor}, or \
+                 the cluster had reached index {floor} before this member joined",
+                describe::call(call),
+                served.index,
+                served.member
+            );
+            let violation = PropertyViolation {
+                event: end.event,
+                property: "P4",
+                sentence,
+                calls: vec![*number],
+            };
+            if self.served.binary_search(&(served.index, *number)).is_ok() {
+                self.mismatches.insert(*number, violation);
+            } else {
+                findings.record(violation);
+            }
+        }
+    }
+
+    /// Checks reads against one state of the reference model. `indices` is the range of log indices that have this
+    /// state.
+    ///
+    /// Two groups of calls are checked. The first group was answered from this state. The second group should have seen
+    /// this state, but was answered from an older one.
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &ReplayState<'_>,
+        indices: RangeInclusive<u64>,
+        findings: &mut CheckFindings,
+    ) {
+        let run = pass.evidence.run;
+        let first = self
+            .served
+            .partition_point(|(index, _)| index < indices.start());
+        let last = self
+            .served
+            .partition_point(|(index, _)| index <= indices.end());
+        for at in first..last {
+            let (index, call) = self.served[at];
+            self.check_response(pass, index, run.call(call), findings);
+        }
+        for call in self
+            .outdated
+            .range(indices.clone())
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = run.call(*call);
+            let here = pass.model.decide(call.caller(), call.op);
+            if let Some(violation) = attribution::outdated_read(pass, call, Some(here)) {
+                findings.record(violation);
+            }
+        }
+        for call in self.lagging.range(indices).flat_map(|(_, calls)| calls) {
+            self.stale.extend(missed_revocation(pass, run.call(*call)));
+        }
+    }
+
+    /// Reports a violation for each stale linearizable read that has not been reported yet. A read is left over if the
+    /// replay of the raft log stopped before the log index that the read should have seen.
+    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+        for call in self
+            .outdated
+            .range(pass.stop_index..)
+            .flat_map(|(_, calls)| calls)
+        {
+            let call = pass.evidence.run.call(*call);
+            if let Some(violation) = attribution::outdated_read(pass, call, None) {
+                findings.record(violation);
+            }
+        }
+    }
+
+    /// Checks the response of a call that was answered from the state at log index `index`, without a log entry.
+    fn check_response(
+        &mut self,
+        pass: &ReplayState<'_>,
+        index: u64,
+        call: &ClientCall<'_>,
+        findings: &mut CheckFindings,
+    ) {
+        let expected = pass.model.read(call.caller(), call.op);
+        let Some((end, outcome)) = call.known_outcome() else {
+            return;
+        };
+        let reported = match outcome {
+            Outcome::Ok(_) => Ok(()),
+            Outcome::Refused { message, .. } => match Refusal::from_message(message) {
+                Some(refusal) if refusal.is_about_leadership() => Ok(()),
+                Some(refusal) => Err(refusal),
+                None => return,
+            },
+            Outcome::Unknown { .. } => return,
+        };
+        let decision = ExpectedAndActualDecision {
+            index,
+            from_view: true,
+            expected: expected.as_ref().map(|_| ()).map_err(|refusal| *refusal),
+            reported,
+        };
+        let violation = if decision.expected == reported {
+            if reported.is_ok() && pass.needs_token(call) {
+                let call = call.number;
+                self.uses.push(TokenUse { call, index });
+            }
+            responses::compare(pass, call, index, &expected)
+        } else {
+            Some(attribution::wrong_decision(pass, call, end, decision))
+        };
+        let Some(violation) = violation else { return };
+        if call.is_serializable() {
+            let violation = disclosure::annotate(pass, call, violation);
+            self.mismatches.entry(call.number).or_insert(violation);
+        } else {
+            findings.record(violation);
+        }
+    }
+}
+
+/// Finds out whether a serializable read succeeded only because its member was lagging. This is the case if the member
+/// had not yet applied a change that revoked the caller's access.
+///
+/// Returns the read together with the log index of that revocation. Returns `None` if the reference model's current
+/// state allows the read too.
+fn missed_revocation(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
+    let low = pass.evidence.bounds.of_call(call.number).low;
+    let since = match pass.model.decide(call.caller(), call.op) {
+        Err(Refusal::InvalidToken) => {
+            let token = call.token.and_then(|login| pass.model.token(login))?;
+            token.invalidation?.index
+        }
+        Err(Refusal::PermissionDenied | Refusal::UserEmpty) => {
+            pass.last_permission_change(call, low)?.index
+        }
+        _ => return None,
+    };
+    let call = call.number;
+    (pass.evidence.run.call(call).served?.index < since).then_some(ReadAfterRevocation {
+        call,
+        revoked_at: since,
+    })
+}

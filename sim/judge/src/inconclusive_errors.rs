@@ -1,0 +1,56 @@
+//! Error responses that reveal nothing about the replicated state.
+
+use crate::model::Refusal;
+use crate::record::Op;
+
+/// gRPC codes of transient failures: the cluster could not serve the request at that moment.
+const TRANSIENT_CODES: [&str; 5] = [
+    "Unavailable",
+    "ResourceExhausted",
+    "DeadlineExceeded",
+    "Cancelled",
+    "Aborted",
+];
+
+/// Errors for malformed requests. They do not depend on the state.
+const VALIDATION_ERRORS: [&str; 6] = [
+    "lease is provided",
+    "key is not provided",
+    "value is provided",
+    "duplicate key given in txn request",
+    "too many operations in txn request",
+    "request is too large",
+];
+
+/// Error that a learner returns for a request that it does not serve. The checker verifies separately that the member
+/// was a learner.
+pub(crate) const LEARNER: &str = "rpc not supported for learner";
+
+/// Errors that etcd's Lock and Election services return if the caller's key is missing from the queue of the lock or
+/// election. The checker verifies these errors in a separate check.
+const QUEUE_ERRORS: [&str; 2] = [SESSION_EXPIRED, NOT_LEADER];
+
+/// Error that a client gets if its key is deleted while the client waits for a lock or for leadership of an election.
+pub(crate) const SESSION_EXPIRED: &str = "mutex: session is expired";
+
+/// Error that etcd's Election service returns for a Proclaim call if the caller is not the leader of the election.
+pub(crate) const NOT_LEADER: &str = "election: not leader";
+
+/// Returns whether an error response reveals nothing about the cluster's state. Examples are the error for a malformed
+/// request and the error for a transient failure.
+pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
+    let text = message.strip_prefix("etcdserver: ").unwrap_or(message);
+    if text == Refusal::UserEmpty.text() {
+        // etcd uses this text both for an empty name in UserAdd and for an anonymous caller.
+        return matches!(op, Op::UserAdd { user, .. } if user.is_empty());
+    }
+    VALIDATION_ERRORS.contains(&text)
+        || text == LEARNER
+        || QUEUE_ERRORS.contains(&text)
+        // Other responses do not reveal the membership, so they cannot contradict these errors.
+        || Refusal::from_message(text).is_some_and(Refusal::is_about_members)
+        // A full token table rejects a login at its log entry. Without an entry, this error means that the member was
+        // overloaded.
+        || text == Refusal::TooManyTokens.text()
+        || (TRANSIENT_CODES.contains(&code) && Refusal::from_message(text).is_none())
+}

@@ -1,0 +1,224 @@
+//! Minimises a set of calls that cannot be linearized.
+//!
+//! A call is removed from the set by treating its outcome as unknown: it may have taken effect at any time after it was
+//! sent, or never. This can only make a valid order easier to find. If there is still none, the remaining calls
+//! contradict each other. The contradicting calls usually return shortly before the violation is detected, so the
+//! latest calls are tried first.
+
+use super::budget::Budget;
+use super::history::{CallOutcome, History};
+use super::model::Model;
+use super::partition::HistoryPartition;
+use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
+use std::collections::BTreeSet;
+
+/// Work limits for one trial of the minimiser. A trial tests whether a subset of the calls can be linearized. The
+/// limits are small, because a contradiction among a few responses is either found quickly or not worth the time.
+const TRIAL_BUDGET: Budget = Budget {
+    steps: 200_000,
+    states: 200_000,
+};
+
+/// Maximum total number of search steps spent on minimising one counterexample.
+const STEPS_MAX: u64 = 5_000_000;
+
+/// Largest size at which a counterexample counts as small. The minimiser shrinks a small counterexample by removing one
+/// call at a time. For a larger counterexample, it first tries to remove several calls at once.
+const SMALL_SET_MAX: usize = 16;
+
+/// A set of calls whose responses cannot be linearized.
+pub(super) struct Counterexample {
+    /// The calls that make up the counterexample. Each element is an index into the history's list of calls.
+    pub(super) ids: Vec<usize>,
+    /// Whether the counterexample is known to be minimal. It is minimal if the calls become linearizable as soon as the
+    /// response of any one call is ignored.
+    pub(super) is_minimal: bool,
+}
+
+/// Finds a small counterexample: a subset of the calls `ids` that cannot be linearized.
+///
+/// The caller must already know that the calls `ids` cannot be linearized. `blocked` must be the call that the search
+/// could not put anywhere in the order.
+pub(super) fn minimise<M: Model>(
+    model: &M,
+    history: &History<M>,
+    ids: &[usize],
+    blocked: usize,
+) -> Counterexample {
+    let mut minimiser = HistoryMinimiser::new(model, history, ids);
+    if minimiser.trial(&BTreeSet::from([blocked])) == CallSubsetLinearizability::NotLinearizable {
+        let (ids, is_minimal) = (vec![blocked], true);
+        return Counterexample { ids, is_minimal };
+    }
+    let mut answered: Vec<(usize, usize)> = Vec::new();
+    for id in ids {
+        if let CallOutcome::Answered { event, .. } = history.calls[*id].end {
+            answered.push((event, *id));
+        }
+    }
+    answered.sort_unstable();
+    let answered: Vec<usize> = answered.into_iter().map(|(_, id)| id).collect();
+    let last = minimiser.failing_suffix(&answered);
+    let few = minimiser.without_reads(last, blocked);
+    let (ids, is_minimal) = minimiser.remove_chunks(few);
+    let ids = ids.into_iter().collect();
+    Counterexample { ids, is_minimal }
+}
+
+/// Searches the calls `ids` for a call whose response is impossible on its own, regardless of the responses to the
+/// other calls. An example is a read that returns a value which was never written.
+pub(super) fn find_impossible_response<M: Model>(
+    model: &M,
+    history: &History<M>,
+    ids: &[usize],
+) -> Option<usize> {
+    let mut minimiser = HistoryMinimiser::new(model, history, ids);
+    // Check each distinct call and response only once: a response that was possible earlier is also possible later.
+    let mut seen = BTreeSet::new();
+    for id in ids {
+        let call = &history.calls[*id];
+        let CallOutcome::Answered { answer, .. } = &call.end else {
+            continue;
+        };
+        if !seen.insert(model.tell(&call.call, Some(answer))) {
+            continue;
+        }
+        if minimiser.trial(&BTreeSet::from([*id])) == CallSubsetLinearizability::NotLinearizable {
+            return Some(*id);
+        }
+        if minimiser.steps_left == 0 {
+            break;
+        }
+    }
+    None
+}
+
+/// Result of testing whether a subset of the calls can be linearized.
+#[derive(PartialEq, Eq)]
+enum CallSubsetLinearizability {
+    Linearizable,
+    NotLinearizable,
+    OverBudget,
+}
+
+struct HistoryMinimiser<'h, M: Model> {
+    model: &'h M,
+    history: &'h History<M>,
+    ids: &'h [usize],
+    steps_left: u64,
+}
+
+impl<'h, M: Model> HistoryMinimiser<'h, M> {
+    fn new(model: &'h M, history: &'h History<M>, ids: &'h [usize]) -> HistoryMinimiser<'h, M> {
+        HistoryMinimiser {
+            model,
+            history,
+            ids,
+            steps_left: STEPS_MAX,
+        }
+    }
+
+    /// Looks for a smaller counterexample at the end of the list `answered`. It tries the last 2 calls, then the last
+    /// 4, and so on. Returns the first of these suffixes that cannot be linearized. If it finds none, it returns all of
+    /// `answered`.
+    fn failing_suffix(&mut self, answered: &[usize]) -> BTreeSet<usize> {
+        let mut length = 2;
+        while length < answered.len() && self.steps_left > 0 {
+            let last = answered[answered.len() - length..]
+                .iter()
+                .copied()
+                .collect();
+            if self.trial(&last) == CallSubsetLinearizability::NotLinearizable {
+                return last;
+            }
+            length *= 2;
+        }
+        answered.iter().copied().collect()
+    }
+
+    /// Tries to shrink the counterexample `set` by removing every read except the call `blocked`. Returns the smaller
+    /// set if it still cannot be linearized, and the original set otherwise.
+    ///
+    /// Writes are kept because a write makes a clearer counterexample than a read of the same value.
+    fn without_reads(&mut self, set: BTreeSet<usize>, blocked: usize) -> BTreeSet<usize> {
+        let ids = set.iter().copied();
+        let written: BTreeSet<usize> = ids
+            .filter(|id| *id == blocked || !self.is_read(*id))
+            .collect();
+        match self.trial(&written) {
+            CallSubsetLinearizability::NotLinearizable => written,
+            CallSubsetLinearizability::Linearizable | CallSubsetLinearizability::OverBudget => set,
+        }
+    }
+
+    /// Shrinks the counterexample `set` by removing chunks of calls. A chunk is removed only if the remaining calls
+    /// still cannot be linearized. The chunks get smaller in each round, down to single calls.
+    ///
+    /// Returns the remaining calls, and whether they are known to be a minimal counterexample.
+    fn remove_chunks(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
+        let mut size = match set.len() {
+            0..=SMALL_SET_MAX => 1,
+            many => many.div_ceil(2),
+        };
+        loop {
+            let (before, mut is_minimal) = (set.len(), true);
+            let ids: Vec<usize> = set.iter().copied().collect();
+            for chunk in ids.chunks(size) {
+                let smaller: BTreeSet<usize> = set
+                    .iter()
+                    .copied()
+                    .filter(|id| !chunk.contains(id))
+                    .collect();
+                match self.trial(&smaller) {
+                    CallSubsetLinearizability::Linearizable => {}
+                    CallSubsetLinearizability::NotLinearizable => set = smaller,
+                    CallSubsetLinearizability::OverBudget => is_minimal = false,
+                }
+            }
+            if self.steps_left == 0 {
+                return (set, false);
+            }
+            // A call that is necessary in a larger set is also necessary in a smaller one, so one round of single calls
+            // is enough.
+            if size == 1 && (is_minimal || set.len() == before) {
+                return (set, is_minimal);
+            }
+            size = size.div_ceil(2);
+        }
+    }
+
+    fn is_read(&self, id: usize) -> bool {
+        let call = &self.history.calls[id];
+        match &call.end {
+            CallOutcome::Answered { answer, .. } => self.model.is_read(&call.call, Some(answer)),
+            _ => false,
+        }
+    }
+
+    /// Tests whether the calls in `set` can be linearized. The responses of all calls outside `set` are ignored, as if
+    /// their outcomes were unknown.
+    fn trial(&mut self, set: &BTreeSet<usize>) -> CallSubsetLinearizability {
+        let part =
+            HistoryPartition::new(self.model, self.history, self.ids, |id| set.contains(&id));
+        let steps = TRIAL_BUDGET.steps.min(self.steps_left);
+        let mut search = HistoryPartitionSearch::new(
+            self.model,
+            &part,
+            Budget {
+                steps,
+                ..TRIAL_BUDGET
+            },
+        );
+        let result = search.run();
+        // Charge for building the partition as well.
+        let cost = search.steps() + self.ids.len() as u64;
+        self.steps_left = self.steps_left.saturating_sub(cost);
+        match result {
+            HistoryPartitionSearchResult::Linearizable => CallSubsetLinearizability::Linearizable,
+            HistoryPartitionSearchResult::NotLinearizable { .. } => {
+                CallSubsetLinearizability::NotLinearizable
+            }
+            HistoryPartitionSearchResult::OverBudget => CallSubsetLinearizability::OverBudget,
+        }
+    }
+}

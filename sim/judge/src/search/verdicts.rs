@@ -1,0 +1,211 @@
+//! Turns the results of the linearization search into verdicts. If a history has only the clients' events, the search
+//! alone decides the verdict. If it also has events that members recorded, the search cross-checks the verdict that
+//! those events gave.
+
+use super::{Budget, NoOrderExplanation, SearchOutcome, find_order};
+use crate::model::Refusal;
+use crate::record::{History, Outcome, What};
+use crate::verdict::{Verdict, VerdictKind};
+
+/// Limits on the steps and the stored states of the linearization search, for a history that no other check covers. A
+/// search that reaches these limits takes some tens of seconds and a few hundred megabytes of memory.
+const FULL_BUDGET: Budget = Budget {
+    steps: 30_000_000,
+    states: 2_000_000,
+};
+
+/// Limits on the steps and the stored states of the linearization search, when the search only double-checks an
+/// existing verdict. With these limits the search takes less than a second.
+const CROSS_CHECK_BUDGET: Budget = Budget {
+    steps: 300_000,
+    states: 200_000,
+};
+
+/// Maximum number of calls in a history for which the linearization search double-checks a reported violation. The
+/// search is skipped for longer histories.
+const VIOLATION_CALLS_MAX: usize = 3_000;
+
+/// Maximum number of calls in a history for which the linearization search double-checks an `Ok` verdict. The search is
+/// skipped for longer histories.
+const PASSED_CALLS_MAX: usize = 400;
+
+/// One in this many histories without a violation is checked a second time, by the linearization search. The histories
+/// are selected by their seed. This rate gives thousands of second checks in a night of fuzzing, at negligible cost.
+const PASSED_SAMPLE_INTERVAL: u64 = 64;
+
+/// Returns whether the history holds only what the clients observed. That is the case if it has no event in which a
+/// member proposed, applied or served a call. Such a history can be checked only by the linearization search.
+pub(crate) fn is_client_only(history: &History) -> bool {
+    !history.events.iter().any(|event| {
+        matches!(
+            event.what,
+            What::Applied(_) | What::Served { .. } | What::Proposed { .. }
+        )
+    })
+}
+
+/// Checks a history using only the clients' requests and responses. Events that the members recorded are not used.
+pub(crate) fn check_client_only(history: &History) -> Verdict {
+    if let Some(verdict) = find_old_revision_rejection(history) {
+        return verdict;
+    }
+    match find_order(history, FULL_BUDGET) {
+        SearchOutcome::Ordered => Verdict::ok(),
+        SearchOutcome::Impossible(explanation) => violation(explanation),
+        SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),
+        SearchOutcome::Open { ordered, required } => {
+            let sentence = format!(
+                "the linearization search reached its work limit without a result; its longest valid order has \
+                 {ordered} of the {required} calls"
+            );
+            undecided("search", sentence, Vec::new())
+        }
+        SearchOutcome::Unreadable { call, sentence } => undecided("history", sentence, vec![call]),
+    }
+}
+
+/// Returns a violation if any call was rejected with etcd's error "revision of auth store is old". That error is always
+/// wrong when the cluster uses simple tokens, so no linearization search is needed.
+fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
+    let mut events = history.events.iter();
+    if events.any(|event| matches!(event.what, What::Signed(_))) {
+        return None; // A JWT can have an old auth revision.
+    }
+    let calls = history.events.iter().filter_map(|event| match &event.what {
+        What::Return {
+            call,
+            outcome: Outcome::Refused { message, .. },
+        } => (Refusal::from_message(message) == Some(Refusal::OldRevision)).then_some(*call),
+        _ => None,
+    });
+    let first = calls.min()?;
+    let sentence = format!(
+        "call {first} was refused with `{}`, which is never correct for a simple token [P18]",
+        Refusal::OldRevision.text()
+    );
+    Some(Verdict::violation("P18", sentence, vec![first]))
+}
+
+/// Double-checks a verdict that the checker derived from the events that the members recorded. The second check ignores
+/// those events, and searches for a linearization of the clients' calls. Returns the verdict, extended with the
+/// findings of that search.
+pub(crate) fn cross_check(history: &History, verdict: Verdict) -> Verdict {
+    let calls = || {
+        let sent = |what: &What| matches!(what, What::Invoke { .. });
+        let events = history.events.iter();
+        events.filter(|event| sent(&event.what)).count()
+    };
+    match verdict.kind {
+        VerdictKind::Violation if calls() <= VIOLATION_CALLS_MAX => {
+            annotate_violation(history, verdict)
+        }
+        VerdictKind::Ok
+            if history.header.seed.is_multiple_of(PASSED_SAMPLE_INTERVAL)
+                && calls() <= PASSED_CALLS_MAX =>
+        {
+            confirm_pass(history, verdict)
+        }
+        _ => verdict,
+    }
+}
+
+fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
+    // Prefer a contradiction within the calls of the verdict. Later calls may conflict too, but the verdict is not
+    // about them.
+    let prefix_outcome = find_order(&until_answered(history, &verdict.calls), CROSS_CHECK_BUDGET);
+    let outcome = match prefix_outcome {
+        SearchOutcome::Impossible(_) => prefix_outcome,
+        _ => find_order(history, CROSS_CHECK_BUDGET),
+    };
+    match outcome {
+        SearchOutcome::Impossible(counterexample) => {
+            let minimal_note = if counterexample.is_minimal {
+                " (a minimal set)"
+            } else {
+                ""
+            };
+            verdict.explanation.push(format!(
+                "visible to clients: no order explains the answers of {}{minimal_note}",
+                format_call_numbers(&counterexample.calls)
+            ));
+            verdict.explanation.extend(counterexample.lines);
+        }
+        SearchOutcome::Misfit { sentence, .. } => verdict
+            .explanation
+            .push(format!("unexplained serializable read: {sentence}")),
+        SearchOutcome::Ordered => {
+            if verdict.property.as_deref() == Some("LIN") {
+                verdict.sentence.push_str(
+                    "; the order that the members recorded is wrong, but another order explains the responses",
+                );
+            }
+            verdict.explanation.push(
+                "only the members' logs show this violation: clients cannot see it, since serializable reads may be stale"
+                    .to_owned(),
+            );
+        }
+        // An inconclusive search adds nothing to the explanation.
+        SearchOutcome::Open { .. } | SearchOutcome::Unreadable { .. } => {}
+    }
+    verdict
+}
+
+/// Returns a copy of `history` that ends with the last response to any of the given `calls`. All later events are left
+/// out.
+fn until_answered(history: &History, calls: &[u64]) -> History {
+    let is_answer = |what: &What| matches!(what, What::Return { call, .. } if calls.contains(call));
+    let last = history
+        .events
+        .iter()
+        .rposition(|event| is_answer(&event.what));
+    let events = last.map_or(&history.events[..], |last| &history.events[..=last]);
+    History {
+        header: history.header.clone(),
+        events: events.to_vec(),
+    }
+}
+
+/// Double-checks an `Ok` verdict that the checker derived from the events that the members recorded. The second check
+/// searches for a linearization of the clients' calls. If it proves that there is none, the two checks disagree, and
+/// the returned verdict is `Undecided`.
+fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
+    match find_order(history, CROSS_CHECK_BUDGET) {
+        SearchOutcome::Impossible(counterexample) => {
+            let sentence = format!(
+                "the members' records pass all checks, but {}",
+                counterexample.sentence
+            );
+            Verdict {
+                explanation: counterexample.lines,
+                ..undecided("judge", sentence, counterexample.calls)
+            }
+        }
+        _ => verdict,
+    }
+}
+
+fn violation(counterexample: NoOrderExplanation) -> Verdict {
+    let sentence = format!("{} [{}]", counterexample.sentence, counterexample.property);
+    Verdict {
+        explanation: counterexample.lines,
+        ..Verdict::violation(counterexample.property, sentence, counterexample.calls)
+    }
+}
+
+fn undecided(layer: &str, sentence: String, calls: Vec<u64>) -> Verdict {
+    Verdict {
+        kind: VerdictKind::Undecided,
+        property: Some(layer.to_owned()),
+        sentence,
+        calls,
+        explanation: Vec::new(),
+    }
+}
+
+fn format_call_numbers(calls: &[u64]) -> String {
+    let numbers: Vec<String> = calls.iter().map(u64::to_string).collect();
+    match calls {
+        [one] => format!("call {one}"),
+        _ => format!("calls {}", numbers.join(", ")),
+    }
+}

@@ -1,0 +1,141 @@
+//! Checks histories in Gatehouse's own JSON lines format.
+
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::commands::{CommandError, ExitStatus};
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{json_line, print_explanation};
+use gatehouse::planted::Bug;
+use gatehouse_judge::history_file::{HistoryError, load_history_from};
+use gatehouse_judge::record::{Header, What};
+use gatehouse_judge::summary::Summary;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::{Judgement, assess};
+use gatehouse_sim::plan::no_such_bug;
+use serde::Serialize;
+use std::io::{BufRead, Write};
+use std::path::Path;
+
+/// JSON output line for one checked Gatehouse history.
+#[derive(Serialize)]
+struct HistoryVerdictJsonLine<'c> {
+    scenario: &'c str,
+    seed: u64,
+    verdict: VerdictKind,
+    property: Option<&'c str>,
+    ops: usize,
+    bug: Option<&'c str>,
+    commit: Option<&'c str>,
+    staleness_ms: u64,
+    staleness_entries: u64,
+    sentence: &'c str,
+    calls: &'c [u64],
+    explanation: &'c [String],
+}
+
+/// Returns an error if a history's `header` names a planted bug that does not exist. The error consists of the name of
+/// the header field and a message. Returns `None` if the header names a known bug or no bug.
+fn unknown_bug_error(header: &Header) -> Option<(&'static str, String)> {
+    let slug = header.bug.as_deref()?;
+    Bug::named(slug)
+        .is_empty()
+        .then(|| ("bug", no_such_bug(slug)))
+}
+
+/// Whether a file appears to be a history in Gatehouse's own format, judging by its first bytes, `bytes`. This is true
+/// if the file starts like a JSON object, and also if it is empty.
+pub(super) fn matches_prefix(bytes: &[u8]) -> bool {
+    // Some programs write a UTF-8 byte order mark.
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let mut non_blank = bytes.iter().filter(|byte| !byte.is_ascii_whitespace());
+    bytes.is_empty() || (non_blank.next(), non_blank.next()) == (Some(&b'{'), Some(&b'"'))
+}
+
+/// Returns the error for using `--model` with a Gatehouse history.
+pub(super) fn model_not_allowed_error(file: &Path) -> HistoryError {
+    HistoryError::Malformed {
+        file: file.to_owned(),
+        line: 1,
+        column: 1,
+        what: "--model cannot be used with a history in Gatehouse's own JSON lines format"
+            .to_owned(),
+    }
+}
+
+/// Checks the Gatehouse history in `input`, which was opened from `file`, and prints the verdict.
+pub(super) fn check(
+    file: &Path,
+    input: impl BufRead,
+    is_only_file: bool,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    let history = load_history_from(file, input, &unknown_bug_error)?;
+    let Judgement { verdict, staleness } = assess(&history);
+    let ops = history
+        .events
+        .iter()
+        .filter(|event| matches!(event.what, What::Invoke { .. }))
+        .count();
+    let header = &history.header;
+    match args.format {
+        OutputFormat::Json => json_line(
+            out,
+            &HistoryVerdictJsonLine {
+                scenario: &header.scenario,
+                seed: header.seed,
+                verdict: verdict.kind,
+                property: verdict.property.as_deref(),
+                ops,
+                bug: header.bug.as_deref(),
+                commit: header.commit.as_deref(),
+                staleness_ms: staleness.max_ms,
+                staleness_entries: staleness.max_entries,
+                sentence: &verdict.sentence,
+                calls: &verdict.calls,
+                explanation: &verdict.explanation,
+            },
+        )?,
+        OutputFormat::Text => {
+            if !is_only_file {
+                write!(out, "{}: ", file.display())?;
+            }
+            writeln!(
+                out,
+                "{} seed {}, {ops} calls: {}",
+                header.scenario,
+                header.seed,
+                Summary::new(&verdict, &history)
+            )?;
+            print_explanation(out, &verdict)?;
+            if let (Some(bug), VerdictKind::Ok) = (&header.bug, verdict.kind) {
+                writeln!(out, "this history does not show the planted bug {bug}")?;
+            }
+            if verdict.kind == VerdictKind::Ok && is_only_file {
+                let expected = "this command did not check (use the `run` command for that): the expectations in the scenario file";
+                let liveness_note = match history.end() {
+                    Some(_) => "",
+                    None => ", and whether the cluster recovered after the faults",
+                };
+                writeln!(out, "{expected}{liveness_note}")?;
+            }
+            if staleness.calls > 0 {
+                writeln!(
+                    out,
+                    "{} serializable reads succeeded after the caller's access had been revoked; such reads came \
+                     at most {} ms and {} log entries after the revocation",
+                    staleness.calls, staleness.max_ms, staleness.max_entries
+                )?;
+            }
+            if let Some(commit) = &header.commit {
+                writeln!(out, "commit: {commit}")?;
+            }
+        }
+    }
+    // For a history with a planted bug, a violation is the expected result.
+    let exit = match (&header.bug, verdict.kind) {
+        (Some(_), VerdictKind::Violation) => ExitStatus::Success,
+        (Some(_), VerdictKind::Ok) => ExitStatus::Violation,
+        (_, kind) => ExitStatus::of(kind),
+    };
+    Ok((exit, verdict.kind))
+}

@@ -1,0 +1,156 @@
+//! Handles the result of each `fuzz` run: prints it, stores it, and minimises the first few failing plans for each
+//! violated property.
+
+use super::run::RunReporter;
+use super::shrink::{MinimisationOutcome, not_reproduced_message, shrink_and_save};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::FuzzArgs;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::report_directory::write_plan;
+use crate::cli::results_file::FuzzResultsFile;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::run::FinishedRun;
+use gatehouse_sim::shrink::{LONGEST, after, can_shrink};
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::path::PathBuf;
+
+/// Maximum number of failing plans that the `fuzz` command minimises for each violated checker property. Further plans
+/// that violate the same property most likely show the same bug.
+const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
+
+/// Handles the result of each run of one `fuzz` command: prints it, stores it, and minimises some of the failing plans.
+pub(super) struct FuzzResultHandler<'s> {
+    session: &'s FuzzArgs,
+    args: &'s ValidatedArgs,
+    results: Option<FuzzResultsFile>,
+    /// Returns whether fuzzing should stop. The minimiser also polls this function, so that fuzzing can stop promptly
+    /// even while a failing plan is being minimised.
+    should_stop: &'s dyn Fn() -> bool,
+    /// Number of failing plans seen so far, by the id of the violated property.
+    failures_by_property: BTreeMap<Option<String>, u32>,
+}
+
+impl<'s> FuzzResultHandler<'s> {
+    /// Creates a handler that has seen no results yet.
+    pub(super) fn new(
+        session: &'s FuzzArgs,
+        args: &'s ValidatedArgs,
+        results: Option<FuzzResultsFile>,
+        should_stop: &'s dyn Fn() -> bool,
+    ) -> FuzzResultHandler<'s> {
+        FuzzResultHandler {
+            session,
+            args,
+            results,
+            should_stop,
+            failures_by_property: BTreeMap::new(),
+        }
+    }
+
+    /// Prints and stores the result of `run`. If the run failed, also minimises its plan, unless enough plans that
+    /// violate the same property have been minimised already.
+    ///
+    /// # Errors
+    /// Returns an error if stdout or the report directory cannot be written.
+    pub(super) fn handle<W: Write>(
+        &mut self,
+        report: &mut RunReporter<'_, W>,
+        run: &FinishedRun,
+    ) -> Result<(), CommandError> {
+        let history = report_run(report, run, self.session.profile)?;
+        // Record the result before minimising, so that the failure is not lost and a resumed session skips this seed
+        // even if minimisation goes wrong.
+        if let Some(results) = &mut self.results {
+            results.add(run, history.as_deref())?;
+        }
+        if self.session.no_shrink || run.bug.is_some() || !can_shrink(run) {
+            return Ok(());
+        }
+        let failures = self
+            .failures_by_property
+            .entry(run.verdict.property.clone());
+        let failures = failures.or_default();
+        *failures += 1;
+        if *failures > SHRINKS_PER_PROPERTY_MAX {
+            return Ok(());
+        }
+        let plan = fuzz::plan(self.session.profile, run.seed);
+        let is_timed_out = after(LONGEST);
+        match shrink_and_save(&plan, run, self.args, &|| {
+            is_timed_out() || (self.should_stop)()
+        }) {
+            Ok(MinimisationOutcome::Stored(stored)) => {
+                report.print_text(&stored.text(self.args))?
+            }
+            Ok(MinimisationOutcome::NotReproduced(plan_file)) => {
+                report.warn(
+                    &not_reproduced_message(run, &plan_file),
+                    ExitStatus::Nondeterminism,
+                );
+            }
+            Err(failure) => {
+                let seed = run.seed;
+                let note = format!("cannot save the minimised plan of seed {seed}: {failure}");
+                report.warn(&note, ExitStatus::Success);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Reports the result of `run`. If the run failed, also writes its plan to a file next to its history file. Returns the
+/// path of the history file, if one was written.
+///
+/// # Errors
+/// Returns an error if stdout or the report directory cannot be written.
+pub(super) fn report_run<W: Write>(
+    report: &mut RunReporter<'_, W>,
+    run: &FinishedRun,
+    profile: FuzzProfile,
+) -> Result<Option<PathBuf>, CommandError> {
+    let replay_args = format!("{} --profile {}", run.seed, profile.name());
+    let history = report.add_run(run, &replay_args)?;
+    if run.verdict.kind != VerdictKind::Ok
+        && let Some(history) = &history
+    {
+        write_plan(history, &fuzz::plan(profile, run.seed))?;
+    }
+    Ok(history)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{SimulatorArgs, SimulatorCommand};
+    use clap::Parser as _;
+    use std::sync::Arc;
+
+    #[test]
+    fn fuzzer_saves_the_original_plan_if_a_failure_does_not_reproduce() {
+        let directory = tempfile::tempdir().unwrap();
+        let line = "gatehouse-sim fuzz --seed 1 --profile disk --report";
+        let line = line.split(' ').chain(directory.path().to_str());
+        let args = SimulatorArgs::try_parse_from(line).unwrap();
+        let checked = ValidatedArgs::new(&args.options()).unwrap();
+        let Some(SimulatorCommand::Fuzz(session)) = args.command else {
+            panic!("expected the fuzz command");
+        };
+        let plan = Arc::new(fuzz::plan(session.profile, 1));
+        let mut run = gatehouse_sim::run::run(&plan, 1, &checked.options(None));
+        assert_eq!(run.verdict.kind, VerdictKind::Ok, "{:?}", run.verdict);
+        run.verdict.kind = VerdictKind::Violation;
+        let results = directory.path().join("runs.jsonl");
+        let (file, _) = FuzzResultsFile::create(&results).unwrap();
+        let mut out = Vec::new();
+        let mut report = RunReporter::new(&checked, 1, None, &mut out).unwrap();
+        let mut handler = FuzzResultHandler::new(&session, &checked, Some(file), &|| true);
+        handler.handle(&mut report, &run).unwrap();
+        assert_eq!(report.finish().unwrap(), ExitStatus::Nondeterminism);
+        let recorded = FuzzResultsFile::read(&results).unwrap();
+        assert_eq!(recorded[0].verdict, VerdictKind::Violation);
+        let plan_file = directory.path().join("fuzz-disk-1.toml");
+        assert_eq!(gatehouse_sim::plan::read(&plan_file).unwrap(), *plan);
+    }
+}

@@ -1,0 +1,114 @@
+//! Injects the plan's delays at the server's delay windows, which are named points between two steps of the server. It
+//! also counts how often each window is reached, and reports the counts as coverage of the run.
+
+use crate::run::recorder::HistoryRecorder;
+use gatehouse::window::{DelayWindow, set_delay_fn};
+use gatehouse_clients::plan::Plan;
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::marks::CoverageCounts;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Threshold above which an injected delay is recorded as a fault in the history, in milliseconds.
+///
+/// Shorter delays need no record. The checker allows a fault-free cluster two extra seconds in its time limits (see
+/// `sim/judge/src/checker/disturbances.rs`), which is enough to absorb them.
+const UNRECORDED_DELAY_MS_MAX: u64 = 1_000;
+
+/// Tracks the delays that the simulator injects into the server. It counts how often the server reaches each delay
+/// window (a point in the code where a delay can be added). It also remembers when the long delays end. Clones share
+/// the same state.
+#[derive(Clone)]
+pub(crate) struct InjectedDelayTracker(Arc<Mutex<InjectedDelayStats>>);
+
+#[derive(Default)]
+struct InjectedDelayStats {
+    counts: [u64; DelayWindow::ALL.len()],
+    /// Time at which the last injected stall ends, or `None` if there has been no stall. A stall is a long delay that
+    /// blocks a whole member instead of a single request.
+    stalled_until: Option<Instant>,
+}
+
+impl InjectedDelayTracker {
+    /// Starts injecting the delays that `plan` specifies into the simulation on the current thread. Each delay is added
+    /// at a delay window, which is a named point in the server's code.
+    pub(crate) fn install(
+        plan: &Plan,
+        seed: u64,
+        recorder: HistoryRecorder,
+    ) -> InjectedDelayTracker {
+        let tracker = InjectedDelayTracker(Arc::default());
+        let counter = tracker.clone();
+        let mut rng = Rng::new(seed, RngPurpose::Windows);
+        let held: Vec<_> = plan.windows.clone();
+        set_delay_fn(Some(Box::new(move |window, member| {
+            counter.count(window);
+            let applies = |held: &&gatehouse_clients::plan::DelayWindow| {
+                held.name == window.name() && held.member.is_none_or(|only| only == member)
+            };
+            let Some(held) = held.iter().find(applies) else {
+                return Duration::ZERO;
+            };
+            // Always generate both random values, so that the decision for one pass does not shift the RNG for later
+            // passes.
+            let (hold, ms) = (
+                rng.chance(held.chance),
+                rng.between(held.ms.low, held.ms.high),
+            );
+            let delay = Duration::from_millis(if hold { ms } else { 0 });
+            if hold && ms > UNRECORDED_DELAY_MS_MAX {
+                recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
+                // The remaining windows delay only a single request, which the liveness check need not wait for.
+                if matches!(
+                    window,
+                    DelayWindow::CommitToPublish | DelayWindow::SnapshotPartToNext
+                ) {
+                    let mut stats = counter.stats();
+                    stats.stalled_until = stats.stalled_until.max(Some(Instant::now() + delay));
+                }
+            }
+            delay
+        })));
+        tracker
+    }
+
+    /// Stops injecting delays into the server, then waits until every long delay that stalls a whole member has ended.
+    /// The wait is needed because the liveness check runs next, and its time limits do not allow for a stalled member.
+    ///
+    /// The tracker still counts how often the server reaches each delay window (a point where a delay can be added).
+    pub(crate) async fn heal(&self) {
+        let counter = self.clone();
+        set_delay_fn(Some(Box::new(move |window, _| {
+            counter.count(window);
+            Duration::ZERO
+        })));
+        let held_until = self.stats().stalled_until;
+        if let Some(end) = held_until {
+            sleep_until(end).await;
+        }
+    }
+
+    fn stats(&self) -> MutexGuard<'_, InjectedDelayStats> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn count(&self, window: DelayWindow) {
+        let at = DelayWindow::ALL
+            .iter()
+            .position(|known| *known == window)
+            .expect("DelayWindow::ALL lists every delay window");
+        self.stats().counts[at] += 1;
+    }
+
+    /// Returns how often the server has reached each delay window (a point where the simulator can add a delay), keyed
+    /// by the window's name.
+    pub(crate) fn hit_counts(&self) -> CoverageCounts {
+        let counts = self.stats().counts;
+        DelayWindow::ALL
+            .iter()
+            .zip(counts.iter())
+            .map(|(window, count)| (window.name().to_owned(), *count))
+            .collect()
+    }
+}

@@ -1,0 +1,125 @@
+//! Removes ranges of elements from the lists in a plan. References to removed steps are removed too, so that the plan
+//! stays valid.
+
+use gatehouse_clients::plan::{Plan, PlanStep};
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// One of the lists in a test plan, such as its faults or its clients. The minimiser makes a failing plan smaller by
+/// removing elements from these lists.
+#[derive(Clone, Copy)]
+pub(super) enum RemovablePlanList {
+    Faults,
+    Windows,
+    Clients,
+    Steps,
+    Setup,
+}
+
+/// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
+/// earlier if removing one of its elements shortens the run more.
+pub(super) const SECTIONS: [RemovablePlanList; 5] = [
+    RemovablePlanList::Clients,
+    RemovablePlanList::Faults,
+    RemovablePlanList::Windows,
+    RemovablePlanList::Steps,
+    RemovablePlanList::Setup,
+];
+
+impl RemovablePlanList {
+    /// Returns the length of the list in `plan` that `self` selects. For `Steps`, this is the total number of steps of
+    /// all clients.
+    pub(super) fn len(self, plan: &Plan) -> usize {
+        match self {
+            RemovablePlanList::Faults => plan.faults.len(),
+            RemovablePlanList::Windows => plan.windows.len(),
+            RemovablePlanList::Clients => plan.clients.len(),
+            RemovablePlanList::Steps => plan.clients.iter().map(|client| client.steps.len()).sum(),
+            RemovablePlanList::Setup => plan.setup.len(),
+        }
+    }
+
+    /// Returns smaller variants of `plan` for the minimiser to try. The list that `self` selects is split into chunks
+    /// of `size` elements. Each variant lacks one of these chunks.
+    pub(super) fn without_each_chunk(self, plan: &Plan, size: usize) -> Vec<Plan> {
+        let starts = (0..self.len(plan)).step_by(size.max(1));
+        starts
+            .map(|start| self.without(plan, &(start..start + size)))
+            .collect()
+    }
+
+    fn without(self, plan: &Plan, removed: &Range<usize>) -> Plan {
+        let mut plan = plan.clone();
+        match self {
+            RemovablePlanList::Faults => remove_range(&mut plan.faults, removed),
+            RemovablePlanList::Windows => remove_range(&mut plan.windows, removed),
+            RemovablePlanList::Clients => remove_range(&mut plan.clients, removed),
+            RemovablePlanList::Setup => remove_range(&mut plan.setup, removed),
+            RemovablePlanList::Steps => {
+                let mut number = 0;
+                for client in &mut plan.clients {
+                    client.steps.retain(|_| {
+                        number += 1;
+                        !removed.contains(&(number - 1))
+                    });
+                }
+                plan.clients.retain(|client| !client.steps.is_empty());
+            }
+        }
+        remove_dangling_references(&mut plan);
+        plan
+    }
+}
+
+fn remove_range<T>(list: &mut Vec<T>, removed: &Range<usize>) {
+    let mut number = 0;
+    list.retain(|_| {
+        number += 1;
+        !removed.contains(&(number - 1))
+    });
+}
+
+/// Repairs `plan` after steps were removed from it. Steps and faults can refer to a step by its label, and that step
+/// may be gone.
+///
+/// A step or fault that waits for a removed step stops waiting for it. A step that uses the auth token of a removed
+/// step is removed too.
+fn remove_dangling_references(plan: &mut Plan) {
+    loop {
+        let steps = plan.clients.iter().flat_map(|client| &client.steps);
+        let steps = plan.setup.iter().chain(steps);
+        let labels: BTreeSet<String> = steps.filter_map(|step| step.when.label.clone()).collect();
+        let is_dangling =
+            |label: &Option<String>| label.as_ref().is_some_and(|label| !labels.contains(label));
+        let (before, mut after) = (labels.len(), 0);
+        for client in &mut plan.clients {
+            client
+                .steps
+                .retain(|step| !is_dangling(&step.when.use_token_of));
+            for PlanStep { when, .. } in &mut client.steps {
+                for wait in [&mut when.wait_for, &mut when.wait_for_start] {
+                    if is_dangling(wait) {
+                        *wait = None;
+                    }
+                }
+                after += usize::from(when.label.is_some());
+            }
+        }
+        for fault in &mut plan.faults {
+            for wait in [&mut fault.when.wait_for, &mut fault.when.wait_for_start] {
+                if is_dangling(wait) {
+                    *wait = None;
+                }
+            }
+        }
+        after += plan
+            .setup
+            .iter()
+            .filter(|step| step.when.label.is_some())
+            .count();
+        // Repeat until no label disappears, because a step removed in this pass may have had a label too.
+        if after == before {
+            return;
+        }
+    }
+}

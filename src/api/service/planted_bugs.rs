@@ -1,0 +1,212 @@
+//! Hooks for planted bugs in the API's permission checks.
+//!
+//! These bugs check permissions on the member's local state before the log position is known, use another caller's
+//! identity, or retry a check forever. The correct server has no such steps, so they are added here. Where a bug
+//! requires it, `state/apply.rs` also skips its own check. With no bug enabled, the hooks have no effect. A real build
+//! contains none of the faulty code.
+
+use super::Api;
+use super::call::CallContext;
+use super::error::ApiError;
+use super::identity::ResolvedCaller;
+use crate::node::ReadView;
+use crate::planted::{Bug, planted};
+use crate::state::{ApplyError, Caller, Op, Range, State, Txn};
+use crate::window::{self, DelayWindow};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Delay in each iteration of the endless retry loop that the planted bug `old-revision-retry-spin` causes. Without
+/// this delay, the loop would never let simulated time advance in a single-member cluster.
+const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
+
+/// The cluster's internal identity, which passes every permission check. Some planted bugs check the permission of a
+/// call too early. They then replace the real caller with this identity, so that the regular, later check has no
+/// effect.
+const PLANTED_PRECHECKED_CALLER: Caller = Caller::INTERNAL;
+
+/// A read-only request: a range request or a read-only transaction. It is passed to the hooks for planted bugs, some of
+/// which check the request's permission too early.
+#[derive(Clone, Copy)]
+pub(in crate::api) enum RangeOrReadOnlyTxn<'m> {
+    /// A range request.
+    Range(&'m Range),
+    /// A read-only transaction.
+    Txn(&'m Txn),
+}
+
+impl RangeOrReadOnlyTxn<'_> {
+    fn planted_check_permission(self, state: &State, caller: &Caller) -> Result<(), ApplyError> {
+        match self {
+            RangeOrReadOnlyTxn::Range(range) => state.permit_range(caller, range),
+            RangeOrReadOnlyTxn::Txn(txn) => state.permit_txn(caller, txn),
+        }
+    }
+
+    /// Returns the variant of the planted bug `serializable-no-recheck` that affects this kind of request (range or
+    /// transaction). With that bug, a serializable read is authorised against one version of the state, but reads from
+    /// a later version.
+    fn planted_no_recheck_bug(self) -> Bug {
+        match self {
+            RangeOrReadOnlyTxn::Range(_) => Bug::SerializableNoRecheckA,
+            RangeOrReadOnlyTxn::Txn(_) => Bug::SerializableNoRecheckB,
+        }
+    }
+}
+
+impl Api {
+    /// Returns the state against which the caller of a write is identified. Normally this is the member's current
+    /// state, and the function returns it at once. If a variant of the planted bug `check-at-api-layer` applies to
+    /// `op`, the function first waits for a ReadIndex.
+    pub(in crate::api) async fn planted_read_index_before_write(
+        &self,
+        call: &CallContext,
+        op: &Op,
+    ) -> Result<Arc<ReadView>, ApiError> {
+        if planted_checks_at_api_layer(op) {
+            return Ok(self.node.barrier(call.deadline()).await?);
+        }
+        Ok(self.node.view())
+    }
+
+    /// Hook for planted bugs in writes. Returns the caller as which the write is proposed. With no bug enabled, that is
+    /// the caller in `resolved`.
+    ///
+    /// Some bugs check the permission here, on the member that receives the write, instead of when the log entry is
+    /// applied. Other bugs return the wrong caller.
+    pub(in crate::api) fn planted_check_write_early(
+        &self,
+        resolved: ResolvedCaller,
+        op: &Op,
+    ) -> Result<Caller, ApiError> {
+        let ResolvedCaller { caller, view } = resolved;
+        let is_data = matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_));
+        if self.planted_assumes_auth_disabled() {
+            return Ok(Caller::ANONYMOUS);
+        }
+        let is_stale = is_data && planted(Bug::StaleMemberCheckA);
+        // Under this bug, apply lets anonymous entries through for members that assume auth is disabled. A member that
+        // knows auth is enabled must therefore reject anonymous callers here.
+        let is_anonymous = caller == Caller::ANONYMOUS && planted(Bug::StaleMemberCheckB);
+        if is_stale || is_anonymous || planted_checks_at_api_layer(op) {
+            view.state.permit(&caller, op)?;
+        }
+        if planted(Bug::SharedIdentitySlotB) {
+            if caller == Caller::ANONYMOUS {
+                return Ok(self.planted_identity_slot.get());
+            }
+            self.planted_identity_slot.set(&caller);
+        }
+        Ok(caller)
+    }
+
+    /// Hook for planted bugs in linearizable reads. With no bug enabled, it returns `None`, and the read proceeds
+    /// normally.
+    ///
+    /// One bug checks the permission too early, before the member has waited for a ReadIndex. Another bug skips the
+    /// check. In both cases the hook returns the state to read from, with a caller that passes every later check.
+    pub(in crate::api) async fn planted_check_read_before_read_index(
+        &self,
+        call: &CallContext,
+        request: RangeOrReadOnlyTxn<'_>,
+    ) -> Result<Option<ResolvedCaller>, ApiError> {
+        if self.planted_assumes_auth_disabled() {
+            let view = self.node.barrier(call.deadline()).await?;
+            return Ok(Some(ResolvedCaller {
+                caller: PLANTED_PRECHECKED_CALLER,
+                view,
+            }));
+        }
+        if !planted(Bug::StaleMemberCheckC) {
+            return Ok(None);
+        }
+        let ResolvedCaller { caller, view } = self.resolve(call, self.node.view()).await?;
+        if let Err(error) = request.planted_check_permission(&view.state, &caller) {
+            self.report_served(call, &view);
+            return Err(error.into());
+        }
+        let view = self.node.barrier(call.deadline()).await?;
+        Ok(Some(ResolvedCaller {
+            caller: PLANTED_PRECHECKED_CALLER,
+            view,
+        }))
+    }
+
+    /// Hook for planted bugs in serializable reads. Returns the caller and the state with which the read is then
+    /// executed.
+    ///
+    /// The `serializable-no-recheck` bugs check the permission on one state, but return a later state to read from. The
+    /// bug `shared-identity-slot/a` returns the caller of another call.
+    ///
+    /// With no bug enabled, the function returns `resolved` unchanged. The simulator may add a delay first.
+    pub(in crate::api) async fn planted_split_check_from_read(
+        &self,
+        call: &CallContext,
+        resolved: ResolvedCaller,
+        request: RangeOrReadOnlyTxn<'_>,
+    ) -> Result<ResolvedCaller, ApiError> {
+        let is_prechecked = planted(request.planted_no_recheck_bug());
+        if is_prechecked
+            && let Err(error) =
+                request.planted_check_permission(&resolved.view.state, &resolved.caller)
+        {
+            self.report_served(call, &resolved.view);
+            return Err(error.into());
+        }
+        if planted(Bug::SharedIdentitySlotA) {
+            self.planted_identity_slot.set(&resolved.caller);
+        }
+        window::pass(DelayWindow::CheckToRead, self.node.member_id()).await;
+        if is_prechecked {
+            let view = self.node.view();
+            return Ok(ResolvedCaller {
+                caller: PLANTED_PRECHECKED_CALLER,
+                view,
+            });
+        }
+        if planted(Bug::SharedIdentitySlotA) {
+            let caller = self.planted_identity_slot.get();
+            return Ok(ResolvedCaller { caller, ..resolved });
+        }
+        Ok(resolved)
+    }
+
+    /// Hook for the planted bug `old-revision-retry-spin`. With no bug enabled, it returns `resolved` unchanged.
+    ///
+    /// With the bug, it looks up the caller of a read again and again, until the caller's auth revision matches the
+    /// member's. An anonymous caller always has auth revision 0, so the loop never ends.
+    pub(in crate::api) async fn planted_retry_on_old_revision(
+        &self,
+        call: &CallContext,
+        mut resolved: ResolvedCaller,
+    ) -> Result<ResolvedCaller, ApiError> {
+        while planted(Bug::OldRevisionRetrySpin)
+            && resolved.view.state.auth_enabled()
+            && resolved.caller.auth_revision < resolved.view.state.auth_revision()
+        {
+            self.report_served(call, &resolved.view);
+            sleep(PLANTED_RETRY_DELAY).await;
+            let view = self.node.barrier(call.deadline()).await?;
+            resolved = self.resolve(call, view).await?;
+        }
+        Ok(resolved)
+    }
+
+    /// Whether this member wrongly assumes that auth is disabled, because of the planted bug `stale-member-check/b`.
+    /// The bug affects a member that started while auth was disabled and is not the leader.
+    fn planted_assumes_auth_disabled(&self) -> bool {
+        planted(Bug::StaleMemberCheckB)
+            && !self.planted_auth_enabled_at_start
+            && self.node.status().leader != self.node.member_id()
+    }
+}
+
+/// Whether an enabled planted bug moves the permission check for `op` to the API layer. The permission is then checked
+/// before `op` is proposed, instead of when its log entry is applied.
+fn planted_checks_at_api_layer(op: &Op) -> bool {
+    match op {
+        Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_) => planted(Bug::CheckAtApiLayerA),
+        _ => planted(Bug::CheckAtApiLayerB),
+    }
+}

@@ -1,0 +1,269 @@
+//! Entries in a lock or election queue: creating an entry's key, finding its position and deleting it.
+
+use super::super::Api;
+use super::super::call::CallContext;
+use super::super::error::ApiError;
+use crate::node::{NodeError, ProposalOutcome, ReadView};
+use crate::pb::etcdserverpb::ResponseHeader;
+use crate::planted::{Bug, planted};
+use crate::state::{
+    ApplyError, ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator,
+    DeleteRange, KeyValue, Op, Put, Range, RawRange, SortOrder, SortTarget, Txn, TxnOp,
+    TxnOpResponse,
+};
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+
+/// One client's entry in the queue of clients that wait for a lock or for the leadership of an election. The entry is
+/// stored as one key.
+pub(super) struct LockQueueEntry {
+    /// Range of keys that holds all entries of the queue that this entry belongs to.
+    pub(super) queue_range: RawRange,
+    pub(super) key: Bytes,
+    /// Revision at which the key of this queue entry was created.
+    pub(super) create_revision: i64,
+    /// Revision at which the current Lock or Campaign call wrote this entry's key.
+    ///
+    /// The field is `None` if an earlier call with the same lease already held the lock. The key then belongs to that
+    /// earlier call, so the current call must not delete it.
+    written_revision: Option<i64>,
+}
+
+/// Position of one client's entry in the queue of clients that wait for a lock or for the leadership of an election.
+pub(super) enum LockQueuePosition {
+    /// The entry is first in the queue. Its client therefore holds the lock, or is the leader of the election.
+    First,
+    /// The entry is still waiting. The field is the key of the entry that is directly ahead of it in the queue.
+    After(Bytes),
+    /// The entry is no longer in the queue, because its key has been deleted.
+    Deleted,
+}
+
+/// Returns the range of keys that stores the queue of waiting clients for the lock or election called `name`.
+pub(super) fn queue_range(name: &[u8]) -> RawRange {
+    RawRange {
+        key: [name, b"/"].concat().into(),
+        // `0` is the byte after `/`.
+        range_end: [name, b"0"].concat().into(),
+    }
+}
+
+/// Returns the key that represents the client with this `lease` in the queue of a lock or election. The key is the
+/// queue's prefix followed by the lease id in hexadecimal, formatted like Go's `%x`.
+fn entry_key(queue: &RawRange, lease: i64) -> Bytes {
+    let sign = if lease < 0 { "-" } else { "" };
+    let id = format!("{sign}{:x}", lease.unsigned_abs());
+    [&queue.key, id.as_bytes()].concat().into()
+}
+
+/// Returns a transaction condition that is true if `key` still has the create revision `revision`.
+pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
+    Compare {
+        range: RawRange::single(key),
+        relation: CompareOperator::Equal,
+        operand: CompareOperand::Create(revision),
+    }
+}
+
+impl LockQueueEntry {
+    /// Returns the position of this entry in the queue of its lock or election. The method checks no permission,
+    /// because a client that is allowed to wait in a queue is also allowed to read the queue.
+    ///
+    /// # Errors
+    /// Returns an error if reading from the store fails.
+    pub(super) fn position(&self, view: &ReadView) -> Result<LockQueuePosition, ApiError> {
+        let read = |range| view.state.range(&Caller::INTERNAL, &range, &view.values);
+        let own = Range {
+            range: RawRange::single(&self.key),
+            keys_only: true,
+            ..Range::default()
+        };
+        let is_own = |kv: &KeyValue| kv.create_revision == self.create_revision;
+        if !read(own)?.kvs.first().is_some_and(is_own) {
+            return Ok(LockQueuePosition::Deleted);
+        }
+        let before = Range {
+            range: self.queue_range.clone(),
+            limit: 1,
+            sort: Some((SortTarget::Create, SortOrder::Descend)),
+            keys_only: true,
+            create_revision: (0, self.create_revision - 1),
+            ..Range::default()
+        };
+        let before = read(before)?.kvs.into_iter().next();
+        Ok(before.map_or(LockQueuePosition::First, |kv| {
+            LockQueuePosition::After(kv.key)
+        }))
+    }
+}
+
+impl Api {
+    /// Adds a client to the queue of a lock or election. The client's entry is identified by its `lease`. If the queue
+    /// already has an entry for that lease, the entry is reused.
+    ///
+    /// Returns the entry. If the entry is first in the queue, the response header is returned as well.
+    ///
+    /// The entry's key is written even if it already exists. An earlier call from the same client may be about to
+    /// delete the key, and the new write prevents that deletion.
+    ///
+    /// # Errors
+    /// Returns any error of the transaction that writes the key.
+    pub(super) async fn join_queue(
+        &self,
+        call: &CallContext,
+        queue: RawRange,
+        lease: i64,
+        value: Bytes,
+    ) -> Result<(LockQueueEntry, Option<ResponseHeader>), ApiError> {
+        let key = entry_key(&queue, lease);
+        let own = TxnOp::Range(Range {
+            range: RawRange::single(&key),
+            keys_only: true,
+            ..Range::default()
+        });
+        let first = TxnOp::Range(Range {
+            range: queue.clone(),
+            limit: 1,
+            sort: Some((SortTarget::Create, SortOrder::Ascend)),
+            keys_only: true,
+            ..Range::default()
+        });
+        let write = TxnOp::Put(Put {
+            key: key.clone(),
+            value,
+            lease,
+            ..Put::default()
+        });
+        let txn = Txn {
+            compares: Vec::new(),
+            success: vec![own, write, first],
+            failure: Vec::new(),
+        };
+        let (header, applied) = self.write(call, Op::Txn(txn)).await?;
+        let ApplyResponse::Txn(done) = applied else {
+            unreachable!("unexpected result for a transaction: {applied:?}")
+        };
+        let mut found = done.responses.into_iter().map(|response| match response {
+            TxnOpResponse::Range(found) => found.kvs.into_iter().next(),
+            _ => None,
+        });
+        let own = found.next().flatten();
+        let is_first = found.flatten().any(|first| first.key == key);
+        let entry = LockQueueEntry {
+            queue_range: queue,
+            create_revision: own
+                .as_ref()
+                .map_or(header.revision, |own| own.create_revision),
+            written_revision: (own.is_none() || !is_first).then_some(header.revision),
+            key,
+        };
+        Ok((entry, is_first.then_some(header)))
+    }
+
+    /// Removes a client's `entry` from the queue of a lock or election, after the client has stopped waiting. The entry
+    /// is kept if a later call has reused it.
+    ///
+    /// The deletion is retried until it is applied or rejected. An entry that was left behind would block the clients
+    /// behind it until the entry's lease expired.
+    pub(super) async fn leave_queue(
+        &self,
+        call: &CallContext,
+        caller: &Caller,
+        entry: &LockQueueEntry,
+    ) {
+        let Some(written) = entry
+            .written_revision
+            .filter(|_| !planted(Bug::LockKeyStays))
+        else {
+            return;
+        };
+        let is_as_written = Compare {
+            range: RawRange::single(&entry.key),
+            relation: CompareOperator::Equal,
+            operand: CompareOperand::Mod(written),
+        };
+        let delete = TxnOp::DeleteRange(DeleteRange {
+            range: RawRange::single(&entry.key),
+            prev_kv: false,
+        });
+        let txn = Txn {
+            compares: vec![is_as_written],
+            success: vec![delete],
+            failure: Vec::new(),
+        };
+        self.propose_until_applied(Some(call), Op::Txn(txn), |view| {
+            view.state.revalidate_caller(caller)
+        })
+        .await;
+    }
+
+    /// Proposes `op` again and again, until `op` is applied or definitely rejected.
+    ///
+    /// Each attempt is made on behalf of the user that the `caller` closure returns. The closure is called before each
+    /// attempt, with the member's current state.
+    ///
+    /// `call` is the client request that caused `op`. It is `None` if the server proposes `op` on its own behalf.
+    pub(super) async fn propose_until_applied(
+        &self,
+        call: Option<&CallContext>,
+        op: Op,
+        caller: impl Fn(&ReadView) -> Result<Caller, ApplyError>,
+    ) {
+        loop {
+            let Ok(caller) = caller(&self.node.view()) else {
+                return;
+            };
+            match self.propose_detached(call, caller, op.clone()).await {
+                // Auth has changed or the token has expired since that view, so retry with a newer view.
+                Ok(outcome) if outcome.result == Err(ApplyError::AuthOldRevision) => {}
+                Ok(outcome)
+                    if outcome.result == Err(ApplyError::InvalidAuthToken)
+                        && !planted(Bug::LockCleanupGivesUp) => {}
+                Ok(_) | Err(NodeError::Stopped) => return,
+                Err(_) => sleep(self.node.config().election).await,
+            }
+        }
+    }
+
+    /// Proposes `op` as background work, for which no client is waiting. The proposal gets a new deadline of its own
+    /// instead of the deadline of `call`.
+    pub(super) async fn propose_detached(
+        &self,
+        call: Option<&CallContext>,
+        caller: Caller,
+        op: Op,
+    ) -> Result<ProposalOutcome, NodeError> {
+        let request_id = self.node.next_request_id();
+        if let Some(call) = call {
+            self.report_proposed(call, request_id, &op);
+        }
+        let deadline = Instant::now() + self.node.config().request_timeout();
+        let command = Command {
+            request_id,
+            caller,
+            op,
+        };
+        self.node.propose(command, deadline).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lock_keys_use_the_same_format_as_etcd_client_libraries() {
+        let queue = queue_range(b"a/lock");
+        assert_eq!(
+            (&*queue.key, &*queue.range_end),
+            (&b"a/lock/"[..], &b"a/lock0"[..])
+        );
+        for (lease, expected) in [
+            (0x3cee_a291, "a/lock/3ceea291"),
+            (10, "a/lock/a"),
+            (-5, "a/lock/-5"),
+        ] {
+            assert_eq!(entry_key(&queue, lease), expected);
+        }
+    }
+}

@@ -1,0 +1,328 @@
+//! Former names of public items, kept so that programs written against earlier releases still build (`docs/api.md`).
+//!
+//! Each module here is re-exported by the module that used to define its items. Enums, traits and unit structs are
+//! re-exported under the old name, because a type alias can neither import variants nor be implemented or used as a value.
+
+#![allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+
+pub(crate) mod bolt {
+    #[deprecated(note = "renamed to `PageWriter`")]
+    pub type Pages = crate::bolt::PageWriter;
+    #[deprecated(note = "renamed to `TreeBuilder`")]
+    pub type Tree = crate::bolt::TreeBuilder;
+    #[deprecated(note = "renamed to `BoltRow`")]
+    pub type Row = crate::bolt::BoltRow;
+    #[deprecated(note = "renamed to `BoltValue`")]
+    pub use crate::bolt::BoltValue as Value;
+    #[deprecated(note = "renamed to `BucketCursor`")]
+    pub type Cursor = crate::bolt::BucketCursor;
+    #[deprecated(note = "renamed to `BoltDatabase`")]
+    pub type Database<F> = crate::bolt::BoltDatabase<F>;
+    #[deprecated(note = "renamed to `BucketLocation`")]
+    pub use crate::bolt::BucketLocation as Bucket;
+}
+
+pub(crate) mod config {
+    #[deprecated(note = "renamed to `CorruptionCheckConfig`")]
+    pub type Comparisons = crate::config::CorruptionCheckConfig;
+    #[deprecated(note = "renamed to `ExtraConfig`")]
+    pub type Extras = crate::config::ExtraConfig;
+    #[deprecated(note = "renamed to `VersionConfig`")]
+    pub type Age = crate::config::VersionConfig;
+}
+
+#[cfg(feature = "manual")]
+pub(crate) mod manual {
+    #[deprecated(note = "renamed to `generate_if_requested`")]
+    pub use crate::manual::generate_if_requested as asked_for;
+}
+
+pub(crate) mod message_hooks {
+    #[deprecated(note = "renamed to `MessageFate`")]
+    pub use crate::message_hooks::MessageFate as Fate;
+    #[cfg(simulated)]
+    #[deprecated(note = "renamed to `MessageFateFn`")]
+    pub type Fates = crate::message_hooks::MessageFateFn;
+    #[deprecated(note = "renamed to `MessageInfo`")]
+    pub type Letter = crate::message_hooks::MessageInfo;
+    #[deprecated(note = "renamed to `MessageObserver`")]
+    pub use crate::message_hooks::MessageObserver as Onlooker;
+}
+
+pub(crate) mod node {
+    use crate::node::{Node, ReadView};
+    use std::sync::Arc;
+
+    #[deprecated(note = "renamed to `ProposalRejection`")]
+    pub use crate::node::ProposalRejection as Hindrance;
+    #[deprecated(note = "renamed to `RunningMember`")]
+    pub type Member = crate::node::RunningMember;
+    #[deprecated(note = "renamed to `AutoCompactor`")]
+    pub type Compaction = crate::node::AutoCompactor;
+    #[deprecated(note = "renamed to `CorruptionChecker`")]
+    pub type Comparison = crate::node::CorruptionChecker;
+    #[deprecated(note = "renamed to `ProposalOutcome`")]
+    pub type Outcome = crate::node::ProposalOutcome;
+    #[deprecated(note = "renamed to `WatchUpdate`")]
+    pub type News = crate::node::WatchUpdate;
+    #[deprecated(note = "renamed to `confirm_first_start`")]
+    pub use crate::node::confirm_first_start as ask_others;
+    #[deprecated(note = "renamed to `first_start_peer_router`")]
+    pub use crate::node::first_start_peer_router as blank_answers;
+    #[deprecated(note = "renamed to `ReadView`")]
+    pub type View = crate::node::ReadView;
+    #[deprecated(note = "renamed to `RestoredMemberConfig`")]
+    pub type NewMember = crate::node::RestoredMemberConfig;
+    #[deprecated(note = "renamed to `OpenWatches`")]
+    pub type Watches = crate::node::OpenWatches;
+    #[deprecated(note = "renamed to `BackupStream`")]
+    pub type Backup = crate::node::BackupStream;
+    #[deprecated(note = "renamed to `EntryDecodeError`")]
+    pub use crate::node::EntryDecodeError as EntryError;
+
+    impl Node {
+        #[deprecated(note = "renamed to `wait_for_view`")]
+        pub async fn view_that(
+            &self,
+            predicate: impl FnMut(&ReadView) -> bool,
+        ) -> Option<Arc<ReadView>> {
+            self.wait_for_view(predicate).await
+        }
+    }
+}
+
+pub(crate) mod observer {
+    #[deprecated(note = "renamed to `NoopObserver`")]
+    pub use crate::observer::NoopObserver as Unobserved;
+    #[deprecated(note = "renamed to `ObservedEvent`")]
+    pub use crate::observer::ObservedEvent as Observed;
+}
+
+pub(crate) mod platform {
+    use crate::platform::{ClientTls, Disk, DiskFile, TlsError, TlsFiles};
+    use std::io;
+    use std::path::PathBuf;
+
+    #[cfg(not(simulated))]
+    #[deprecated(note = "renamed to `ProcessUsage`")]
+    pub type ProcessUse = crate::platform::ProcessUsage;
+    #[deprecated(note = "renamed to `WatchedValueSetter`")]
+    pub type Setter<T> = crate::platform::WatchedValueSetter<T>;
+    #[deprecated(note = "renamed to `WatchedValue`")]
+    pub type Watched<T> = crate::platform::WatchedValue<T>;
+    #[deprecated(note = "renamed to `BackgroundPool`")]
+    pub type Background = crate::platform::BackgroundPool;
+    #[cfg(simulated)]
+    #[deprecated(note = "renamed to `TlsPemData`")]
+    pub type TlsTexts = crate::platform::TlsPemData;
+    #[deprecated(note = "renamed to `TrafficCounters`")]
+    pub type Traffic = crate::platform::TrafficCounters;
+    #[deprecated(note = "renamed to `WorkerPoolError`")]
+    pub use crate::platform::WorkerPoolError as WorkError;
+    #[deprecated(note = "renamed to `WorkerPool`")]
+    pub type Workers = crate::platform::WorkerPool;
+    #[deprecated(note = "renamed to `DiskFile`")]
+    pub type Backend = crate::platform::DiskFile;
+    #[deprecated(note = "renamed to `CommitRegisterSlot`")]
+    pub type Slot = crate::platform::CommitRegisterSlot;
+    #[deprecated(note = "renamed to `CommitRegister`")]
+    pub type Register = crate::platform::CommitRegister;
+    #[deprecated(note = "renamed to `FlushFilterStream`")]
+    pub type Io<S> = crate::platform::FlushFilterStream<S>;
+    #[deprecated(note = "renamed to `HyperExecutor`")]
+    pub use crate::platform::HyperExecutor as Executor;
+    #[deprecated(note = "renamed to `HyperTimer`")]
+    pub use crate::platform::HyperTimer as Timer;
+
+    impl Disk {
+        #[deprecated(note = "renamed to `open_replacement`")]
+        pub fn second(&self) -> io::Result<DiskFile> {
+            self.open_replacement()
+        }
+
+        #[deprecated(note = "renamed to `mark_initialised`")]
+        pub fn keep(&self) -> io::Result<()> {
+            self.mark_initialised()
+        }
+
+        #[deprecated(note = "renamed to `generate_store_id`")]
+        pub fn draw_id(&self) -> u64 {
+            self.generate_store_id()
+        }
+    }
+
+    impl ClientTls {
+        #[deprecated(note = "renamed to `without_client_cert`")]
+        pub fn nameless(authority: PathBuf) -> Result<ClientTls, TlsError> {
+            Self::without_client_cert(authority)
+        }
+
+        #[deprecated(note = "renamed to `insecure_skip_verify`")]
+        pub fn believing_anybody(files: TlsFiles) -> Result<ClientTls, TlsError> {
+            Self::insecure_skip_verify(files)
+        }
+    }
+}
+
+pub(crate) mod server {
+    #[deprecated(note = "renamed to `WaitCallback`")]
+    pub type Told<'a> = crate::server::WaitCallback<'a>;
+    #[deprecated(note = "renamed to `run_with_wait_callback`")]
+    pub use crate::server::run_with_wait_callback as run_telling;
+}
+
+pub(crate) mod state {
+    use crate::state::{ApplyError, AuthRequirement, Caller, State};
+
+    #[deprecated(note = "renamed to `AuthRequirement`")]
+    pub use crate::state::AuthRequirement as Gate;
+    #[deprecated(note = "renamed to `CallerClass`")]
+    pub use crate::state::CallerClass as Who;
+    #[deprecated(note = "renamed to `AppliedEntry`")]
+    pub type Applied = crate::state::AppliedEntry;
+    #[deprecated(note = "renamed to `DeleteResult`")]
+    pub type Deleted = crate::state::DeleteResult;
+    #[deprecated(note = "renamed to `RangeResult`")]
+    pub type Found = crate::state::RangeResult;
+    #[deprecated(note = "renamed to `ApplyResponse`")]
+    pub use crate::state::ApplyResponse as Response;
+    #[deprecated(note = "renamed to `CallerIdentity`")]
+    pub use crate::state::CallerIdentity as Identity;
+    #[deprecated(note = "renamed to `CompareOperand`")]
+    pub use crate::state::CompareOperand as Operand;
+    #[deprecated(note = "renamed to `CompareOperator`")]
+    pub use crate::state::CompareOperator as Relation;
+    #[deprecated(note = "renamed to `ParseVersionError`")]
+    pub use crate::state::ParseVersionError as NotAVersion;
+    #[deprecated(note = "renamed to `StateEvent`")]
+    pub use crate::state::StateEvent as Event;
+    #[deprecated(note = "renamed to `StoreWrite`")]
+    pub use crate::state::StoreWrite as Write;
+    #[deprecated(note = "renamed to `StateMeta`")]
+    pub type Meta = crate::state::StateMeta;
+    #[deprecated(note = "renamed to `StateImage`")]
+    pub type Image = crate::state::StateImage;
+    #[deprecated(note = "renamed to `ValueSource`")]
+    pub use crate::state::ValueSource as Values;
+
+    impl State {
+        #[deprecated(note = "renamed to `revalidate_caller`")]
+        pub fn lasting_caller(&self, caller: &Caller) -> Result<Caller, ApplyError> {
+            self.revalidate_caller(caller)
+        }
+
+        #[deprecated(note = "renamed to `check_requirement`")]
+        pub fn pass(
+            &self,
+            requirement: AuthRequirement,
+            caller: &Caller,
+        ) -> Result<(), ApplyError> {
+            self.check_requirement(requirement, caller)
+        }
+
+        #[deprecated(note = "renamed to `check_not_corrupt`")]
+        pub fn check_sound(&self) -> Result<(), ApplyError> {
+            self.check_not_corrupt()
+        }
+    }
+}
+
+pub(crate) mod state_v2 {
+    use crate::state::v2::{
+        Caller, CallerRoles, V2EventAction, V2KeyEvent, V2KeyScope, V2Rejection, V2State,
+    };
+
+    #[deprecated(note = "renamed to `CallerRoles`")]
+    pub use crate::state::v2::CallerRoles as Standing;
+    #[deprecated(note = "renamed to `V2Response`")]
+    pub use crate::state::v2::V2Response as Done;
+    #[deprecated(note = "renamed to `AuthChangePlan`")]
+    pub type Plan = crate::state::v2::AuthChangePlan;
+    #[deprecated(note = "renamed to `AuthChangeResponse`")]
+    pub use crate::state::v2::AuthChangeResponse as AuthAnswer;
+    #[deprecated(note = "renamed to `RecordChange`")]
+    pub use crate::state::v2::RecordChange as Put;
+    #[deprecated(note = "renamed to `NodeListing`")]
+    pub type Shown = crate::state::v2::NodeListing;
+    #[deprecated(note = "renamed to `KeyErrorKind`")]
+    pub use crate::state::v2::KeyErrorKind as Fault;
+    #[deprecated(note = "renamed to `V2Rejection`")]
+    pub use crate::state::v2::V2Rejection as Refusal;
+    #[deprecated(note = "renamed to `V2State`")]
+    pub type V2 = crate::state::v2::V2State;
+    #[deprecated(note = "renamed to `V2WriteMethod`")]
+    pub use crate::state::v2::V2WriteMethod as Method;
+    #[deprecated(note = "renamed to `V2WriteConditions`")]
+    pub type Conditions = crate::state::v2::V2WriteConditions;
+    #[deprecated(note = "renamed to `V2KeyScope`")]
+    pub type Scope = crate::state::v2::V2KeyScope;
+    #[deprecated(note = "renamed to `V2TreeNode`")]
+    pub type Node = crate::state::v2::V2TreeNode;
+    #[deprecated(note = "renamed to `V2EventAction`")]
+    pub use crate::state::v2::V2EventAction as Action;
+    #[deprecated(note = "renamed to `V2NodeContent`")]
+    pub use crate::state::v2::V2NodeContent as Content;
+    #[deprecated(note = "renamed to `V2KeyEvent`")]
+    pub type Event = crate::state::v2::V2KeyEvent;
+    #[deprecated(note = "renamed to `V2StateMeta`")]
+    pub type Meta = crate::state::v2::V2StateMeta;
+    #[deprecated(note = "renamed to `V2Row`")]
+    pub use crate::state::v2::V2Row as Row;
+    #[deprecated(note = "renamed to `V2StateImage`")]
+    pub type Image = crate::state::v2::V2StateImage;
+
+    impl V2State {
+        #[deprecated(note = "renamed to `next_expiry`")]
+        pub fn next_end(&self) -> Option<i64> {
+            self.next_expiry()
+        }
+
+        #[deprecated(note = "renamed to `caller_roles`")]
+        pub fn standing(&self, caller: &Caller) -> Result<CallerRoles, V2Rejection> {
+            self.caller_roles(caller)
+        }
+
+        #[deprecated(note = "renamed to `next_event`")]
+        pub fn told(
+            &self,
+            caller: &Caller,
+            scope: &V2KeyScope,
+            index: u64,
+        ) -> Result<Option<(u64, &V2KeyEvent)>, V2Rejection> {
+            self.next_event(caller, scope, index)
+        }
+    }
+
+    impl V2EventAction {
+        #[deprecated(note = "renamed to `is_removal`")]
+        pub fn ends(self) -> bool {
+            self.is_removal()
+        }
+    }
+}
+
+pub(crate) mod window {
+    #[deprecated(note = "renamed to `DelayWindow`")]
+    pub use crate::window::DelayWindow as Window;
+    #[cfg(simulated)]
+    #[deprecated(note = "renamed to `WindowDelayFn`")]
+    pub type Stretch = crate::window::WindowDelayFn;
+    #[cfg(simulated)]
+    #[deprecated(note = "renamed to `set_delay_fn`")]
+    pub use crate::window::set_delay_fn as stretch;
+}
+
+#[deprecated(note = "renamed to `message_hooks`")]
+pub mod mail {
+    pub use crate::message_hooks::*;
+}
+
+pub(crate) mod storage {
+    #[deprecated(note = "renamed to `KvValueReader`")]
+    pub type Reader = crate::storage::KvValueReader;
+    #[deprecated(note = "renamed to `BackupStream`")]
+    pub type Backup = crate::storage::BackupStream;
+}

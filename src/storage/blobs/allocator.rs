@@ -1,0 +1,203 @@
+//! Space allocation in the blob file. A block is free if no blob overlaps it. Blobs are not block-aligned: those
+//! written together are stored back to back.
+
+use super::BlobRef;
+use std::ops::Range;
+
+/// Size in bytes of a block, the unit in which free space in the blob file is tracked.
+const BLOCK: u64 = if cfg!(simulated) { 16 } else { 1 << 10 };
+
+/// Space allocator for the blob file. It divides the file into fixed-size blocks, and keeps a reference count for each
+/// block.
+#[derive(Debug, Default)]
+pub(super) struct BlobAllocator {
+    /// Reference count of each block of the blob file. A blob reference counts for every block that its bytes overlap,
+    /// even partly.
+    ref_counts: Vec<u32>,
+    /// Number of blocks without any reference.
+    free: usize,
+    /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
+    free_range: Range<u64>,
+    /// Number of free blocks that lay in gaps in the blob file when a search for a large enough gap last failed. The
+    /// allocator does not search again until it has more free blocks than this.
+    skipped: usize,
+    /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
+    /// being opened.
+    is_usage_unknown: bool,
+}
+
+impl BlobAllocator {
+    /// Creates an allocator for a blob file of `len` bytes, when it is not yet known which parts of the file are in
+    /// use. This allocator reuses no space, and places every new blob at the end of the file.
+    pub(super) fn append_only(len: u64) -> BlobAllocator {
+        BlobAllocator {
+            ref_counts: vec![1; blocks(0..len).len()],
+            free_range: len..u64::MAX,
+            is_usage_unknown: true,
+            ..BlobAllocator::default()
+        }
+    }
+
+    /// Allocates `len` bytes in the blob file, and returns their offset. The bytes are placed as close behind the
+    /// previous allocation as free space allows.
+    pub(super) fn allocate(&mut self, len: u64) -> u64 {
+        if self.free_range.end - self.free_range.start < len {
+            self.free_range = self.next_free_range(len);
+        }
+        let offset = self.free_range.start;
+        self.free_range.start += len;
+        self.add(offset..offset + len);
+        offset
+    }
+
+    /// Decides whether new blobs should fill free gaps in the blob file instead of being appended to the file.
+    ///
+    /// The allocator switches to filling gaps when two conditions hold. First, at least a quarter of the file is free.
+    /// Second, the free space has grown by more than an eighth since the last search that found no usable gap.
+    pub(super) fn maybe_reuse_gaps(&mut self) {
+        let is_at_end = self.free_range.end == u64::MAX;
+        let is_worth_it = self.free > self.skipped + self.skipped / 8;
+        if is_at_end && is_worth_it && self.free >= self.ref_counts.len() / 4 {
+            self.free_range = 0..0;
+        }
+    }
+
+    /// Records that one more table row refers to the bytes of `blob`. These bytes may lie inside a larger blob, as a
+    /// value lies inside its log entry.
+    pub(super) fn add_reference(&mut self, blob: BlobRef) {
+        self.add(blob.offset..blob.end());
+    }
+
+    /// Records that a row no longer refers to `blob`.
+    pub(super) fn release(&mut self, blob: BlobRef) {
+        if self.is_usage_unknown {
+            return;
+        }
+        for block in blocks(blob.offset..blob.end()) {
+            let uses = &mut self.ref_counts[block];
+            *uses = uses
+                .checked_sub(1)
+                .expect("a blob is released only while its reference count is above zero");
+            self.free += usize::from(*uses == 0);
+        }
+    }
+
+    /// Returns the total size in bytes of the free blocks.
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.free as u64 * BLOCK
+    }
+
+    /// Prepares the allocator for defragmentation, by making the next allocation search for free space from the start
+    /// of the file. Returns the size in bytes that the file would have if it had no gaps.
+    pub(super) fn begin_packing(&mut self) -> u64 {
+        self.free_range = 0..0;
+        (self.ref_counts.len() - self.free) as u64 * BLOCK
+    }
+
+    /// Removes the free blocks at the end of the blob file from the allocator. Returns the length in bytes to which the
+    /// caller can truncate the file.
+    pub(super) fn trim(&mut self) -> u64 {
+        let used = self.ref_counts.iter().rposition(|uses| *uses > 0);
+        let used = used.map_or(0, |last| last + 1);
+        self.free -= self.ref_counts.len() - used;
+        self.ref_counts.truncate(used);
+        self.free_range = 0..0;
+        used as u64 * BLOCK
+    }
+
+    fn add(&mut self, bytes: Range<u64>) {
+        let blocks = blocks(bytes);
+        if self.ref_counts.len() < blocks.end {
+            self.free += blocks.end - self.ref_counts.len();
+            self.ref_counts.resize(blocks.end, 0);
+        }
+        for uses in &mut self.ref_counts[blocks] {
+            self.free -= usize::from(*uses == 0);
+            *uses += 1;
+        }
+    }
+
+    /// Returns the byte range of the next free gap in the blob file that has room for `len` bytes. If there is no such
+    /// gap, returns a range that starts after the last allocated block and ends at `u64::MAX`.
+    fn next_free_range(&mut self, len: u64) -> Range<u64> {
+        let wanted = usize::try_from(len.div_ceil(BLOCK)).unwrap_or(usize::MAX);
+        let from = usize::try_from(self.free_range.end / BLOCK).unwrap_or(usize::MAX);
+        let from = from.min(self.ref_counts.len());
+        let mut start = from;
+        for block in from..self.ref_counts.len() {
+            if self.ref_counts[block] > 0 {
+                if block - start >= wanted {
+                    return start as u64 * BLOCK..block as u64 * BLOCK;
+                }
+                start = block + 1;
+            }
+        }
+        self.skipped = self.free - (self.ref_counts.len() - start);
+        start as u64 * BLOCK..u64::MAX
+    }
+}
+
+fn blocks(bytes: Range<u64>) -> Range<usize> {
+    let block = |byte: u64| {
+        usize::try_from(byte).expect("a block number of the blob file always fits in a usize")
+    };
+    block(bytes.start / BLOCK)..block(bytes.end.div_ceil(BLOCK))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeMap;
+
+    fn blob(offset: u64, len: u64) -> BlobRef {
+        let bytes = vec![0; usize::try_from(len).unwrap()];
+        BlobRef::new(offset, &bytes).unwrap()
+    }
+
+    #[test]
+    fn allocated_blobs_never_overlap_and_freed_space_is_reused() {
+        let mut space = BlobAllocator::default();
+        let mut blobs = BTreeMap::<u64, u64>::new();
+        let mut rng_state = 7_u64;
+        let mut below = |limit: u64| {
+            rng_state = xxhash_rust::xxh3::xxh3_64(&rng_state.to_be_bytes());
+            rng_state % limit
+        };
+        let mut total = 0;
+        for round in 0..4_000 {
+            let len = 1 + below(BLOCK * 5);
+            let offset = space.allocate(len);
+            let before = blobs.range(..offset + len).next_back();
+            if let Some((&start, &taken)) = before {
+                assert!(start + taken <= offset, "round {round}");
+            }
+            blobs.insert(offset, len);
+            total += len;
+            // Keep a few hundred blobs alive at a time.
+            while blobs.len() > 300 {
+                let nth = usize::try_from(below(blobs.len() as u64)).unwrap();
+                let (&offset, &len) = blobs.iter().nth(nth).unwrap();
+                blobs.remove(&offset);
+                space.release(blob(offset, len));
+            }
+            space.maybe_reuse_gaps();
+        }
+        let end = space.ref_counts.len() as u64 * BLOCK;
+        let live: u64 = blobs.values().sum();
+        assert!(end < live * 3, "{end} bytes for {live} of {total}");
+        for (offset, len) in std::mem::take(&mut blobs) {
+            space.release(blob(offset, len));
+        }
+        assert_eq!(space.free, space.ref_counts.len());
+        assert_eq!(space.trim(), 0);
+        assert_eq!(space.allocate(5), 0);
+    }
+
+    #[test]
+    fn blob_allocator_reuses_no_space_until_it_knows_which_blocks_are_used() {
+        let mut space = BlobAllocator::append_only(BLOCK * 3 + 1);
+        assert_eq!(space.allocate(10), BLOCK * 3 + 1);
+        space.maybe_reuse_gaps();
+        assert_eq!(space.allocate(10), BLOCK * 3 + 11);
+    }
+}

@@ -1,0 +1,90 @@
+//! Tracks log entries whose data is both in the blob file and in memory. When an entry is applied, the values that it
+//! writes are slices of the entry's buffer. A value's offset in the blob file can therefore be computed from its memory
+//! address.
+
+use super::BlobRef;
+use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// Maximum total size in bytes of the log entries that `LogEntryBlobOffsets` tracks. It keeps the data of those entries in
+/// memory. The entries have been stored but not yet applied, so raft holds the same data in memory anyway.
+const TRACKED_BYTES_MAX: usize = 16 << 20;
+
+/// Tracks where the data of unapplied log entries is stored in the blob file. Entries are looked up by the memory
+/// address of their data. When an entry is applied, its values can then point into the entry's blob instead of being
+/// written again.
+#[derive(Debug, Default)]
+pub(super) struct LogEntryBlobOffsets {
+    /// The tracked log entries. The map key is the memory address of an entry's data. Each map value holds a clone of
+    /// the entry's `Bytes`, which keeps that memory from being reused. The address ranges of two entries therefore
+    /// never overlap.
+    entries: BTreeMap<usize, LogEntryInBlobFile>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct LogEntryInBlobFile {
+    bytes: Bytes,
+    /// Offset of the entry's data in the blob file.
+    offset: u64,
+    /// Log index of the entry.
+    index: u64,
+}
+
+impl LogEntryBlobOffsets {
+    /// Records that the data of the log entry at `index` is stored in the blob file at `blob`. `bytes` is the in-memory
+    /// copy of that data.
+    pub(super) fn add(&mut self, index: u64, bytes: &Bytes, blob: BlobRef) {
+        let source = LogEntryInBlobFile {
+            bytes: bytes.clone(),
+            offset: blob.offset,
+            index,
+        };
+        self.bytes += bytes.len();
+        if let Some(before) = self.entries.insert(bytes.as_ptr() as usize, source) {
+            self.bytes -= before.bytes.len();
+        }
+    }
+
+    /// Returns the offset at which the bytes of `slice` are stored in the blob file. The lookup uses the memory address
+    /// of `slice`. Returns `None` unless that address lies inside the data of a log entry that this map tracks.
+    pub(super) fn find(&self, slice: &Bytes) -> Option<u64> {
+        let address = slice.as_ptr() as usize;
+        let (start, source) = self.entries.range(..=address).next_back()?;
+        let within = address - start;
+        let fits = within + slice.len() <= source.bytes.len();
+        fits.then_some(source.offset + within as u64)
+    }
+
+    /// Stops tracking the log entries up to and including index `applied`. They are no longer needed, because the
+    /// writes that they produced are in the store.
+    ///
+    /// If the total size of all tracked entries exceeds `TRACKED_BYTES_MAX`, this function stops tracking every entry,
+    /// applied or not.
+    pub(super) fn release_applied(&mut self, applied: u64) {
+        let too_many = self.bytes > TRACKED_BYTES_MAX;
+        self.entries
+            .retain(|_, source| source.index > applied && !too_many);
+        self.bytes = self.entries.values().map(|source| source.bytes.len()).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blob_offset_lookup_finds_only_bytes_inside_an_unapplied_log_entry() {
+        let mut sources = LogEntryBlobOffsets::default();
+        let entry = Bytes::from(vec![1; 100]);
+        let blob = BlobRef::new(1_000, &entry).unwrap();
+        sources.add(3, &entry, blob);
+        assert_eq!(sources.find(&entry.slice(20..60)), Some(1_020));
+        assert_eq!(sources.find(&entry), Some(1_000));
+        assert_eq!(sources.find(&Bytes::from(vec![1; 40])), None);
+        sources.release_applied(2);
+        assert!(sources.find(&entry).is_some());
+        sources.release_applied(3);
+        assert_eq!((sources.find(&entry), sources.bytes), (None, 0));
+    }
+}

@@ -1,0 +1,246 @@
+//! The commit counter: the number of the store's latest durable transaction, recorded in a separate file
+//! (`member.commits`). It lets a member detect that its store has rolled back, either because the latest commit is
+//! corrupt and redb fell back to the previous one, or because an operator restored an older copy of the store.
+//!
+//! The file has two slots, each of which holds one copy of the counter. A transaction's number is written there only
+//! once the transaction is durable, so the counter never runs ahead of the store. It can lag behind, by at most the
+//! transactions committed during the last two syncs of the counter file.
+
+use super::{LoadedStore, StorageError};
+use crate::platform::{CommitRegister, CommitRegisterSlot, REGISTER_BYTES};
+use std::io;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// Magic bytes at the start of each record in the commit counter file.
+const MAGIC: [u8; 8] = *b"GHCOMMIT";
+
+/// Format version of the records in the commit counter file.
+const FORMAT: u32 = 1;
+
+/// Byte offset of the checksum within a record of the commit counter file. The checksum comes after the magic bytes,
+/// the format version, the store id and the commit number.
+const CHECKSUM_OFFSET: usize = 28;
+
+/// A counter that records the number of the store's latest durable transaction. It is kept in a file separate from the
+/// store, so that the server can detect a store that has rolled back to an older state.
+#[derive(Debug)]
+pub(crate) struct CommitCounter {
+    register: CommitRegister,
+    store_id: u64,
+}
+
+/// The decoded contents of one intact record of the commit counter file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct CommitCounterRecord {
+    store_id: u64,
+    number: u64,
+}
+
+/// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CommitCounterFileState {
+    /// The counter file does not exist.
+    Missing,
+    Intact(CommitCounterRecord),
+    /// The commit counter file is damaged: it holds two records, and neither of them is intact.
+    Damaged,
+    /// A record in the commit counter file has a newer format than this server supports. The field is the record's
+    /// format version.
+    NewerFormat(u32),
+}
+
+impl CommitCounter {
+    /// Opens the commit counter, whose file is `register`. Checks that the `loaded` store contains every transaction
+    /// that the counter records as durable, and then updates the counter.
+    ///
+    /// Call this only after the writes that were made while opening the store are durable. If the store was newly
+    /// created, call this before the store file is renamed to its final name.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],
+    /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
+    /// and [`StorageError::Failed`] on a disk error.
+    pub(crate) fn open(
+        register: CommitRegister,
+        loaded: &LoadedStore,
+    ) -> Result<CommitCounter, StorageError> {
+        let state = decode_slots(register.read().map_err(redb::Error::Io)?);
+        check(state, loaded)?;
+        let commits = CommitCounter {
+            register,
+            store_id: loaded.store_id,
+        };
+        let content = commits.encode(loaded.commit);
+        commits.register.replace(content).map_err(redb::Error::Io)?;
+        Ok(commits)
+    }
+
+    /// Records in the counter file that the database transaction with this `number` is durable. The counter file is
+    /// synced to disk in the background.
+    ///
+    /// # Errors
+    /// Returns an error if writing the counter file fails, or if the background sync of an earlier write has failed.
+    pub(crate) fn record(&self, number: u64) -> io::Result<()> {
+        self.register.set(self.encode(number))
+    }
+
+    fn encode(&self, number: u64) -> CommitRegisterSlot {
+        CommitCounterRecord {
+            store_id: self.store_id,
+            number,
+        }
+        .encode()
+    }
+}
+
+impl CommitCounterRecord {
+    fn encode(self) -> CommitRegisterSlot {
+        let mut slot = [0; REGISTER_BYTES];
+        slot[..8].copy_from_slice(&MAGIC);
+        slot[8..12].copy_from_slice(&FORMAT.to_be_bytes());
+        slot[12..20].copy_from_slice(&self.store_id.to_be_bytes());
+        slot[20..CHECKSUM_OFFSET].copy_from_slice(&self.number.to_be_bytes());
+        let checksum = xxh3_64(&slot[..CHECKSUM_OFFSET]);
+        slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
+        slot
+    }
+}
+
+fn decode(slot: &CommitRegisterSlot) -> CommitCounterFileState {
+    let number = |at: usize| {
+        let bytes = slot[at..]
+            .first_chunk()
+            .expect("the field lies within the commit counter record");
+        u64::from_be_bytes(*bytes)
+    };
+    if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
+        return CommitCounterFileState::Damaged;
+    }
+    let format = u32::from_be_bytes(
+        *slot[8..]
+            .first_chunk()
+            .expect("the field lies within the commit counter record"),
+    );
+    if format > FORMAT {
+        return CommitCounterFileState::NewerFormat(format);
+    }
+    CommitCounterFileState::Intact(CommitCounterRecord {
+        store_id: number(12),
+        number: number(20),
+    })
+}
+
+/// Decodes the commit counter file, which has two slots with one record each. Returns the record with the higher commit
+/// number. A partly written or corrupt record is ignored.
+fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CommitCounterFileState {
+    let Some([first, second]) = slots else {
+        return CommitCounterFileState::Missing;
+    };
+    match (decode(&first), decode(&second)) {
+        (CommitCounterFileState::Intact(one), CommitCounterFileState::Intact(other)) => {
+            CommitCounterFileState::Intact(if one.number > other.number {
+                one
+            } else {
+                other
+            })
+        }
+        (newer @ CommitCounterFileState::NewerFormat(_), _)
+        | (_, newer @ CommitCounterFileState::NewerFormat(_)) => newer,
+        (CommitCounterFileState::Damaged, other) => other,
+        (one, _) => one,
+    }
+}
+
+fn check(state: CommitCounterFileState, loaded: &LoadedStore) -> Result<(), StorageError> {
+    match state {
+        CommitCounterFileState::NewerFormat(found) => Err(StorageError::NewerFormat {
+            found,
+            known: FORMAT,
+        }),
+        CommitCounterFileState::Missing if loaded.has_orphaned_journal => Err(
+            StorageError::corrupt("a journal exists but its store is missing"),
+        ),
+        // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
+        CommitCounterFileState::Missing
+        | CommitCounterFileState::Intact(CommitCounterRecord { number: 1, .. })
+            if loaded.created =>
+        {
+            Ok(())
+        }
+        CommitCounterFileState::Intact(CommitCounterRecord { number, .. }) if loaded.created => {
+            Err(StorageError::LostStore { commits: number })
+        }
+        CommitCounterFileState::Missing => Err(StorageError::Uncounted { what: "missing" }),
+        CommitCounterFileState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
+        CommitCounterFileState::Intact(CommitCounterRecord { store_id, .. })
+            if store_id != loaded.store_id =>
+        {
+            Err(StorageError::ForeignCounter {
+                found: store_id,
+                expected: loaded.store_id,
+            })
+        }
+        CommitCounterFileState::Intact(CommitCounterRecord { number, .. })
+            if number > loaded.recovered_commit =>
+        {
+            Err(StorageError::LostCommits {
+                found: loaded.recovered_commit,
+                noted: number,
+                missing: number - loaded.recovered_commit,
+            })
+        }
+        CommitCounterFileState::Intact(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counter_record(number: u64) -> CommitCounterRecord {
+        CommitCounterRecord {
+            store_id: 7,
+            number,
+        }
+    }
+
+    #[test]
+    fn commit_counter_uses_the_higher_of_its_two_valid_records() {
+        let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
+        for slots in [[old, new], [new, old], [new, new]] {
+            assert_eq!(
+                decode_slots(Some(slots)),
+                CommitCounterFileState::Intact(counter_record(5))
+            );
+        }
+    }
+
+    #[test]
+    fn any_flipped_bit_invalidates_a_commit_counter_record() {
+        let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
+        for bit in 0..(CHECKSUM_OFFSET + 8) * 8 {
+            let mut corrupt = new;
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(
+                decode_slots(Some([corrupt, old])),
+                CommitCounterFileState::Intact(counter_record(4))
+            );
+            assert_eq!(
+                decode_slots(Some([corrupt, corrupt])),
+                CommitCounterFileState::Damaged
+            );
+        }
+    }
+
+    #[test]
+    fn commit_counter_with_a_newer_format_is_not_reported_as_damaged() {
+        let mut slot = counter_record(5).encode();
+        slot[8..12].copy_from_slice(&(FORMAT + 1).to_be_bytes());
+        let checksum = xxh3_64(&slot[..CHECKSUM_OFFSET]);
+        slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
+        assert_eq!(
+            decode_slots(Some([slot, slot])),
+            CommitCounterFileState::NewerFormat(FORMAT + 1)
+        );
+    }
+}

@@ -1,0 +1,153 @@
+//! Writes that need no store transaction. Log entries are made durable in the write-ahead log (journal). The entries
+//! and the results of applying them then wait in the in-memory write buffer for the next transaction.
+
+use crate::pb::gatehousepb as pb;
+use crate::state::{StateMeta, StoreWrite};
+use crate::storage::blobs::{BlobRef, should_journal_by_reference};
+use crate::storage::entry::entry_row;
+use crate::storage::reader::KvTableSnapshot;
+use crate::storage::transaction::encode_raft;
+use crate::storage::{CommitDurability, KvValueReader, Storage, StorageError, record};
+use bytes::Bytes;
+use raft::eraftpb::{Entry, HardState};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+impl Storage {
+    /// Appends `entries` and `hard_state` to the write-ahead log (journal), without starting a store transaction. They
+    /// are also kept in the in-memory write buffer until the next transaction stores them. [`Storage::entries`] does
+    /// not return the entries before then.
+    ///
+    /// As after a [`CommitDurability::Journaled`] transaction, the caller must await `Disk::barrier` before it treats the
+    /// data as durable. On the simulated disk, a sync completes only during that call.
+    ///
+    /// Returns the transaction number that was assigned to the new journal record. If the journal or the write buffer
+    /// is full, writes nothing and returns `None`. The caller must then write the entries in a store transaction
+    /// instead.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error. Whether the entries are in the journal is then unknown.
+    pub(crate) fn journal(
+        &self,
+        entries: &[Entry],
+        hard_state: &HardState,
+    ) -> Result<Option<u64>, StorageError> {
+        if self.shared.is_sync_due() {
+            return Ok(None);
+        }
+        let (mut journal, mut buffer) = (self.shared.journal(), self.shared.write_buffer());
+        if !buffer.has_room_for(entries) {
+            return Ok(None);
+        }
+        let number = self.shared.last_commit.load(Ordering::Relaxed) + 1;
+        let (encoded, held) = self.encode_for_journal(entries)?;
+        let record = pb::JournalRecord {
+            commit: number,
+            hard_state: encode_raft(hard_state).into(),
+            entries: encoded,
+        };
+        journal.append(&record).map_err(redb::Error::Io)?;
+        buffer.append(entries, hard_state);
+        buffer.held_blobs.extend(held);
+        self.shared.last_commit.store(number, Ordering::Relaxed);
+        Ok(Some(number))
+    }
+
+    /// Encodes `entries` for a journal record. Returns the encoded entries and a list of blob references.
+    ///
+    /// If the entries are small, they are encoded with their data, and the list is empty. If they are large, their data
+    /// is written to the blob file, which is then synced. The encoded entries then hold references to that data, and
+    /// the list holds the same references.
+    fn encode_for_journal(
+        &self,
+        entries: &[Entry],
+    ) -> Result<(Vec<Bytes>, Vec<BlobRef>), StorageError> {
+        if !should_journal_by_reference(entries) {
+            let encoded = entries.iter().map(record::encode_entry);
+            return Ok((encoded.map(Bytes::from).collect(), Vec::new()));
+        }
+        let mut blobs = self.shared.blobs.begin_change();
+        let encoded = entries.iter().map(|entry| entry_row(entry, &mut blobs));
+        let encoded = encoded.map(|row| row.map(Bytes::from));
+        let encoded = encoded.collect::<Result<_, _>>()?;
+        blobs.write_out(true).map_err(redb::Error::Io)?;
+        Ok((encoded, blobs.into_held_refs()))
+    }
+
+    /// Adds the writes that an applied log entry has produced to the in-memory write buffer. Readers that are created
+    /// afterwards see these writes immediately. The next store transaction writes them to the store. Call
+    /// [`Storage::buffer_applied_state`] before that transaction begins.
+    pub(crate) fn buffer_writes(&self, writes: &[StoreWrite]) {
+        let bytes = self.shared.write_buffer().add_writes(writes);
+        self.shared.kv_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Adds the state machine's metadata `meta` and raft's `hard_state` to the in-memory write buffer. The commit index
+    /// in `hard_state` must be at least the applied index in `meta`.
+    ///
+    /// If the buffer is then full, flushes it to the store. Returns whether the buffer was flushed.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn buffer_applied_state(
+        &self,
+        meta: Option<StateMeta>,
+        hard_state: &HardState,
+    ) -> Result<bool, StorageError> {
+        let mut buffer = self.shared.write_buffer();
+        buffer.state = meta.or(buffer.state);
+        buffer.hard_state = Some(hard_state.clone());
+        let has_room = buffer.has_room();
+        drop(buffer);
+        if !has_room {
+            self.flush_write_buffer()?;
+        }
+        Ok(!has_room)
+    }
+
+    /// Writes the contents of the in-memory write buffer to the store, in a transaction of their own. The transaction
+    /// is committed without a disk sync.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn flush_write_buffer(&self) -> Result<(), StorageError> {
+        self.begin(CommitDurability::Deferred)?.commit().map(drop)
+    }
+
+    /// Implements a planted bug, which is a deliberate bug that the simulator can switch on. It syncs the current
+    /// applied index to disk, but omits the writes that the applied entries produced. Those writes stay in the
+    /// in-memory write buffer. The revision on disk remains the one that the previous transaction stored.
+    pub(crate) fn planted_sync_without_writes(&self) -> Result<u64, StorageError> {
+        let mut buffer = self.shared.write_buffer();
+        let (writes, state) = (std::mem::take(&mut buffer.writes), buffer.state);
+        let first = buffer.versions.get_min().map(|(at, _)| at.main);
+        if let (Some(meta), Some(first)) = (&mut buffer.state, first) {
+            meta.kv_revision = first - 1;
+        }
+        drop(buffer);
+        let number = self.begin(CommitDurability::Synced)?.commit()?;
+        self.buffer_writes(&writes);
+        self.shared.write_buffer().state = state;
+        Ok(number)
+    }
+
+    /// Returns a reader for the current values of keys. It also sees the values that are still in the in-memory write
+    /// buffer.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn reader(&self) -> Result<KvValueReader, StorageError> {
+        let mut buffer = self.shared.write_buffer();
+        let stored = match &buffer.table_view {
+            Some(stored) => Arc::clone(stored),
+            None => {
+                let open = || KvTableSnapshot::open(self.store_file(), self.shared.blobs.reader());
+                let stored = Arc::new(self.health.guard(open)?);
+                buffer.table_view = Some(Arc::clone(&stored));
+                stored
+            }
+        };
+        let versions = buffer.versions.clone();
+        Ok(KvValueReader::new(stored, versions, self.health.clone()))
+    }
+}
