@@ -197,7 +197,7 @@ fn report_command_summarises_a_directory_and_writes_a_page_per_history() {
     }
     let empty = tempfile::tempdir().unwrap();
     let path = empty.path().to_str().unwrap();
-    assert_rejected(report.path(), &["report", path], "nor histories in it");
+    assert_rejected(report.path(), &["report", path], "nor history files");
 }
 
 #[test]

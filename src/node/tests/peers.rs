@@ -187,7 +187,7 @@ fn member_stops_if_append_conflicts_with_a_committed_entry() {
         );
         stream_error_after(&mut client, frame(&append)).await;
         let failure = cluster.failure(leader).unwrap();
-        assert!(failure.starts_with("entry 1 is committed"), "{failure}");
+        assert!(failure.contains("entry 1 is committed"), "{failure}");
     });
 }
 

@@ -517,7 +517,7 @@ fn oversized_journal_file_is_rejected_without_being_read() {
     journal.set_len(1 << 40).unwrap();
     let rejected = dir.open_as(IDENTITY).err().unwrap().to_string();
     assert!(
-        rejected.contains("the journal file has 1099511627776 bytes"),
+        rejected.contains("the journal file is 1099511627776 bytes"),
         "{rejected}"
     );
 }

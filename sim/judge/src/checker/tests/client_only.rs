@@ -166,7 +166,7 @@ fn reading_a_stale_or_never_written_value_violates_linearizability() {
         &history,
         "LIN",
         &[second, read],
-        &["returned before that call was sent"],
+        &["took effect in the opposite order"],
     );
     assert!(first < second);
 

@@ -130,6 +130,6 @@ fn member_must_catch_up_after_the_faults_are_healed() {
     assert_passes(&stale_read_history(9000, true, revoking_op()).0);
     assert_passes(&stale_read_history(11_000, false, revoking_op()).0);
     let (history, call) = stale_read_history(11_000, true, revoking_op());
-    let words = ["ms without faults"];
+    let words = ["there had been no faults for"];
     assert_violates(&history, "P17", &[call], &words);
 }
