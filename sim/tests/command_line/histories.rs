@@ -14,7 +14,9 @@ fn check_command_infers_the_data_model_or_takes_it_from_the_model_flag() {
     let stale = format!("{EXAMPLES}/stale-read.edn");
     let inferred = simulate(report.path(), &["check", &stale]);
     assert_eq!(inferred.status.code(), Some(1), "{}", stderr(&inferred));
-    let said = format!("{stale}: EDN, detected as register, 4 calls: violation LIN: ");
+    let said = format!(
+        "{stale}: EDN, detected as register, 4 calls: violation LIN: the responses are not linearizable\n    property: LIN"
+    );
     assert!(
         stdout(&inferred).starts_with(&said),
         "{}",

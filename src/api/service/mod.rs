@@ -171,6 +171,7 @@ impl Api {
         call: &CallContext,
         op: Op,
     ) -> Result<(pb::ResponseHeader, ApplyResponse), ApiError> {
+        // Without planted bugs, the two `planted_` steps just return the current view and `resolved.caller`.
         let view = self.planted_read_index_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;
         let view = Arc::clone(&resolved.view);

@@ -49,7 +49,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P4",
         name: "serializable reads",
         headline: "a member served a read from an impossible or outdated state",
-        rule: "a member serves each read from a single state, never older than one that it served before",
+        rule: "a read's permission check and its data come from one state, never older than one served before",
     },
     PropertyDescription {
         id: "P5",

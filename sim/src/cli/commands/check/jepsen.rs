@@ -5,6 +5,8 @@ use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse_judge::jepsen::{Object, Recording};
+use gatehouse_judge::record::{Header, History};
+use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
 use serde::Serialize;
 use std::io::{Read, Write};
@@ -57,10 +59,15 @@ pub(super) fn check(
             } else {
                 "as"
             };
-            let verdict_line = verdict.to_string();
+            // The explanation lists the calls, so the summary needs no history to describe them.
+            let no_calls = History {
+                header: Header::new("", 0),
+                events: Vec::new(),
+            };
+            let summary = Summary::new(&verdict, &no_calls);
             writeln!(
                 out,
-                "{file}: {format}, {guessed} {model}, {ops} calls: {verdict_line}"
+                "{file}: {format}, {guessed} {model}, {ops} calls: {summary}"
             )?;
             print_explanation(out, &verdict)?;
         }
