@@ -144,7 +144,7 @@ fn count_minimal_counterexamples(seed: u64) -> u32 {
             "{name} {seed}: {verdict:#?} {alone:#?}"
         );
         // The checker may run out of budget before it can prove that the counterexample is minimal.
-        if counterexample.len() > 1 && !verdict.explanation[0].contains("(a minimal set)") {
+        if counterexample.len() > 1 && !verdict.explanation[0].contains("removing any one call") {
             continue;
         }
         minimal += 1;

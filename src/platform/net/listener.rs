@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpStream};
 
-/// A bound TCP listener. Pass it to [`super::serve`] to accept connections.
+/// A bound TCP listener. Pass it to `super::serve` to accept connections.
 #[derive(Debug)]
 pub struct Listener {
     socket: TcpListener,

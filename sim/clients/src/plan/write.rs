@@ -7,7 +7,7 @@ use toml::Value;
 /// Fields that are written first, because they identify the plan.
 const LEADING_FIELDS: [&str; 4] = ["version", "name", "why", "seeds"];
 
-/// Formats `plan` as TOML. [`super::read`] parses the result to the same plan.
+/// Formats `plan` as TOML. `super::read` parses the result to the same plan.
 pub fn text(plan: &Plan) -> String {
     let mut table =
         toml::Table::try_from(plan).expect("every value in a plan can be represented in TOML");
