@@ -498,7 +498,7 @@ impl Node {
     /// Returns the minimum cluster version that `command` requires. If the cluster's version is still lower, the method
     /// first waits for it to rise, for at most one election timeout.
     ///
-    /// That wait is long enough for a new cluster, which raises its version right after it starts. It is not long
+    /// One election timeout is enough for a new cluster, which raises its version right after it starts. It is not
     /// enough for a rolling upgrade to finish.
     async fn await_version(
         &self,

@@ -65,7 +65,7 @@ pub(crate) struct LoadedStore {
     /// The index at which each term of the raft log starts, as `(first log index, term)` pairs in log order.
     ///
     /// If the start of the log has been truncated, the first pair holds the index and term of the last removed entry.
-    /// That index is `first_index - 1`, even if the term really started earlier.
+    /// The index in this pair is `first_index - 1`, even if the term really started earlier.
     pub(crate) terms: Vec<(u64, u64)>,
     /// Approximate total size in bytes of the raft log's entries.
     pub(crate) log_size: RaftLogSizeTracker,

@@ -113,7 +113,7 @@ pub(crate) struct ClientWaitPeriod {
     pub(crate) client: String,
     /// Number of the call with which the client's wait began.
     pub(crate) call: u64,
-    /// How long the client waited for a definite response (a success or `PermissionDenied`), in virtual time.
+    /// Virtual time that the client waited for a definite response (a success or `PermissionDenied`).
     pub(crate) duration: Duration,
 }
 

@@ -11,7 +11,7 @@ pub struct Compare {
     pub key: Text,
     /// The field of the key to test, and the value that this field must equal.
     ///
-    /// That describes the common case, an equality test on a single key. For any other comparison this holds an
+    /// An equality test on a single key is the common case. For any other comparison this field holds an
     /// [`Operand::Condition`], which has its own operator and key range.
     pub equals: Operand,
 }

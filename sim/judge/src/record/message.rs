@@ -33,7 +33,7 @@ pub struct Messages {
     pub sent: Vec<(u64, MessageEnd)>,
 }
 
-/// How the delivery of a raft message ended. Times are in milliseconds since the start of the run.
+/// Delivery outcome of a raft message. Times are in milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageEnd {
     /// The message arrived at this time.

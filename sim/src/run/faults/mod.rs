@@ -24,7 +24,7 @@ const LEADER_POLL_MS: u64 = 5;
 /// timeouts.
 const LEADER_WAIT_ELECTION_TIMEOUTS: u64 = 20;
 
-/// How long a slow network link stays open each time, in milliseconds. The simulator makes a link slow by blocking and
+/// Duration of each open period of a slow link, in milliseconds. The simulator makes a link slow by blocking and
 /// opening it in turns. The link stays open long enough to deliver the messages that have queued up.
 const LINK_OPEN_MS: RandomRange = RandomRange { low: 1, high: 10 };
 
