@@ -28,8 +28,11 @@ impl Version {
     /// unreadable. Each member then deletes the obsolete key versions in the background.
     pub const V0_4: Version = Version::new(0, 4);
 
+    /// Gatehouse 0.5. `docs/upgrading.md` lists the requests that need it.
+    pub const V0_5: Version = Version::new(0, 5);
+
     /// Version of this build.
-    pub const CURRENT: Version = Version::V0_4;
+    pub const CURRENT: Version = Version::V0_5;
 
     pub(crate) const fn new(major: u16, minor: u16) -> Version {
         Version { major, minor }

@@ -145,7 +145,7 @@ fn invalid_cluster_and_token_settings_are_rejected() {
         (
             "members = 3",
             "members = 3\nversions = [\"0.1\", \"3.5\"]",
-            "cluster.versions: must be one of 0.1.0, 0.2.0, 0.3.0, 0.4.0, not \"3.5\"",
+            "cluster.versions: must be one of 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, not \"3.5\"",
         ),
         (
             "members = 3",

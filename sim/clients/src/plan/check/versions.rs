@@ -5,7 +5,13 @@ use crate::plan::{FaultKind, Plan};
 use gatehouse::state::Version;
 
 /// The server versions that simulated members can run.
-const KNOWN_VERSIONS: [Version; 4] = [Version::OLDEST, Version::V0_2, Version::V0_3, Version::V0_4];
+const KNOWN_VERSIONS: [Version; 5] = [
+    Version::OLDEST,
+    Version::V0_2,
+    Version::V0_3,
+    Version::V0_4,
+    Version::V0_5,
+];
 
 impl Plan {
     /// Checks `cluster.versions`, the initial version of each member.
