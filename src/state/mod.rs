@@ -22,6 +22,7 @@ mod effects;
 mod fingerprint;
 mod key_range;
 mod kv;
+mod kv_hash;
 mod lease;
 mod members;
 mod name;
@@ -49,7 +50,6 @@ pub use version::{ParseVersionError, Version};
 use crate::planted::{Bug, planted};
 use auth::{AuthStore, KeyAccess};
 use bytes::Bytes;
-use fingerprint::StateHasher;
 use kv::KvIndex;
 use lease::LeaseTable;
 use members::MemberTable;
@@ -471,37 +471,5 @@ impl State {
     /// size of the auth store.
     pub fn auth_hash(&self) -> u64 {
         self.auth.hash(&self.meta())
-    }
-
-    /// Returns a hash of the key-value history up to `revision`. The hash covers every version of every key, including
-    /// its value. A `revision` of 0 means the latest revision.
-    ///
-    /// # Errors
-    /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-    /// [`ReadError::Value`] if the store fails.
-    pub fn kv_hash(&self, revision: i64, values: &dyn ValueSource) -> Result<u32, ReadError> {
-        if revision > self.kv.revision {
-            return Err(ApplyError::FutureRevision.into());
-        }
-        if revision > 0 && revision < self.kv.compact_revision {
-            return Err(ApplyError::Compacted.into());
-        }
-        let last = if revision > 0 {
-            revision
-        } else {
-            self.kv.revision
-        };
-        let mut fingerprint = StateHasher::default();
-        for (at, mut record) in self.kv.records() {
-            if at.main > last {
-                break;
-            }
-            if !record.tombstone {
-                record.value = values.value(at)?;
-            }
-            fingerprint.kv(at, &record);
-        }
-        let folded = fingerprint.finish() & u64::from(u32::MAX);
-        Ok(u32::try_from(folded).expect("the hash was masked to 32 bits"))
     }
 }

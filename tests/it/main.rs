@@ -104,6 +104,10 @@ mod token_expiry;
 #[cfg(not(simulated))]
 mod cluster;
 
+/// Tests of the hashes that HashKV returns.
+#[cfg(not(simulated))]
+mod hashes;
+
 /// Tests of the storage quota, the `NOSPACE` alarm and full disks.
 #[cfg(not(simulated))]
 mod space;

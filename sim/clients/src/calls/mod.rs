@@ -206,7 +206,8 @@ impl RecordingClient {
         timeout: Duration,
     ) -> Result<HashKvResponse, Status> {
         let mut client = MaintenanceClient::new(self.channel(member));
-        let mut request = Request::new(HashKvRequest { revision: 0 });
+        // A negative revision makes the hash cover the old versions of the keys too.
+        let mut request = Request::new(HashKvRequest { revision: -1 });
         request.set_timeout(timeout);
         attach_token(&mut request, token.map(|token| token.text.clone()));
         let result = await_with_timeout(timeout, client.hash_kv(request)).await;

@@ -248,7 +248,8 @@ impl Api {
         call: &CallContext,
         pb::HashRequest {}: pb::HashRequest,
     ) -> Result<pb::HashResponse, ApiError> {
-        let hashes = self.hash_kv(call, pb::HashKvRequest::default()).await?;
+        let whole_history = pb::HashKvRequest { revision: -1 };
+        let hashes = self.hash_kv(call, whole_history).await?;
         let auth = hashes.auth_hash ^ (hashes.auth_hash >> 32);
         Ok(pb::HashResponse {
             header: hashes.header,
