@@ -71,7 +71,8 @@ fn compaction_of_a_full_store_frees_space_before_it_responds() {
     let client = GrpcTestClient::anonymous(&cluster.members[0].address());
     block_on(async {
         let (revision, physical) = (overwrite(&client).await, false);
-        assert!(bytes_in_use(&client).await >= quota);
+        let status = client.status(pb::StatusRequest {}).await.unwrap();
+        assert!(status.errors[0].contains("NOSPACE"), "{status:?}");
         let compaction = pb::CompactionRequest { revision, physical };
         client.compact(compaction).await.unwrap();
         assert!(bytes_in_use(&client).await < COMPACTED_BYTES_MAX);

@@ -52,6 +52,40 @@ fn writes_over_quota_fail_until_store_is_compacted_and_alarm_is_disarmed() {
     root.run("del foo").assert_stdout("1\n");
 }
 
+#[test]
+fn request_that_would_exceed_the_quota_is_rejected() {
+    let cluster =
+        GatehouseCluster::start_in_memory(&["--bcrypt-cost=4", "--quota-backend-bytes=400000"]);
+    let (etcdctl, _) = set_up_auth(&cluster.addresses());
+    let anonymous = GrpcTestClient::anonymous(&cluster.members[0].address());
+    let no_space = Some((8, NO_SPACE.to_owned()));
+    let put = |bytes| pb::RequestOp {
+        request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+            key: "foo".into(),
+            value: vec![0; bytes].into(),
+            ..Default::default()
+        })),
+    };
+    let txn = |success, failure| pb::TxnRequest {
+        compare: Vec::new(),
+        success: vec![put(success)],
+        failure: vec![put(failure)],
+    };
+    block_on(async {
+        let root = anonymous.logged_in("root", "rootpw").await;
+        let megabyte = "x".repeat(1_000_000);
+        // A caller without the permission cannot raise the alarm.
+        assert!(anonymous.set("foo", &megabyte).await.is_err());
+        etcdctl.run("alarm list").assert_stdout("");
+        assert_eq!(grpc_error(root.set("foo", &megabyte).await), no_space);
+        assert!(etcdctl.run("alarm disarm").stdout.contains("NOSPACE"));
+        etcdctl.run("get foo").assert_stdout("");
+        // A transaction counts with its larger branch.
+        root.txn(txn(250_000, 250_000)).await.unwrap();
+        assert_eq!(grpc_error(root.txn(txn(1, 250_000)).await), no_space);
+    });
+}
+
 /// A file size limit (`ulimit -f`) simulates the full disk.
 #[test]
 fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {

@@ -102,7 +102,7 @@ impl Api {
         message: pb::CompactionRequest,
     ) -> Result<pb::CompactionResponse, ApiError> {
         let pb::CompactionRequest { revision, physical } = message;
-        let is_full = self.node.status().db_size_in_use >= self.node.config().quota_bytes;
+        let is_full = self.is_full();
         let (header, _) = self.write(call, Op::Compact(revision)).await?;
         if physical || is_full {
             self.node.await_compaction(revision).await?;

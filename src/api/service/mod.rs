@@ -181,7 +181,7 @@ impl Api {
         let token_was_ignored = caller == Caller::ANONYMOUS
             && call.token().is_some()
             && !adds_user_with_empty_name(&op);
-        self.check_space(call, &view, &op).await?;
+        self.check_space(call, &view, &caller, &op).await?;
         drop(view);
         window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
         let request_id = self.node.next_request_id();

@@ -2,7 +2,7 @@
 //! nothing about alarms. etcd checks in the same order (`server/etcdserver/apply`).
 
 use crate::state::State;
-use crate::state::command::{Alarm, Op, Txn, TxnOp};
+use crate::state::command::{Alarm, Op, Put, Txn, TxnOp};
 use crate::state::outcome::ApplyError;
 use crate::state::v2;
 
@@ -14,6 +14,15 @@ impl Op {
             return contains_put(txn);
         }
         matches!(self, Op::Put(_) | Op::LeaseGrant(_))
+    }
+
+    /// Returns the largest number of bytes of keys and values that the operation can add to the store.
+    pub(crate) fn added_bytes(&self) -> usize {
+        if let Op::Txn(txn) = self {
+            return txn_added_bytes(txn);
+        }
+        let Op::Put(put) = self else { return 0 };
+        put_bytes(put)
     }
 
     /// Whether the operation reads or writes client data.
@@ -31,6 +40,21 @@ impl Op {
                 | Op::LeaseRevoke(_)
         )
     }
+}
+
+fn put_bytes(put: &Put) -> usize {
+    put.key.len() + put.value.len()
+}
+
+/// Returns the size of the puts in the larger branch of `txn`.
+fn txn_added_bytes(txn: &Txn) -> usize {
+    let op_bytes = |op: &TxnOp| match op {
+        TxnOp::Put(put) => put_bytes(put),
+        TxnOp::Txn(inner) => txn_added_bytes(inner),
+        TxnOp::Range(_) | TxnOp::DeleteRange(_) => 0,
+    };
+    let branch_bytes = |ops: &[TxnOp]| ops.iter().map(op_bytes).sum::<usize>();
+    branch_bytes(&txn.success).max(branch_bytes(&txn.failure))
 }
 
 fn contains_put(txn: &Txn) -> bool {

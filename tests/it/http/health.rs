@@ -33,8 +33,7 @@ fn health_endpoint_reports_alarm_unless_request_excludes_that_alarm() {
     let address = cluster.members[0].address();
     let etcdctl = EtcdctlRunner::anonymous(&address);
     let full = "x".repeat(1_000);
-    etcdctl.run(&format!("put a {full}")).assert_stdout("OK\n");
-    assert_eq!(etcdctl.run("put b c").code, 1);
+    assert_eq!(etcdctl.run(&format!("put a {full}")).code, 1);
     let health = |target: &str| http_request(&address, &format!("GET {target}"), &[], "");
     let response = health("/health");
     let expected = r#"{"health":"false","reason":"ALARM NOSPACE"}"#;

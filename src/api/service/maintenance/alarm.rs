@@ -7,7 +7,7 @@ use crate::api::service::identity::ResolvedCaller;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::etcdserverpb::alarm_request::AlarmAction;
-use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, MemberOp, Op};
+use crate::state::{Alarm, AlarmChange, ApplyError, AuthRequirement, Caller, MemberOp, Op};
 use crate::wire::{alarm_from_pb, alarm_to_pb};
 
 impl Api {
@@ -65,8 +65,15 @@ impl Api {
         Ok(pb::AlarmResponse { header, alarms })
     }
 
-    /// Checks that the store has space for the write `op`. If the store has reached its quota and `op` would add data,
-    /// the write is rejected and the NOSPACE alarm is raised.
+    /// Whether this member's store has reached its quota, or a write that would reach it has raised the NOSPACE alarm.
+    pub(in crate::api::service) fn is_full(&self) -> bool {
+        self.node.status().db_size_in_use >= self.node.config().quota_bytes
+            || !active_alarms(&self.node.view(), Some(Alarm::NoSpace)).is_empty()
+    }
+
+    /// Checks that the store has space for the write `op`. If `op` adds data and the store would reach its quota with
+    /// that data, the write is rejected and the NOSPACE alarm is raised. A caller who may not make the write raises no
+    /// alarm, because the alarm stops the writes of all users.
     ///
     /// # Errors
     /// Returns [`ApplyError::NoSpace`] if the write is rejected.
@@ -74,16 +81,19 @@ impl Api {
         &self,
         call: &CallContext,
         view: &ReadView,
+        caller: &Caller,
         op: &Op,
     ) -> Result<(), ApiError> {
         let (config, status) = (self.node.config(), self.node.status());
-        if status.db_size_in_use < config.quota_bytes || !op.grows() {
+        let added = op.added_bytes() as u64;
+        if status.db_size_in_use.saturating_add(added) < config.quota_bytes || !op.grows() {
             return Ok(());
         }
         let id = config.member_id;
-        if !member_has_alarm(view, id, Alarm::NoSpace) {
+        if !member_has_alarm(view, id, Alarm::NoSpace) && view.state.permit(caller, op).is_ok() {
             tracing::warn!(
                 bytes = status.db_size_in_use,
+                request_bytes = added,
                 quota = config.quota_bytes,
                 "the store has reached its quota and rejects writes that add data: compact, then disarm the NOSPACE alarm"
             );
