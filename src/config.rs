@@ -249,6 +249,9 @@ pub struct ExtraConfig {
     /// Amount of key history that automatic compaction keeps while this member is the leader. The value may differ
     /// between members.
     pub retention: Retention,
+    /// Whether the membership changes that this member receives are made even if they may cost the cluster its quorum
+    /// (`--strict-reconfig-check=false`).
+    pub skips_reconfig_check: bool,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpRules,
     /// Addresses at which clients connect without TLS, even if the listeners of [`Config::listen_client`] use TLS.

@@ -23,6 +23,8 @@ pub(crate) struct ApiOptions {
     /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
     pub(crate) browsers: BrowserAccessRules,
+    /// Whether `--strict-reconfig-check` is off.
+    pub(crate) skips_reconfig_check: bool,
     /// Whether the metrics include histograms of call durations.
     pub(crate) record_call_durations: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
@@ -61,7 +63,8 @@ impl ApiRouters {
             not_serving_during_defrag: options.not_serving_during_defrag,
             closing: options.closing,
         };
-        let api = Arc::new(service::Api::new(node, credentials, monitoring_options));
+        let api = service::Api::new(node, credentials, monitoring_options);
+        let api = Arc::new(api.skipping_reconfig_check(options.skips_reconfig_check));
         let grpc = grpc::router(Arc::clone(&api));
         let gateway_services = options.gateway.then(|| grpc.clone());
         ApiRouters {

@@ -94,6 +94,11 @@ pub(crate) struct Args {
     #[arg(long, env = "ETCD_INITIAL_CLUSTER_STATE", default_value = "new")]
     initial_cluster_state: InitialClusterState,
 
+    /// Refuse membership changes that could cost the cluster its quorum.
+    #[arg(long, env = "ETCD_STRICT_RECONFIG_CHECK", value_name = "BOOL", num_args = 0..=1, require_equals = true,
+          default_value_t = true, default_missing_value = "true", action = clap::ArgAction::Set)]
+    strict_reconfig_check: bool,
+
     /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
     /// JWTs. A member without the private key verifies tokens but issues none.
     #[arg(
@@ -333,6 +338,7 @@ impl Args {
     fn extra_config(&self) -> Result<ExtraConfig, ArgsError> {
         let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();
+        extras.skips_reconfig_check = !self.strict_reconfig_check;
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);
         extras.age.version = self.emulated_version.unwrap_or(Version::CURRENT);

@@ -79,12 +79,15 @@ impl From<pb::ForwardedEntry> for ProposalAppendOutcome {
 /// Returns the raft configuration change for `op`, or `None` if `op` does not change the voters or learners.
 pub(super) fn conf_change(op: &Op) -> Option<ConfChangeV2> {
     let Op::Member(op) = op else { return None };
-    let (kind, id) = match op {
+    let (kind, id) = match op.change() {
         MemberOp::Add(add) if add.learner => (ConfChangeType::AddLearnerNode, add.id),
         MemberOp::Add(add) => (ConfChangeType::AddNode, add.id),
         MemberOp::Promote(id) => (ConfChangeType::AddNode, *id),
         MemberOp::Remove(id) => (ConfChangeType::RemoveNode, *id),
-        MemberOp::Publish(_) | MemberOp::Update(..) | MemberOp::Alarm(_) => return None,
+        MemberOp::Publish(_)
+        | MemberOp::Update(..)
+        | MemberOp::Alarm(_)
+        | MemberOp::Unchecked(_) => return None,
     };
     let mut single = ConfChangeSingle::default();
     single.set_change_type(kind);

@@ -352,6 +352,14 @@ pub mod internal_member_request {
         Alarm(super::MemberAlarm),
     }
 }
+/// Options of a membership change, from cluster version 0.5 on. They are encoded after the entry's
+/// `InternalRaftRequest`. They are a message of their own because the generated Rust types may gain no fields.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberChangeOptions {
+    /// whether the change is made even if it may cost the cluster its quorum
+    #[prost(bool, tag = "2011")]
+    pub unchecked: bool,
+}
 /// Raises or clears an alarm of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberAlarm {

@@ -189,6 +189,7 @@ fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>) -> ApiOptions {
     ApiOptions {
         gateway,
         browsers: BrowserAccessRules { origins, hosts },
+        skips_reconfig_check: extras.skips_reconfig_check,
         record_call_durations: extras.times_calls,
         not_serving_during_defrag: extras.yields_to_defragment,
         v2,

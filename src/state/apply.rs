@@ -224,6 +224,9 @@ impl State {
             Op::Member(MemberOp::Alarm(_)) if caller.identity == CallerIdentity::Internal => {
                 AuthRequirement::Open
             }
+            Op::Member(MemberOp::Unchecked(op)) => {
+                return self.permit(caller, &Op::Member(op.change().clone()));
+            }
             // Any user may list alarms, but only an admin may change them.
             Op::Member(MemberOp::Alarm(_)) => AuthRequirement::Admin,
         };

@@ -207,6 +207,19 @@ pub enum MemberOp {
     Promote(u64),
     /// Raises or clears an alarm.
     Alarm(AlarmChange),
+    /// An addition, removal or promotion that is made even if it may cost the cluster its quorum. A member with
+    /// `--strict-reconfig-check=false` proposes these from cluster version 0.5 on.
+    Unchecked(Box<MemberOp>),
+}
+
+impl MemberOp {
+    /// Returns the change itself, without the [`MemberOp::Unchecked`] around it.
+    pub fn change(&self) -> &MemberOp {
+        if let MemberOp::Unchecked(op) = self {
+            return op.change();
+        }
+        self
+    }
 }
 
 /// Request to add a member.

@@ -17,8 +17,8 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_raft_request::Op as PbOp;
 use crate::pb::gatehousepb::request_header::Credential as PbCredential;
 use crate::state::{
-    Authenticate, Caller, CallerIdentity, Command, Credential, LeaseGrant, Op, PasswordHash,
-    RawRange, RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
+    Authenticate, Caller, CallerIdentity, Command, Credential, LeaseGrant, MemberOp, Op,
+    PasswordHash, RawRange, RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
@@ -75,6 +75,9 @@ pub(crate) fn encode(command: &Command) -> Bytes {
     request
         .encode(&mut bytes)
         .expect("a BytesMut grows as needed");
+    if let Op::Member(MemberOp::Unchecked(_)) = command.op {
+        bytes.put_slice(&pb::MemberChangeOptions { unchecked: true }.encode_to_vec());
+    }
     bytes.freeze()
 }
 
@@ -103,7 +106,20 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     Ok(Command {
         request_id: header.id,
         caller: caller_from_pb(header)?,
-        op: op_from_pb(op)?,
+        op: match op_from_pb(op)? {
+            Op::Member(op) => Op::Member(with_change_options(op, entry.slice(1..))?),
+            op => op,
+        },
+    })
+}
+
+/// Adds to the membership change `op` the `MemberChangeOptions` in `message`, the encoded request that holds `op`.
+fn with_change_options(op: MemberOp, message: Bytes) -> Result<MemberOp, EntryDecodeError> {
+    let options =
+        pb::MemberChangeOptions::decode(message).map_err(|cause| malformed(&cause.to_string()))?;
+    Ok(match options.unchecked {
+        true => MemberOp::Unchecked(Box::new(op)),
+        false => op,
     })
 }
 

@@ -10,6 +10,7 @@ use crate::state::{
 
 pub(super) fn member_to_pb(op: &MemberOp) -> pb::InternalMemberRequest {
     let op = match op {
+        MemberOp::Unchecked(op) => return member_to_pb(op),
         MemberOp::Publish(attributes) => PbOp::Publish(pb::MemberPublish {
             id: attributes.id,
             name: attributes.name.clone(),

@@ -118,6 +118,7 @@ fn op() -> impl Strategy<Value = Op> {
         (any::<u64>(), vec(".{0,8}", 0..3))
             .prop_map(|(id, peer_urls)| Op::Member(MemberOp::Update(id, peer_urls))),
         any::<u64>().prop_map(|id| Op::Member(MemberOp::Remove(id))),
+        any::<u64>().prop_map(|id| Op::Member(MemberOp::Unchecked(Box::new(MemberOp::Remove(id))))),
         any::<u64>().prop_map(|id| Op::Member(MemberOp::Promote(id))),
         Just(Op::AuthEnable),
         Just(Op::AuthDisable),

@@ -81,10 +81,10 @@ fn last_value_of_repeated_flag_is_used() {
     let command = standalone.command(
         "--data-dir /nowhere/else --listen-peer-urls http://127.0.0.1:1 --listen-client-urls=http://127.0.0.1:2 \
          --data-dir DATA --listen-peer-urls http://PEERS --listen-client-urls=http://CLIENTS \
-         --advertise-client-urls http://CLIENTS --strict-reconfig-check=false",
+         --advertise-client-urls http://CLIENTS --max-learners=2",
     );
     standalone.start_and_check(command);
-    let expected = "ignoring flags that have no effect: --strict-reconfig-check (a membership change that could cost the cluster its quorum is always refused)";
+    let expected = "ignoring flags that have no effect: --max-learners (the learner limit is always 1, because all members must use the same value)";
     assert_eq!(standalone.warnings(), [expected]);
 }
 
@@ -195,9 +195,7 @@ fn member_starts_with_etcd_sample_configuration_file() {
     let warnings = standalone.warnings();
     let ignored_variables = "ignoring flags and variables because a configuration file is given: ETCD_DATA_DIR, ETCD_NAME";
     assert_eq!(warnings[0], ignored_variables);
-    for flag in ["--strict-reconfig-check (", "--enable-pprof ("] {
-        assert!(warnings[1].contains(flag), "{warnings:?}");
-    }
+    assert!(warnings[1].contains("--enable-pprof ("), "{warnings:?}");
 }
 
 /// Uses the flags that kubeadm writes into its static pod manifest, for etcd 3.5 and for etcd 3.6.

@@ -4,6 +4,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
+use gatehouse::pb::etcdserverpb as pb;
 
 /// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
 fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
@@ -95,6 +96,11 @@ fn run_until_success(etcdctl: &EtcdctlRunner, line: &str) -> String {
     })
 }
 
+/// Counts the warnings about unreachable peers that `member` has logged.
+fn unreachable_count(member: &GatehouseMember) -> usize {
+    member.log().matches("cannot be reached").count()
+}
+
 /// Returns the id that `member list` shows for `member`.
 fn id_of(etcdctl: &EtcdctlRunner, member: &GatehouseMember) -> String {
     let url = member.peer_url();
@@ -174,8 +180,6 @@ fn dead_member_can_be_replaced_and_then_cannot_rejoin() {
     }
     let address = cluster.members[0].address();
     let (root, alice) = set_up_auth(&address);
-    let unreachable_count =
-        |member: &GatehouseMember| member.log().matches("cannot be reached").count();
     let before: Vec<usize> = cluster.members[..2].iter().map(unreachable_count).collect();
     cluster.members[2].kill();
     let dead = id_of(&root, &cluster.members[2]);
@@ -336,4 +340,63 @@ fn large_write_replicates_to_members_with_a_lower_request_size_limit() {
     cluster.members[2].start();
     cluster.members[2].wait_until_ready(1);
     block_on(assert_members_agree(&clients));
+}
+
+/// Kills a follower of `cluster`, and waits until the other members have noticed. Returns a client of those members,
+/// and an `etcdctl` command that adds a learner.
+fn kill_follower(cluster: &mut GatehouseCluster) -> (EtcdctlRunner, String) {
+    let is_leader = |member: &GatehouseMember| {
+        let client = GrpcTestClient::anonymous(&member.address());
+        let status = block_on(client.status(pb::StatusRequest {})).unwrap();
+        status.leader == status.header.unwrap().member_id
+    };
+    let follower = cluster.members.iter().position(|member| !is_leader(member));
+    let mut follower = cluster.members.remove(follower.unwrap());
+    let before: Vec<usize> = cluster.members.iter().map(unreachable_count).collect();
+    follower.kill();
+    eventually("all members to log that their peer is unreachable", || {
+        let mut members = cluster.members.iter().zip(&before);
+        let noticed = members.all(|(member, before)| unreachable_count(member) > *before);
+        noticed.then_some(())
+    });
+    let add = format!(
+        "member add new --learner --peer-urls=http://{}",
+        follower.address()
+    );
+    (EtcdctlRunner::anonymous(&cluster.addresses()), add)
+}
+
+#[test]
+fn learner_can_be_added_while_one_of_four_members_is_down() {
+    let mut cluster = GatehouseCluster::start(4, &[]);
+    let (etcdctl, add_learner) = kill_follower(&mut cluster);
+    run_until_success(&etcdctl, &add_learner);
+}
+
+#[test]
+fn member_without_strict_reconfig_check_makes_changes_that_risk_the_quorum() {
+    let mut cluster = GatehouseCluster::start(3, &["--strict-reconfig-check=false"]);
+    let (etcdctl, add_learner) = kill_follower(&mut cluster);
+    run_until_success(&etcdctl, &add_learner);
+}
+
+#[test]
+fn learner_serves_a_snapshot() {
+    let (mut cluster, mut list) = start_first_member(2);
+    let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    join(&first, &mut cluster.members[1], "--learner", &mut list);
+    let learner = cluster.members[1].address();
+    block_on(GrpcTestClient::anonymous(&learner).snapshot()).unwrap();
+    set_up_auth(&cluster.members[0].address());
+    block_on(async {
+        let voter = GrpcTestClient::anonymous(&cluster.members[0].address());
+        let token = voter.login("root", "rootpw").await.unwrap();
+        let anonymous = GrpcTestClient::anonymous(&learner);
+        anonymous
+            .with_token("token", &token)
+            .snapshot()
+            .await
+            .unwrap();
+        assert!(anonymous.snapshot().await.is_err());
+    });
 }

@@ -389,7 +389,7 @@ async fn record_hashes(
 /// Waits until every learner has applied the log entry at `index`.
 ///
 /// The liveness check requires nothing else of a learner, because a learner does not serve writes before it is
-/// promoted. `docs/behaviours.md` says: "Until then it answers only Status and serializable reads".
+/// promoted. `docs/behaviours.md` says: "Until then it answers only Status, Snapshot and serializable reads".
 async fn await_learners(context: &RunContext, index: u64, limit: Duration) -> Result<(), String> {
     let start = Instant::now();
     let lags = |member: &u64| {

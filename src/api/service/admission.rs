@@ -1,6 +1,6 @@
 //! Rejects calls that the member cannot serve in its current state.
 //!
-//! A learner serves only Status and serializable reads. A client can also require that the member has a leader
+//! A learner serves only Status, Snapshot and serializable reads. A client can require that the member has a leader
 //! (`clientv3.WithRequireLeader`), because a member without a leader becomes stale. While the member has no leader, it
 //! rejects that client's calls and ends its streams (see etcd's `server/etcdserver/api/v3rpc/interceptor.go`).
 
@@ -31,7 +31,9 @@ impl Api {
             return Err(NodeError::NoLeader.into());
         }
         self.hold_until_caught_up(call.deadline()).await?;
-        if self.is_learner() && !matches!(call.rpc(), "Status" | "Range" | "RangeStream") {
+        if self.is_learner()
+            && !matches!(call.rpc(), "Status" | "Snapshot" | "Range" | "RangeStream")
+        {
             return Err(ApiError::Learner);
         }
         Ok(())

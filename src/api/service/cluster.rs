@@ -7,10 +7,16 @@ use super::error::{ApiError, RequestError};
 use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
 use crate::platform::address_in;
-use crate::state::{ApplyResponse as Applied, AuthRequirement, MemberAdd, MemberOp, Op};
+use crate::state::{ApplyResponse as Applied, AuthRequirement, MemberAdd, MemberOp, Op, Version};
 use crate::wire::member_record_to_pb;
 
 impl Api {
+    /// Sets whether this member proposes membership changes that may cost the cluster its quorum.
+    pub(in crate::api) fn skipping_reconfig_check(mut self, skips: bool) -> Api {
+        self.skips_reconfig_check = skips;
+        self
+    }
+
     /// Lists the members. Unless the request is linearizable, it is answered from this member's local state and so
     /// works without a leader.
     pub(in crate::api) async fn member_list(
@@ -107,6 +113,14 @@ impl Api {
         call: &CallContext,
         op: MemberOp,
     ) -> Result<(pb::ResponseHeader, Vec<pb::Member>), ApiError> {
+        // Members before 0.5 would check the change anyway, and then disagree about the outcome.
+        let is_unchecked = self.skips_reconfig_check
+            && self.cluster_version() >= Version::V0_5
+            && !matches!(op, MemberOp::Update(..));
+        let op = match is_unchecked {
+            true => MemberOp::Unchecked(Box::new(op)),
+            false => op,
+        };
         let (header, applied) = self.write(call, Op::Member(op)).await?;
         let Applied::Members(members) = applied else {
             unreachable!("unexpected result for a membership change: {applied:?}")

@@ -97,6 +97,8 @@ pub(super) struct Api {
     /// Metrics of all gRPC calls.
     calls: Arc<RpcMetrics>,
     health_checks: HealthCheckMetrics,
+    /// Whether `--strict-reconfig-check` is off.
+    skips_reconfig_check: bool,
     traffic: Arc<TrafficCounters>,
     not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
@@ -128,6 +130,7 @@ impl Api {
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             background: Arc::default(),
             health_checks: HealthCheckMetrics::default(),
+            skips_reconfig_check: false,
             traffic: monitoring.traffic,
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
             closing: monitoring.closing,

@@ -119,23 +119,29 @@ impl EventLoop {
     /// (`server/etcdserver/server.go`).
     fn rejection_reason(&self, op: &Op) -> Option<ProposalRejection> {
         let Op::Member(op) = op else { return None };
+        if let MemberOp::Promote(id) = op.change() {
+            return self.lags(*id).then_some(ProposalRejection::LearnerLags);
+        }
         let is_unreachable = |id: u64| id != self.raft.raft.id && self.peers.is_silent(id);
         let voters = self.applier.state.members();
         let voters = voters.filter(|(_, member)| member.role == MemberRole::Voter);
         let voters: Vec<u64> = voters.map(|(id, _)| id).collect();
         let active = voters.iter().filter(|id| !is_unreachable(**id)).count();
         let is_unhealthy = match op {
-            MemberOp::Add(_) => active < voters.len(),
+            // The reachable voters must be a quorum of the larger cluster, also for a learner, which will be promoted.
+            // A single member could never grow under that rule.
+            MemberOp::Add(_) => voters.len() > 1 && active <= voters.len().div_ceil(2),
             // Apply rejects the removal of the last voter, regardless of its health.
             MemberOp::Remove(_) if voters.len() == 1 => false,
             // Removing an unreachable member cannot cost the quorum.
             MemberOp::Remove(id) => {
                 voters.contains(id) && !is_unreachable(*id) && active - 1 <= (voters.len() - 1) / 2
             }
-            MemberOp::Promote(id) => {
-                return self.lags(*id).then_some(ProposalRejection::LearnerLags);
-            }
-            MemberOp::Publish(_) | MemberOp::Update(..) | MemberOp::Alarm(_) => false,
+            MemberOp::Unchecked(_)
+            | MemberOp::Promote(_)
+            | MemberOp::Publish(_)
+            | MemberOp::Update(..)
+            | MemberOp::Alarm(_) => false,
         };
         is_unhealthy.then_some(ProposalRejection::Unhealthy)
     }

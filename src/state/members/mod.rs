@@ -60,7 +60,44 @@ impl MemberTable {
         op: MemberOp,
         effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
+        self.check_started_quorum(&op)?;
+        self.change_unchecked(op, effects)
+    }
+
+    /// Checks that a majority of the voters has started at least once, so that `op` leaves the cluster a quorum. A
+    /// change that names an unsuitable member passes, because it fails with a more specific error afterwards.
+    fn check_started_quorum(&self, op: &MemberOp) -> Result<(), ApplyError> {
+        let has_role = |id: &u64, role| self.get(*id).is_some_and(|member| member.role == role);
+        let (started, voters) = self.count_started_and_voters(None);
         match op {
+            // If only one of two voters has started, the other may never start, and the new member may replace it.
+            MemberOp::Add(add) if !add.learner && (started, voters) != (1, 2) => {
+                check_quorum(started, voters)
+            }
+            MemberOp::Remove(id) if has_role(id, MemberRole::Voter) => {
+                let (started, voters) = self.count_started_and_voters(Some(*id));
+                check_quorum(started, voters)
+            }
+            MemberOp::Promote(id) if has_role(id, MemberRole::Learner) => {
+                check_quorum(started + 1, voters + 1)
+            }
+            MemberOp::Add(_)
+            | MemberOp::Remove(_)
+            | MemberOp::Promote(_)
+            | MemberOp::Publish(_)
+            | MemberOp::Update(..)
+            | MemberOp::Alarm(_)
+            | MemberOp::Unchecked(_) => Ok(()),
+        }
+    }
+
+    fn change_unchecked(
+        &mut self,
+        op: MemberOp,
+        effects: &mut ApplyEffects,
+    ) -> Result<(), ApplyError> {
+        match op {
+            MemberOp::Unchecked(op) => self.change_unchecked(*op, effects)?,
             MemberOp::Publish(attributes) => self.publish(attributes, effects),
             MemberOp::Add(add) => self.add(add, effects)?,
             MemberOp::Remove(id) => self.remove(id, effects)?,
@@ -105,11 +142,6 @@ impl MemberTable {
             peer_urls,
             learner,
         } = add;
-        let (started, voters) = self.count_started_and_voters(None);
-        // If only one of two voters has started, the other may never start, and the new member may be its replacement.
-        if !learner && (started, voters) != (1, 2) {
-            check_quorum(started, voters)?;
-        }
         if self.0.contains_key(&id) {
             return Err(ApplyError::MemberExists);
         }
@@ -133,9 +165,11 @@ impl MemberTable {
     }
 
     fn remove(&mut self, id: u64, effects: &mut ApplyEffects) -> Result<(), ApplyError> {
-        if self.require_member(id)?.role == MemberRole::Voter {
-            let (started, voters) = self.count_started_and_voters(Some(id));
-            check_quorum(started, voters)?;
+        let is_voter = self.require_member(id)?.role == MemberRole::Voter;
+        let (_, other_voters) = self.count_started_and_voters(Some(id));
+        // Even an unchecked change must not remove the last voter.
+        if is_voter && other_voters == 0 {
+            return Err(ApplyError::NotEnoughStarted);
         }
         let record = MemberRecord {
             role: MemberRole::Removed,
@@ -150,8 +184,6 @@ impl MemberTable {
         if current.role != MemberRole::Learner {
             return Err(ApplyError::NotALearner);
         }
-        let (started, voters) = self.count_started_and_voters(None);
-        check_quorum(started + 1, voters + 1)?;
         let role = MemberRole::Voter;
         self.write(id, MemberRecord { role, ..current }, effects);
         Ok(())

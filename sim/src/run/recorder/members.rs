@@ -58,7 +58,7 @@ impl MembershipTracker {
     /// much later than the others.
     pub(super) fn applied(&mut self, op: &Op) {
         let Op::Member(op) = op else { return };
-        match op {
+        match op.change() {
             MemberOp::Add(add) if !self.machines.contains_key(&add.id) => {
                 let mut machines = 1..=MEMBERS_MAX;
                 let machine = machines.find(|machine| add.peer_urls.contains(&peer_url(*machine)));
@@ -72,8 +72,11 @@ impl MembershipTracker {
             MemberOp::Remove(id) => {
                 self.removed.insert(*id);
             }
-            MemberOp::Add(_) | MemberOp::Publish(_) | MemberOp::Update(..) | MemberOp::Alarm(_) => {
-            }
+            MemberOp::Add(_)
+            | MemberOp::Publish(_)
+            | MemberOp::Update(..)
+            | MemberOp::Alarm(_)
+            | MemberOp::Unchecked(_) => {}
         }
     }
 }

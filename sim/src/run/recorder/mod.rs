@@ -520,7 +520,7 @@ fn op_name(command: &Command) -> &'static str {
         state::Op::LeaseCheckpoint(_) => "lease-checkpoint",
         state::Op::V2(_) => "v2",
         state::Op::ClusterVersion(_) => "cluster-version",
-        state::Op::Member(op) => match op {
+        state::Op::Member(op) => match op.change() {
             state::MemberOp::Publish(_) => "member-publish",
             state::MemberOp::Add(_) => "member-add",
             state::MemberOp::Remove(_) => "member-remove",
@@ -528,6 +528,7 @@ fn op_name(command: &Command) -> &'static str {
             state::MemberOp::Promote(_) => "member-promote",
             state::MemberOp::Alarm(change) if change.active => "alarm-raise",
             state::MemberOp::Alarm(_) => "alarm-disarm",
+            state::MemberOp::Unchecked(_) => unreachable!("`change` unwraps an unchecked change"),
         },
     }
 }

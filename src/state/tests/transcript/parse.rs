@@ -203,6 +203,7 @@ fn member_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCo
             learner: word == "member-learn",
         }),
         "member-remove" => MemberOp::Remove(words.id()),
+        "member-remove-unchecked" => MemberOp::Unchecked(Box::new(MemberOp::Remove(words.id()))),
         "member-update" => MemberOp::Update(words.id(), vec![words.text()]),
         "member-promote" => MemberOp::Promote(words.id()),
         other => panic!("no such request: {other}"),
