@@ -26,7 +26,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
-use crate::state::{State, StateImage};
+use crate::state::{MaintenanceRole, State, StateImage};
 use crate::storage::{CommitCounter, CommitDurability, LoadedStore, Storage, StorageError};
 use raft::RawNode;
 use std::sync::Arc;
@@ -228,6 +228,11 @@ fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<St
     let mut state = State::restore(image);
     // The image used more memory than the state does.
     release_memory();
+    for role in MaintenanceRole::ALL {
+        if state.is_inactive(role) {
+            tracing::warn!("{}", role.inactive_warning());
+        }
+    }
     if planted(Bug::PermCacheEmptyAfterBoot) {
         state.planted_clear_permissions();
     }

@@ -601,7 +601,7 @@ pub struct HashKvResponse {
     /// the log index that both hashes describe
     #[prost(uint64, tag = "1001")]
     pub applied_index: u64,
-    /// running hash over every applied entry and its outcome
+    /// running hash over every applied entry and its outcome; 0 except for administrators
     #[prost(uint64, tag = "1002")]
     pub digest: u64,
 }

@@ -439,6 +439,9 @@ pub struct Meta {
     /// major version in the upper 16 bits, minor in the lower; 0 means version 0.1
     #[prost(uint32, tag = "10")]
     pub cluster_version: u32,
+    /// one bit for each active maintenance role; 0 below cluster version 0.5
+    #[prost(uint32, tag = "11")]
+    pub maintenance_roles: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UserRecord {

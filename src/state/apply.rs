@@ -122,7 +122,7 @@ impl State {
             }
             Op::UserGrantRole(user, role) => auth.user_grant_role(user, role, effects)?,
             Op::UserRevokeRole(user, role) => auth.user_revoke_role(user, &role, effects)?,
-            Op::RoleAdd(role) => auth.role_add(role, effects)?,
+            Op::RoleAdd(role) => auth.role_add(role, self.version, effects)?,
             Op::RoleDelete(role) => auth.role_delete(role, effects)?,
             Op::RoleGrantPermission(role, permission) => {
                 auth.role_grant_permission(role, permission, effects)?;
@@ -227,8 +227,7 @@ impl State {
             Op::Member(MemberOp::Unchecked(op)) => {
                 return self.permit(caller, &Op::Member(op.change().clone()));
             }
-            // Any user may list alarms, but only an admin may change them.
-            Op::Member(MemberOp::Alarm(_)) => AuthRequirement::Admin,
+            Op::Member(MemberOp::Alarm(_)) => AuthRequirement::ALARM_CHANGE,
         };
         self.check_requirement(requirement, caller)
     }

@@ -4,6 +4,7 @@
 
 use super::State;
 use super::command::Caller;
+use super::maintenance_role::MaintenanceRole::{self, Backup, Compact, Maintain};
 use super::outcome::ApplyError;
 use crate::planted::{Bug, planted};
 
@@ -21,6 +22,8 @@ pub enum AuthRequirement {
     Own,
     /// The caller must have the role `root`.
     Admin,
+    /// The caller must have the role `root` or this maintenance role.
+    Maintenance(MaintenanceRole),
 }
 
 /// A class of callers, such as anonymous callers or admins. An [`AuthRequirement`] treats all callers of one class
@@ -35,7 +38,7 @@ pub enum CallerClass {
     Powerless,
     /// A user who lacks the role `root`, but who is entitled to make this particular call. For a call on keys, the user
     /// has permission on all those keys. For a call that reads a user or a role, it is the user's own record or a role
-    /// that the user holds.
+    /// that the user holds. For a maintenance call, the user holds the maintenance role that allows it.
     Entitled,
     /// A user with the role `root`.
     Admin,
@@ -52,7 +55,7 @@ impl CallerClass {
     ];
 }
 
-use AuthRequirement::{Admin, Keys, Known, Open, Own};
+use AuthRequirement::{Admin, Keys, Known, Maintenance, Open, Own};
 
 /// Every etcd RPC that the server implements, by protocol name, with its auth requirement.
 pub const CALLS: [(&str, AuthRequirement); 49] = [
@@ -61,7 +64,7 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
     ("Put", Keys),
     ("DeleteRange", Keys),
     ("Txn", Keys),
-    ("Compact", Admin),
+    ("Compact", Maintenance(Compact)),
     ("Watch", Keys),
     ("LeaseGrant", Known),
     // These need permission for the keys attached to the lease. A lease without keys needs only a valid credential.
@@ -100,17 +103,32 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
     ("MemberUpdate", Admin),
     ("MemberPromote", Admin),
     ("Status", Known),
-    // This applies to listing alarms. Changing one requires the role `root`.
+    // This applies to listing alarms. Changing one requires `AuthRequirement::ALARM_CHANGE`.
     ("Alarm", Known),
-    ("Hash", Admin),
-    ("HashKV", Admin),
-    ("Snapshot", Admin),
-    ("Defragment", Admin),
-    ("MoveLeader", Admin),
+    ("Hash", Maintenance(Maintain)),
+    ("HashKV", Maintenance(Maintain)),
+    ("Snapshot", Maintenance(Backup)),
+    ("Defragment", Maintenance(Maintain)),
+    ("MoveLeader", Maintenance(Maintain)),
     ("Downgrade", Admin),
 ];
 
 impl AuthRequirement {
+    /// The requirement of an Alarm RPC that raises or disarms an alarm.
+    pub const ALARM_CHANGE: AuthRequirement = Maintenance(Maintain);
+
+    /// Returns the maintenance role that allows the RPC named `call`, if there is one.
+    pub(crate) fn maintenance_role_for(call: &str) -> Option<MaintenanceRole> {
+        let requirement = match call {
+            "Alarm" => AuthRequirement::ALARM_CHANGE,
+            _ => CALLS.iter().find(|(name, _)| *name == call)?.1,
+        };
+        match requirement {
+            Maintenance(role) => Some(role),
+            Open | Known | Keys | Own | Admin => None,
+        }
+    }
+
     /// Returns the auth requirement of the RPC named `call`. If this function is evaluated at compile time, a name that
     /// is missing from `CALLS` causes a compile error.
     ///
@@ -141,11 +159,8 @@ impl AuthRequirement {
             (_, CallerClass::Anonymous) => Err(ApplyError::UserEmpty),
             (_, CallerClass::BadToken) => Err(ApplyError::InvalidAuthToken),
             (AuthRequirement::Known, CallerClass::Powerless | CallerClass::Entitled)
-            | (AuthRequirement::Keys | AuthRequirement::Own, CallerClass::Entitled) => Ok(()),
-            (
-                AuthRequirement::Keys | AuthRequirement::Own | AuthRequirement::Admin,
-                CallerClass::Powerless,
-            )
+            | (Keys | Own | Maintenance(_), CallerClass::Entitled) => Ok(()),
+            (Keys | Own | Admin | Maintenance(_), CallerClass::Powerless)
             | (AuthRequirement::Admin, CallerClass::Entitled) => Err(ApplyError::PermissionDenied),
         }
     }
@@ -188,6 +203,7 @@ impl State {
                 self.check_identity(caller)
             }
             AuthRequirement::Admin => self.check_admin(caller),
+            AuthRequirement::Maintenance(role) => self.auth.check_maintenance(caller, role),
         }
     }
 }

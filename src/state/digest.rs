@@ -83,6 +83,10 @@ impl StateHasher {
         self.number(meta.auth_revision);
         self.number(meta.generation);
         self.number(meta.epoch_floor);
+        // The empty set adds nothing, so that members of earlier releases compute the same hashes.
+        if !meta.maintenance_roles.is_empty() {
+            self.number(meta.maintenance_roles.bits().into());
+        }
     }
 
     fn user(&mut self, user: &UserRecord) {

@@ -24,6 +24,7 @@ mod key_range;
 mod kv;
 mod kv_hash;
 mod lease;
+mod maintenance_role;
 mod members;
 mod name;
 mod outcome;
@@ -40,6 +41,7 @@ pub(crate) use auth::{merge_role_rows, role_row};
 pub use auth_requirement::{AuthRequirement, CALLS, CallerClass};
 pub use command::*;
 pub(crate) use kv::CompactionSweep;
+pub use maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
@@ -381,6 +383,16 @@ impl State {
     /// lacks the role.
     pub fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         self.auth.check_admin(caller)
+    }
+
+    /// Whether an ordinary role has the name of the maintenance role `role`.
+    pub(crate) fn is_inactive(&self, role: MaintenanceRole) -> bool {
+        self.auth.is_inactive(role)
+    }
+
+    /// Whether `user` holds a role with the name of the maintenance role `role`, whether or not it is active.
+    pub(crate) fn holds_role_named(&self, user: &UserName, role: MaintenanceRole) -> bool {
+        self.auth.holds_role_named(user, role)
     }
 
     /// Checks that the caller has a valid credential. Always passes while auth is disabled.

@@ -1,6 +1,7 @@
 //! The record types that the store persists, and [`Image`], the complete stored state.
 
 use super::command::{Alarm, Permission, TokenKey};
+use super::maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 use super::name::{RoleName, UserName};
 use super::password::PasswordHash;
 use super::v2;
@@ -156,6 +157,8 @@ pub struct StateMeta {
     pub digest: u64,
     /// The cluster version: the version of Gatehouse that all members support.
     pub version: Version,
+    /// The active maintenance roles. The set is empty below cluster version 0.5.
+    pub maintenance_roles: MaintenanceRoleSet,
 }
 
 impl StateMeta {
@@ -176,8 +179,12 @@ impl StateMeta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
-            // The members of the new cluster determine the cluster version again.
-            version: Version::OLDEST,
+            // The members of the new cluster determine the cluster version again. An earlier release must not be one
+            // of them if it would apply the compactions and alarms of a maintenance role's holders differently.
+            version: match self.maintenance_roles.is_empty() {
+                true => Version::OLDEST,
+                false => MaintenanceRole::SINCE,
+            },
             ..self
         }
     }
@@ -196,6 +203,7 @@ impl Default for StateMeta {
             epoch_floor: 0,
             digest: 0,
             version: Version::OLDEST,
+            maintenance_roles: MaintenanceRoleSet::default(),
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb;
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use gatehouse::state::{CALLS, CallerClass};
+use gatehouse::state::{CALLS, CallerClass, MaintenanceRole};
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
 
@@ -66,8 +66,8 @@ fn access_error(response: Result<(), Status>) -> Option<String> {
         .then_some(message)
 }
 
-/// Creates three users. `root` is the administrator. `alice` may read and write every key under `a/`. `bob` has no
-/// permissions.
+/// Creates three users. `root` is the administrator. `alice` may read and write every key under `a/`, and holds
+/// all maintenance roles. `bob` has no permissions.
 async fn set_up(anonymous: &GrpcTestClient) {
     for name in ["root", "alice", "bob"] {
         let user = pb::AuthUserAddRequest {
@@ -77,7 +77,9 @@ async fn set_up(anonymous: &GrpcTestClient) {
         };
         anonymous.user_add(user).await.unwrap();
     }
-    for (name, user) in [("root", "root"), ("app", "alice")] {
+    let mut grants = vec![("root", "root"), ("app", "alice")];
+    grants.extend(MaintenanceRole::ALL.map(|role| (role.name(), "alice")));
+    for (name, user) in grants {
         let (name, user) = (name.to_owned(), user.to_owned());
         let role = name.clone();
         anonymous

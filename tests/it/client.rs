@@ -191,11 +191,16 @@ impl GrpcTestClient {
 
     /// Calls the Snapshot RPC and waits for the first chunk of the response.
     pub(crate) async fn snapshot(&self) -> Result<(), Status> {
+        first_message(self.snapshot_chunks().await?).await.map(drop)
+    }
+
+    /// Calls the Snapshot RPC and returns the stream of its responses.
+    pub(crate) async fn snapshot_chunks(
+        &self,
+    ) -> Result<tonic::Streaming<pb::SnapshotResponse>, Status> {
         let mut client = MaintenanceClient::new(self.channel.clone());
-        let chunks = client
-            .snapshot(self.request(pb::SnapshotRequest {}))
-            .await?;
-        first_message(chunks.into_inner()).await.map(drop)
+        let request = self.request(pb::SnapshotRequest {});
+        Ok(client.snapshot(request).await?.into_inner())
     }
 
     /// Renews a lease once.

@@ -153,7 +153,7 @@ fn snapshot_status(file: &Path, format: &str) -> String {
 }
 
 /// Restores a single-member cluster from `backup` and waits until it is ready.
-fn restore_gatehouse(backup: &Path) -> GatehouseCluster {
+pub(crate) fn restore_gatehouse(backup: &Path) -> GatehouseCluster {
     let mut new = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let output = run_to_exit(restore_command(&new.members[0], backup));
     assert!(output.status.success(), "{output:?}");
@@ -170,7 +170,7 @@ fn offline_tool() -> &'static str {
 }
 
 /// Restores a single-member etcd cluster from `backup` and waits until it serves requests.
-fn restore_etcd(backup: &Path) -> EtcdCluster {
+pub(crate) fn restore_etcd(backup: &Path) -> EtcdCluster {
     let directory = scratch_dir();
     let peer = format!("http://127.0.0.1:{}", free_port());
     let mut restore = Command::new(offline_tool());

@@ -64,6 +64,10 @@ mod members;
 #[cfg(not(simulated))]
 mod maintenance;
 
+/// Tests of the roles that allow maintenance calls without the role `root`.
+#[cfg(not(simulated))]
+mod maintenance_roles;
+
 /// Tests of common `etcdctl` operator commands on clusters that use JWTs or TLS.
 #[cfg(not(simulated))]
 mod operator_commands;

@@ -87,6 +87,11 @@ impl CallContext {
         self.deadline
     }
 
+    /// Returns the caller's user name, if the caller has been identified.
+    pub(super) fn user_name(&self) -> Option<&UserName> {
+        self.user.get()
+    }
+
     /// Remembers the caller's user name, so that it appears in the line that is logged when the call ends.
     pub(in crate::api) fn set_user(&self, user: &UserName) {
         // A call is normally resolved once. If it is resolved again, the first name is good enough for the log.

@@ -165,6 +165,9 @@ impl Api {
         call: &CallContext,
         result: Result<R, ApiError>,
     ) -> Result<R, CallFailure> {
+        if let Err(error) = &result {
+            self.warn_about_inactive_role(call, error);
+        }
         call.finish(result, || self.node.next_request_id())
     }
 

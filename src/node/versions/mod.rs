@@ -8,7 +8,7 @@ pub(in crate::node) mod handshake;
 pub(in crate::node) mod keeper;
 
 use crate::planted::{Bug, planted};
-use crate::state::{Command, State, Version};
+use crate::state::{Command, MaintenanceRole, Op, State, Version};
 use crate::wire::entry::{self, EntryDecodeError};
 use crate::wire::entry_version;
 use bytes::Bytes;
@@ -24,6 +24,10 @@ pub(in crate::node) fn required_cluster_version(
         // No check is needed, because the cluster version never decreases. A check could even fail on a leader that has
         // not applied the new version yet.
         return Version::OLDEST;
+    }
+    if matches!(&command.op, Op::RoleAdd(name) if MaintenanceRole::named(name).is_some()) {
+        // Every member can decode the entry, but it would create an ordinary role, which is not what the client wants.
+        return MaintenanceRole::SINCE;
     }
     match changed_semantics::applies_identically(state, &command.caller, &command.op) {
         true => entry_version::required_version(entry),

@@ -7,6 +7,7 @@ use super::super::command::{
     Caller, CallerIdentity, Compare, Credential, DeleteRange, Put, Range, RawRange, Txn, TxnOp,
 };
 use super::super::lease::LeaseTable;
+use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
@@ -55,6 +56,27 @@ impl AuthStore {
             PermissionCheckSubject::Unchecked => Ok(()),
             PermissionCheckSubject::User(user) => self.check_root(user),
         }
+    }
+
+    /// Checks that the caller is an admin, or holds the maintenance role `role` and that role is active.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`AuthStore::check_admin`].
+    pub(in crate::state) fn check_maintenance(
+        &self,
+        caller: &Caller,
+        role: MaintenanceRole,
+    ) -> Result<(), ApplyError> {
+        match self.subject(caller)? {
+            PermissionCheckSubject::User(user) if !self.holds_active(user, role) => {
+                self.check_root(user)
+            }
+            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
+        }
+    }
+
+    fn holds_active(&self, user: &UserName, role: MaintenanceRole) -> bool {
+        self.maintenance_roles.contains(role) && self.holds_role_named(user, role)
     }
 
     /// Checks that the caller is an admin or the user `name`.

@@ -22,6 +22,7 @@ pub(crate) use role::{merge_role_rows, role_row};
 use super::command::{Permission, TokenKey};
 use super::digest;
 use super::effects::ApplyEffects;
+use super::maintenance_role::MaintenanceRoleSet;
 use super::name::{RoleName, UserName};
 use super::outcome::{StateEvent, StoreWrite};
 use super::record::{StateMeta, TokenRecord, UserRecord};
@@ -46,6 +47,8 @@ pub(super) struct AuthStore {
     epoch_floor: u64,
     users: OrdMap<UserName, UserRecord>,
     roles: OrdMap<RoleName, Role>,
+    /// The maintenance roles that are active. Each of them is also in `roles`.
+    maintenance_roles: MaintenanceRoleSet,
     tokens: TokenTable,
     /// Permission cache, derived from users and roles.
     permissions: PermissionCache,
@@ -66,6 +69,7 @@ impl AuthStore {
             epoch_floor: meta.epoch_floor,
             users: users.into_iter().collect(),
             roles: role::roles_from_rows(roles),
+            maintenance_roles: meta.maintenance_roles,
             tokens: TokenTable::restore(if planted(Bug::TokenTableVolatile) {
                 BTreeMap::new()
             } else {
@@ -122,6 +126,7 @@ impl AuthStore {
         meta.auth_revision = self.revision;
         meta.generation = self.generation;
         meta.epoch_floor = self.epoch_floor;
+        meta.maintenance_roles = self.maintenance_roles;
     }
 
     /// Returns the hash of the auth store. `meta` must be the metadata of the state that this auth store is part of.

@@ -3,21 +3,24 @@
 
 use super::super::command::{Permission, PermissionKind, RawRange};
 use super::super::effects::ApplyEffects;
-use super::super::name::{ROOT, RoleName};
+use super::super::maintenance_role::MaintenanceRole;
+use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::{ApplyError, StoreWrite};
+use super::super::version::Version;
 use super::AuthStore;
 use super::role::{Role, RoleRowWrite};
 use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
 impl AuthStore {
-    /// Creates a role without permissions.
+    /// Creates a role without permissions on keys. A maintenance role becomes active if `cluster_version` supports it.
     ///
     /// # Errors
     /// Returns [`ApplyError::RoleEmpty`] for an empty name and [`ApplyError::RoleAlreadyExist`] if the role exists.
     pub(in crate::state) fn role_add(
         &mut self,
         name: RoleName,
+        cluster_version: Version,
         effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if name.as_str().is_empty() {
@@ -27,6 +30,11 @@ impl AuthStore {
             return Err(ApplyError::RoleAlreadyExist);
         }
         self.bump_revision(effects);
+        if let Some(role) = MaintenanceRole::named(&name)
+            && cluster_version >= MaintenanceRole::SINCE
+        {
+            self.maintenance_roles.insert(role);
+        }
         let role = Role::default();
         write_rows(role.rows(&name), effects);
         self.roles.insert(name, role);
@@ -48,6 +56,9 @@ impl AuthStore {
         }
         let role = self.roles.remove(&name).ok_or(ApplyError::RoleNotFound)?;
         self.bump_revision(effects);
+        if let Some(role) = MaintenanceRole::named(&name) {
+            self.maintenance_roles.remove(role);
+        }
         for holder in self.permissions.holders(&name) {
             let mut user = self
                 .users
@@ -116,6 +127,20 @@ impl AuthStore {
         self.set_permission(&name, range, None, effects);
         self.rebuild_holders(&name);
         Ok(())
+    }
+
+    /// Whether an ordinary role has the name of the maintenance role `role`.
+    pub(in crate::state) fn is_inactive(&self, role: MaintenanceRole) -> bool {
+        !self.maintenance_roles.contains(role) && self.role(&role.name().into()).is_ok()
+    }
+
+    /// Whether `user` holds a role with the name of the maintenance role `role`, whether or not it is active.
+    pub(in crate::state) fn holds_role_named(
+        &self,
+        user: &UserName,
+        role: MaintenanceRole,
+    ) -> bool {
+        self.permissions.holds(user, &role.name().into())
     }
 
     /// Looks up a role, or fails with `RoleNotFound`.

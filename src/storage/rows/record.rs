@@ -2,8 +2,8 @@
 
 use crate::pb::gatehousepb as pb;
 use crate::state::{
-    Alarm, KvRecord, LeaseRecord, MemberRecord, MemberRole, PasswordHash, Permission, RoleName,
-    StateMeta, TokenKey, TokenRecord, UserName, UserRecord, Version,
+    Alarm, KvRecord, LeaseRecord, MaintenanceRoleSet, MemberRecord, MemberRole, PasswordHash,
+    Permission, RoleName, StateMeta, TokenKey, TokenRecord, UserName, UserRecord, Version,
 };
 use crate::storage::StorageError;
 use crate::wire::{alarm_from_pb, alarm_to_pb, permission_from_pb, permission_to_pb};
@@ -27,6 +27,7 @@ pub(in crate::storage) fn encode_meta(meta: &StateMeta) -> Vec<u8> {
         epoch_floor,
         digest,
         version,
+        maintenance_roles,
     } = *meta;
     pb::Meta {
         applied_index,
@@ -39,6 +40,7 @@ pub(in crate::storage) fn encode_meta(meta: &StateMeta) -> Vec<u8> {
         epoch_floor,
         digest,
         cluster_version: version.number(),
+        maintenance_roles: maintenance_roles.bits(),
     }
     .encode_to_vec()
 }
@@ -55,6 +57,7 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<StateMeta, StorageEr
         epoch_floor,
         digest,
         cluster_version,
+        maintenance_roles,
     } = pb::Meta::decode(row).map_err(|e| decode_error("the state row", &e))?;
     Ok(StateMeta {
         applied_index,
@@ -67,6 +70,7 @@ pub(in crate::storage) fn decode_meta(row: &[u8]) -> Result<StateMeta, StorageEr
         epoch_floor,
         digest,
         version: Version::from_number(cluster_version),
+        maintenance_roles: MaintenanceRoleSet::from_bits(maintenance_roles),
     })
 }
 

@@ -34,9 +34,9 @@ impl Api {
             }
         };
         let Some((alarm, active)) = change else {
-            // The request names no known alarm, so nothing changes, as in etcd. It still requires admin permission.
+            // The request names no known alarm, so nothing changes, as in etcd. It still requires the permission.
             view.state
-                .check_requirement(AuthRequirement::Admin, &caller)?;
+                .check_requirement(AuthRequirement::ALARM_CHANGE, &caller)?;
             let header = Some(self.view_header(&view));
             return Ok(pb::AlarmResponse {
                 header,

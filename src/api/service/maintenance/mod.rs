@@ -1,6 +1,7 @@
 //! The Maintenance service: status, alarms, defragmentation, backups, hashes, leadership transfer and downgrades.
 
 mod alarm;
+mod backup_access;
 mod downgrade;
 mod leadership;
 
@@ -12,8 +13,9 @@ use crate::node::{BackupStream, NodeError, ReadView};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::platform::BackgroundPool;
-use crate::state::{AuthRequirement, Version};
+use crate::state::{ApplyError, AuthRequirement, Version};
 use alarm::active_alarms;
+use backup_access::SnapshotResponses;
 use bytes::Bytes;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
@@ -45,7 +47,7 @@ pub(in crate::api) struct BackupChunkStream {
 
 impl BackupChunkStream {
     /// Returns the next chunk of the backup, or `None` at the end.
-    pub(in crate::api) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
+    async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
         if self.buffer.is_empty() {
             let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
             let began = Instant::now();
@@ -145,6 +147,21 @@ impl Api {
         Ok(view)
     }
 
+    /// Logs a warning if `call` was denied although its user holds a role with the name of the maintenance role that
+    /// allows it. The client's error cannot say why, because clients compare its text with etcd's.
+    pub(super) fn warn_about_inactive_role(&self, call: &CallContext, error: &ApiError) {
+        if matches!(error, ApiError::Refused(ApplyError::PermissionDenied))
+            && let Some(role) = AuthRequirement::maintenance_role_for(call.rpc())
+            && let Some(user) = call.user_name()
+        {
+            let state = &self.node.view().state;
+            if state.is_inactive(role) && state.holds_role_named(user, role) {
+                let (rpc, user) = (call.rpc(), user.as_str());
+                tracing::warn!(rpc, user, "call denied: {}", role.inactive_warning());
+            }
+        }
+    }
+
     /// Defragments this member's store, and responds when the defragmentation is complete. As in etcd, the other
     /// members are not defragmented. This member serves no requests while it defragments.
     pub(in crate::api) async fn defragment(
@@ -168,7 +185,7 @@ impl Api {
         &self,
         call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
-    ) -> Result<BackupChunkStream, ApiError> {
+    ) -> Result<SnapshotResponses, ApiError> {
         loop {
             if let Some(chunks) = self.try_snapshot(call).await? {
                 return Ok(chunks);
@@ -184,7 +201,7 @@ impl Api {
     async fn try_snapshot(
         &self,
         call: &CallContext,
-    ) -> Result<Option<BackupChunkStream>, ApiError> {
+    ) -> Result<Option<SnapshotResponses>, ApiError> {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
         self.report_served(call, &view);
@@ -196,11 +213,11 @@ impl Api {
         if state.auth_enabled() && !view.state.auth_enabled() {
             return Ok(None);
         }
-        // Check again, because the backup may be newer than the view of the first check and holds data that only an
-        // administrator may see.
+        // Check again, because the backup may be newer than the view of the first check and holds data that the
+        // caller may no longer see.
         self.report_served_at(call, state.meta().applied_index);
         state.check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
-        Ok(Some(BackupChunkStream {
+        let chunks = BackupChunkStream {
             header: self.header(state.meta().kv_revision, view.term),
             unread_bytes: backup.left(),
             backup: Some(backup),
@@ -208,6 +225,11 @@ impl Api {
             version: self.version(),
             buffer: Bytes::new(),
             _permit: permit,
+        };
+        Ok(Some(if state.check_admin(&caller).is_ok() {
+            SnapshotResponses::Unchecked(Box::new(chunks))
+        } else {
+            SnapshotResponses::revocable(chunks, self.node.clone(), caller, call.id().to_owned())
         }))
     }
 
@@ -287,7 +309,8 @@ impl Api {
             hash_revision,
             auth_hash: view.state.auth_hash(),
             applied_index: meta.applied_index,
-            digest: meta.digest,
+            // The digests before and after an entry would let a caller test guesses of the entry's key and value.
+            digest: view.state.check_admin(&caller).map_or(0, |()| meta.digest),
         })
     }
 }

@@ -96,6 +96,9 @@ impl TranscriptRunner {
                 show::login_record(self.state.login_record(&user))
             }
             TranscriptCommand::CheckAdmin => show::check(self.state.check_admin(&caller)),
+            TranscriptCommand::CheckCall(requirement) => {
+                show::check(self.state.check_requirement(requirement, &caller))
+            }
             TranscriptCommand::CheckIdentity => show::check(self.state.check_identity(&caller)),
             TranscriptCommand::Show => show::meta(&self.state),
         }
@@ -277,6 +280,11 @@ fn invalid_user_changes_fail_with_the_same_errors_as_in_etcd() {
 #[test]
 fn invalid_role_changes_fail_with_the_same_errors_as_in_etcd() {
     check(include_str!("../testdata/roles.txt"));
+}
+
+#[test]
+fn maintenance_role_allows_exactly_its_calls_if_created_at_version_0_5() {
+    check(include_str!("../testdata/maintenance_roles.txt"));
 }
 
 #[test]

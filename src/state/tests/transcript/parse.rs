@@ -38,6 +38,8 @@ pub(super) enum TranscriptCommand {
     RoleList,
     LoginRecord(UserName),
     CheckAdmin,
+    /// Checks the caller against the requirement of an RPC.
+    CheckCall(AuthRequirement),
     CheckIdentity,
     Show,
 }
@@ -124,6 +126,7 @@ fn verb(words: &mut CommandWordReader<'_>) -> TranscriptCommand {
         "leases" => TranscriptCommand::Leases,
         word if word.starts_with("member") => member_command(word, words),
         word if word.starts_with("alarm") => alarm_command(word, words),
+        "version" => TranscriptCommand::Apply(Op::ClusterVersion(words.next().parse().unwrap())),
         "enable" => TranscriptCommand::Apply(Op::AuthEnable),
         "disable" => TranscriptCommand::Apply(Op::AuthDisable),
         "login" => TranscriptCommand::Login(login(words)),
@@ -164,6 +167,7 @@ fn verb(words: &mut CommandWordReader<'_>) -> TranscriptCommand {
         "role-list" => TranscriptCommand::RoleList,
         "login-record" => TranscriptCommand::LoginRecord(words.text().into()),
         "check-admin" => TranscriptCommand::CheckAdmin,
+        "check-call" => TranscriptCommand::CheckCall(AuthRequirement::of(words.next())),
         "check-identity" => TranscriptCommand::CheckIdentity,
         "show" => TranscriptCommand::Show,
         verb => panic!("unknown command {verb:?}"),

@@ -1,5 +1,6 @@
 //! Builds the buckets of an etcd database from the replicated state, except for the bucket of key versions.
 
+use super::maintenance_roles;
 use super::version::encode_revision;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
@@ -67,6 +68,8 @@ pub(super) fn buckets(image: StateImage) -> BTreeMap<&'static str, BucketContent
         };
         (id.to_be_bytes().to_vec(), lease.encode_to_vec())
     });
+    let mut own = named_rows([(FORMAT_ROW, BACKUP_FORMAT.to_be_bytes().to_vec())]);
+    own.extend(maintenance_roles::row(&image.meta));
     BTreeMap::from([
         ("alarm", alarms),
         ("auth", named_rows(auth)),
@@ -74,10 +77,7 @@ pub(super) fn buckets(image: StateImage) -> BTreeMap<&'static str, BucketContent
         ("authUsers", users.collect()),
         // The restored cluster determines its own version.
         ("cluster", BucketContents::new()),
-        (
-            GATEHOUSE_BUCKET,
-            named_rows([(FORMAT_ROW, BACKUP_FORMAT.to_be_bytes().to_vec())]),
-        ),
+        (GATEHOUSE_BUCKET, own),
         ("lease", leases.collect()),
         ("members", members),
         ("members_removed", removed),

@@ -4,6 +4,7 @@
 use super::super::error::BackupError;
 use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
 use super::history::EtcdRevisionHistory;
+use super::maintenance_roles;
 use super::rows::InMemoryBoltBucket;
 use crate::bolt::{BoltDatabase, BucketLocation};
 use crate::pb::{authpb, etcdserverpb, leasepb};
@@ -81,6 +82,7 @@ impl EtcdSnapshotMetadata {
             .max(meta.number("finishedCompactRev")?);
         let history =
             EtcdRevisionHistory::read(database, versions.clone(), compacted.unwrap_or(-1))?;
+        let auth_revision = auth.positive_number("authRevision")?;
         let meta = StateMeta {
             applied_index: meta.positive_number("consistent_index")?,
             // etcd 3.4 does not store the term.
@@ -88,7 +90,8 @@ impl EtcdSnapshotMetadata {
             kv_revision: history.newest,
             compact_revision: history.compacted,
             auth_enabled: auth.get("authEnabled").is_some_and(|on| *on == [1][..]),
-            auth_revision: auth.positive_number("authRevision")?,
+            auth_revision,
+            maintenance_roles: maintenance_roles::active(&own, auth_revision),
             ..StateMeta::default()
         };
         let mut rows = vec![state_row(&meta)];
@@ -110,12 +113,9 @@ impl EtcdSnapshotMetadata {
             let name = name.escape_ascii();
             format!("bucket `{name}` is unknown and is not restored")
         });
-        let mut remarks: Vec<String> = alarms
-            .0
-            .into_keys()
-            .map(alarm_warning)
-            .chain(others)
-            .collect();
+        let mut remarks: Vec<String> = alarms.0.into_keys().map(alarm_warning).collect();
+        remarks.extend(others);
+        remarks.extend(maintenance_roles::warnings(&roles, meta.maintenance_roles));
         if may_have_v2 {
             remarks.push("keys written through etcd's v2 API, if there were any, are not restored, because etcd's snapshots \
              never contain them".to_owned());

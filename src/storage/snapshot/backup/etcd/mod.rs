@@ -5,6 +5,7 @@
 mod contents;
 mod file;
 mod history;
+mod maintenance_roles;
 mod metadata;
 mod rows;
 mod stream;
