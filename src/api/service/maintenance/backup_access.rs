@@ -3,7 +3,7 @@
 //! A task reads such a backup and watches the caller's permission. A check before each chunk would not be enough: a
 //! client that stops reading would keep one of the member's few backup slots after the revocation.
 
-use super::BackupChunkStream;
+use super::backup_chunks::BackupChunkStream;
 use crate::api::service::error::ApiError;
 use crate::node::{Node, NodeError};
 use crate::observer::ObservedEvent;

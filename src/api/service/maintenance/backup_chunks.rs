@@ -1,0 +1,61 @@
+//! Reads a backup in the background and splits it into the responses of the Snapshot RPC.
+
+use crate::api::service::error::ApiError;
+use crate::node::{BackupStream, NodeError};
+use crate::pb::etcdserverpb as pb;
+use crate::platform::BackgroundPool;
+use crate::state::Version;
+use bytes::Bytes;
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep};
+
+/// Maximum number of backup bytes in one response message. The limit exists because some clients might reject larger
+/// messages.
+const CHUNK_BYTES: usize = 64 << 10;
+
+/// A backup that is being streamed to a client in chunks.
+pub(in crate::api) struct BackupChunkStream {
+    pub(super) header: pb::ResponseHeader,
+    /// Reader that produces the bytes of the backup. It is `None` once a read has failed or the whole backup has been
+    /// read.
+    pub(super) backup: Option<BackupStream>,
+    pub(super) background: Arc<BackgroundPool>,
+    /// Gatehouse version of this member. Each response reports the etcd release that this version implements.
+    pub(super) version: Version,
+    /// Number of bytes not yet read from the backup.
+    pub(super) unread_bytes: u64,
+    /// Bytes that were read from the backup but not sent yet.
+    pub(super) buffer: Bytes,
+    pub(super) _permit: OwnedSemaphorePermit,
+}
+
+impl BackupChunkStream {
+    /// Returns the next chunk of the backup, or `None` at the end.
+    pub(super) async fn next(&mut self) -> Result<Option<pb::SnapshotResponse>, ApiError> {
+        if self.buffer.is_empty() {
+            let mut backup = self.backup.take().ok_or(NodeError::Stopped)?;
+            let began = Instant::now();
+            let read = self.background.run(move || (backup.read(), backup)).await;
+            // Pause for as long as the read took, to leave time for other work. In a simulation, reads take no time.
+            let took = began.elapsed();
+            if !took.is_zero() {
+                sleep(took).await;
+            }
+            // The node detects a failed read too, and stops.
+            let (read, backup) = read.map_err(|_| NodeError::Stopped)?;
+            let Some(read) = read.map_err(|_| NodeError::Stopped)? else {
+                return Ok(None);
+            };
+            (self.buffer, self.unread_bytes) = (read, backup.left());
+            self.backup = Some(backup);
+        }
+        let blob = self.buffer.split_to(CHUNK_BYTES.min(self.buffer.len()));
+        Ok(Some(pb::SnapshotResponse {
+            header: Some(self.header),
+            remaining_bytes: self.unread_bytes + self.buffer.len() as u64,
+            blob,
+            version: self.version.etcd().to_owned(),
+        }))
+    }
+}
