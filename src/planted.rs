@@ -287,9 +287,9 @@ pub enum Bug {
     /// entries that the snapshot replaces revoked the watch's permission and then granted it again. Detected by
     /// property P13 (watch permissions).
     WatchSurvivesSnapshot,
-    /// When a client stops waiting for a lock, the member proposes to delete the client's key from the lock's queue. If
-    /// the client's token expires before that deletion is applied, the member does not retry, and the key stays.
-    /// Detected by property P19 (locks and elections).
+    /// When a client stops waiting for a lock, the member deletes the client's key with the client's credential. If
+    /// the client has lost its permission, or its token expires before the deletion is applied, the key stays. Detected
+    /// by property P19 (locks and elections).
     LockCleanupGivesUp,
     /// Peer connections time out after one second, regardless of the election timeout and even while data is arriving.
     /// Detected by property P22 (progress when slow).

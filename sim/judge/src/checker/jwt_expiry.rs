@@ -57,7 +57,7 @@ fn check_use(
     let entry = pass.evidence.log.deciding_entry(call.number);
     let detected_at = entry.map(|entry| entry.first_applied);
     let detected_at = detected_at.or(call.returned.map(|(end, _)| end))?;
-    let sent_us = call.invoked.at_us;
+    let sent_us = pass.evidence.token_presented_at(call).at_us;
     let clocks = &pass.evidence.clocks;
     let (earliest, _) = clocks.reading_range(call.member, sent_us, detected_at.at_us.max(sent_us));
     if earliest < signed.expires_us.saturating_add(ROUNDING_US) {

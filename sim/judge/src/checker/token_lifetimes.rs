@@ -175,7 +175,7 @@ impl TokenTimeline {
             return None;
         }
         let login = call.token?;
-        let sent_us = call.invoked.at_us;
+        let sent_us = pass.evidence.token_presented_at(call).at_us;
         let reports = self.refreshes.get(&login)?;
         let reported = reports.iter().filter(|at| **at <= sent_us).max()?;
         let earlier = self.presented.get(&login).into_iter().flatten();

@@ -15,6 +15,7 @@ impl ReferenceModel {
             return Ok(());
         }
         let (login, is_valid) = match caller {
+            Caller::Member => return Ok(()),
             Caller::Anonymous => return Err(Refusal::UserEmpty),
             Caller::Bearer { login } => (login, self.is_token_valid(login)),
             Caller::Waiter { login } => (login, self.is_of_current_epoch(login)),

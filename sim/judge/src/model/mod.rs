@@ -48,6 +48,8 @@ pub(crate) enum Caller {
         /// Call number of the login that issued the token.
         login: u64,
     },
+    /// A member that acts on its own behalf. It needs no permission.
+    Member,
 }
 
 impl Caller {

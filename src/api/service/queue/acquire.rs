@@ -141,7 +141,7 @@ impl LockAcquisitionTask {
             // No client knows this lease. Revoking it also deletes the key, or prevents a write in flight from creating
             // it.
             (Some(lease), _) => {
-                api.propose_until_applied(None, Op::LeaseRevoke(lease), |_| Ok(Caller::INTERNAL))
+                api.propose_until_applied(None, Caller::INTERNAL, Op::LeaseRevoke(lease))
                     .await;
             }
             (None, Some(entry)) => api.leave_queue(&self.call, &self.caller, &entry).await,

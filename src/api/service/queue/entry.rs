@@ -7,7 +7,7 @@ use crate::node::{NodeError, ProposalOutcome, ReadView};
 use crate::pb::etcdserverpb::ResponseHeader;
 use crate::planted::{Bug, planted};
 use crate::state::{
-    ApplyError, ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator,
+    ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator,
     DeleteRange, KeyValue, Op, Put, Range, RawRange, SortOrder, SortTarget, Txn, TxnOp,
     TxnOpResponse,
 };
@@ -164,7 +164,8 @@ impl Api {
     /// is kept if a later call has reused it.
     ///
     /// The deletion is retried until it is applied or rejected. An entry that was left behind would block the clients
-    /// behind it until the entry's lease expired.
+    /// behind it until the entry's lease expired. The member therefore deletes the key on its own behalf, even if the
+    /// client has lost its permission or its token. The transaction can delete only the version that the client wrote.
     pub(super) async fn leave_queue(
         &self,
         call: &CallContext,
@@ -191,34 +192,27 @@ impl Api {
             success: vec![delete],
             failure: Vec::new(),
         };
-        self.propose_until_applied(Some(call), Op::Txn(txn), |view| {
-            view.state.revalidate_caller(caller)
-        })
-        .await;
+        let caller = match planted(Bug::LockCleanupGivesUp) {
+            true => self.node.view().state.revalidate_caller(caller),
+            false => Ok(Caller::INTERNAL),
+        };
+        if let Ok(caller) = caller {
+            self.propose_until_applied(Some(call), caller, Op::Txn(txn))
+                .await;
+        }
     }
 
-    /// Proposes `op` again and again, until `op` is applied or definitely rejected.
+    /// Proposes `op` on behalf of `caller` until it is applied or definitely rejected.
     ///
-    /// Each attempt is made on behalf of the user that the `caller` closure returns. The closure is called before each
-    /// attempt, with the member's current state.
-    ///
-    /// `call` is the client request that caused `op`. It is `None` if the server proposes `op` on its own behalf.
+    /// `call` is the client request that caused `op`, if the history should record `op` as one of its steps.
     pub(super) async fn propose_until_applied(
         &self,
         call: Option<&CallContext>,
+        caller: Caller,
         op: Op,
-        caller: impl Fn(&ReadView) -> Result<Caller, ApplyError>,
     ) {
         loop {
-            let Ok(caller) = caller(&self.node.view()) else {
-                return;
-            };
-            match self.propose_detached(call, caller, op.clone()).await {
-                // Auth has changed or the token has expired since that view, so retry with a newer view.
-                Ok(outcome) if outcome.result == Err(ApplyError::AuthOldRevision) => {}
-                Ok(outcome)
-                    if outcome.result == Err(ApplyError::InvalidAuthToken)
-                        && !planted(Bug::LockCleanupGivesUp) => {}
+            match self.propose_detached(call, caller.clone(), op.clone()).await {
                 Ok(_) | Err(NodeError::Stopped) => return,
                 Err(_) => sleep(self.node.config().election).await,
             }

@@ -8,6 +8,7 @@ mod applied_indices;
 mod bounds;
 mod decision_records;
 pub(crate) mod describe;
+mod lock_steps;
 mod log;
 mod probes;
 mod run;

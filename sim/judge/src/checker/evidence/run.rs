@@ -3,7 +3,7 @@
 
 use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
-use crate::record::{Compare, Event, History, Op, Operand, Outcome, Signed, What};
+use crate::record::{Event, History, Op, Outcome, Signed, What};
 use crate::validation::EventValidator;
 use std::collections::BTreeMap;
 
@@ -100,29 +100,6 @@ impl ClientCall<'_> {
     /// response may be stale.
     pub(crate) fn is_serializable(&self) -> bool {
         self.op.is_local()
-    }
-
-    /// Whether the call is a transaction that a member sent to clean up after a client.
-    ///
-    /// A client that waits for a lock or an election has a key in a queue. When the client stops waiting, its member
-    /// deletes this key with such a transaction (see `sim/src/run/recorder/lock_steps.rs`).
-    pub(crate) fn is_queue_cleanup(&self) -> bool {
-        let Op::Txn {
-            compare, success, ..
-        } = self.op
-        else {
-            return false;
-        };
-        let compares_last_write = matches!(
-            &compare[..],
-            [Compare {
-                equals: Operand::ModRevision(_),
-                ..
-            }]
-        );
-        compares_last_write
-            && matches!(success[..], [Op::Delete { .. }])
-            && self.client.contains(" by n")
     }
 
     /// Whether the call is a read, in the sense that a member can serve it without writing a log entry.

@@ -14,7 +14,7 @@ use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::Keyspace;
 use crate::record::{Op, Outcome, Pair, place_key};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// Time that a member may need to notice that a client has given up on a call, in microseconds. A response may still be
@@ -43,9 +43,6 @@ pub(super) struct LockQueueChecker {
     /// must not leave its key in the queue of waiters. The map's key is the log index by which that key must have been
     /// deleted.
     abandoned: BTreeMap<u64, Vec<u64>>,
-    /// Numbers of the `abandoned` calls whose caller was not allowed to delete its key in some state since the call was
-    /// sent. Disabling and then enabling auth has this effect, because it invalidates the caller's token.
-    was_denied_deletion: BTreeSet<u64>,
 }
 
 impl LockQueueChecker {
@@ -159,27 +156,15 @@ impl LockQueueChecker {
 
     /// Reports the abandoned calls whose key should be gone in the current state, which is that of `indices`.
     fn check_abandoned(
-        &mut self,
+        &self,
         pass: &ReplayState<'_>,
         indices: RangeInclusive<u64>,
         findings: &mut CheckFindings,
     ) {
         let run = pass.evidence.run;
-        // The manual promises only that a client "leaves no key behind that it may delete" (`docs/exemptions.md`).
-        for number in self
-            .abandoned
-            .range(indices.start()..)
-            .flat_map(|(_, calls)| calls)
-        {
-            let was_sent = pass.evidence.bounds.of_call(*number).low <= *indices.end();
-            if was_sent && !may_delete_key(pass, run.call(*number)) {
-                self.was_denied_deletion.insert(*number);
-            }
-        }
         for number in self.abandoned.range(indices).flat_map(|(_, calls)| calls) {
             let call = run.call(*number);
-            let is_leaked = !self.was_denied_deletion.contains(number) && is_key_leaked(pass, call);
-            if let Some((end, _)) = call.returned.filter(|_| is_leaked) {
+            if let Some((end, _)) = call.returned.filter(|_| is_key_leaked(pass, call)) {
                 let sentence = format!(
                     "{} ended without success at {}, but its key was still in the queue {} later",
                     describe::call(call),
@@ -314,7 +299,6 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
 /// - The key had just reached the front of the queue.
 /// - The key existed before the call.
 /// - The client has made another call for the same key.
-/// - The user's permissions for the key have changed since the call was sent.
 fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some((name, lease)) = acquire_target(call.op) else {
         return false;
@@ -333,29 +317,7 @@ fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let entries = pass.evidence.log.entries();
     let mut before = entries.take_while(|entry| entry.first_applied < call.invoked);
     let existed_before = before.any(|entry| entry.applied.kv_revision >= pair.create_revision);
-    // A member retries the deletion until it is decided. It does not try again when a lost permission is restored.
-    let since = pass.evidence.bounds.of_call(call.number).low;
-    let place = call.op.place();
-    let in_queue = ClientCall {
-        op: place.as_ref().unwrap_or(call.op),
-        ..call.clone()
-    };
-    let permission_changed = pass
-        .last_permission_change(&in_queue, u64::MAX)
-        .is_some_and(|change| change.index > since);
     !may_be_granted(pass, call, name, pair)
         && !requested_again
         && !existed_before
-        && !permission_changed
-}
-
-/// Whether the caller of a Lock or Campaign call may delete its own key in the current state.
-fn may_delete_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
-    acquire_target(call.op).is_some_and(|(name, lease)| {
-        let unlock = Op::Unlock {
-            name: name.into(),
-            lease,
-        };
-        pass.model.decide(call.caller().waiting(), &unlock).is_ok()
-    })
 }

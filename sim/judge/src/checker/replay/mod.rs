@@ -152,8 +152,8 @@ impl<'e> LogReplayer<'_, 'e> {
                 return Ok(());
             }
         }
-        // A member deletes a waiter's key even if the token has expired. It retries after a stale-revision or
-        // invalid-token error.
+        // Releases before 0.5 delete a waiter's key on behalf of the client, even if its token has expired. They retry
+        // after a stale-revision or invalid-token error.
         let is_cleanup = call.is_queue_cleanup();
         if is_cleanup && reported == Err(Refusal::OldRevision) && stamped < now {
             return Ok(());
@@ -230,6 +230,12 @@ impl<'e> LogReplayer<'_, 'e> {
         call: &ClientCall<'_>,
     ) -> Result<Caller, ModelDivergence> {
         let named = entry.applied.user.as_str();
+        if named.is_empty()
+            && entry.applied.decision == "ok"
+            && self.pass.evidence.deletes_own_queue_key(call)
+        {
+            return Ok(Caller::Member);
+        }
         let wrong = match call.credential {
             None if named.is_empty() => return Ok(Caller::Anonymous),
             None => format!("names {named}, but no token was presented"),
