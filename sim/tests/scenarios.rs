@@ -1,6 +1,7 @@
 //! Runs every scenario on its pinned seeds, which are the seeds listed in its file. Each planted bug that a scenario
 //! lists is run on the first of these seeds. Further tests check determinism and that no password leaks. Each case is a
-//! separately named test, so that a failure identifies the case.
+//! separately named test, so that a failure identifies the case. `MADSIM_TEST_SEED` and `MADSIM_TEST_NUM` replace the
+//! pinned seeds of the runs without a planted bug.
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
@@ -12,6 +13,7 @@ use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{FinishedRun, PASSWORD_MARKER, RunOptions, log_lines, run};
 use libtest_mimic::{Arguments, Failed, Trial};
+use std::error::Error;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
@@ -19,29 +21,60 @@ use std::sync::{Arc, Mutex};
 fn main() -> ExitCode {
     log_lines::report_panics();
     let arguments = Arguments::from_args();
-    let scenarios = match scenarios::all() {
-        Ok(scenarios) => scenarios,
+    match trials() {
+        Ok(trials) => libtest_mimic::run(&arguments, trials).exit_code(),
         Err(error) => {
             eprintln!("{error}");
-            return ExitCode::FAILURE;
+            ExitCode::FAILURE
         }
-    };
+    }
+}
+
+fn trials() -> Result<Vec<Trial>, Box<dyn Error>> {
+    let scenarios = scenarios::all()?;
+    let chosen = seeds_from(|name| std::env::var(name).ok())?;
     let mut trials: Vec<Trial> = Vec::new();
     for scenario in &scenarios {
-        trials.extend(pinned_seed_tests(scenario));
+        let seeds = chosen.as_ref().unwrap_or(&scenario.plan.seeds);
+        trials.extend(passing_tests(scenario, seeds));
         trials.extend(bug_detection_tests(scenario));
         trials.push(determinism_test(scenario));
         trials.push(password_leak_test(scenario));
     }
     trials.push(bug_coverage_test(&scenarios));
-    match scenarios::found() {
-        Ok(found) => trials.extend(found.iter().flat_map(pinned_seed_tests)),
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::FAILURE;
-        }
+    trials.push(seed_variables_test());
+    // A minimised plan reproduces its bug only with its own seed.
+    for found in scenarios::found()? {
+        trials.extend(passing_tests(&found, &found.plan.seeds));
     }
-    libtest_mimic::run(&arguments, trials).exit_code()
+    Ok(trials)
+}
+
+/// Returns the seeds that madsim's environment variables select, or `None` if neither is set.
+fn seeds_from(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Vec<u64>>, String> {
+    let number = |name: &str| {
+        let parse = |text: String| {
+            text.parse::<u64>()
+                .map_err(|error| format!("{name}={text:?} is not a number: {error}"))
+        };
+        variable(name).map(parse).transpose()
+    };
+    let (first, count) = (number("MADSIM_TEST_SEED")?, number("MADSIM_TEST_NUM")?);
+    let seeds = (0..count.unwrap_or(1)).map(|offset| first.unwrap_or(1).wrapping_add(offset));
+    Ok(first.or(count).map(|_| seeds.collect()))
+}
+
+fn seed_variables_test() -> Trial {
+    Trial::test("madsim_variables_select_the_seeds", || {
+        let seeds = |seed: Option<&str>, count: Option<&str>| {
+            seeds_from(|name| if name == "MADSIM_TEST_SEED" { seed } else { count }.map(str::to_owned))
+        };
+        assert_eq!(seeds(None, None), Ok(None));
+        assert_eq!(seeds(Some("7"), None), Ok(Some(vec![7])));
+        assert_eq!(seeds(Some("7"), Some("2")), Ok(Some(vec![7, 8])));
+        assert!(seeds(Some("x"), None).unwrap_err().contains("MADSIM_TEST_SEED"));
+        Ok(())
+    })
 }
 
 fn test_name(kind: &str, scenario: &Scenario, rest: &str) -> String {
@@ -63,10 +96,9 @@ fn describe_verdict(run: &FinishedRun) -> String {
     )
 }
 
-/// Returns one test for each seed listed in the scenario file. Each test checks that the scenario passes without a
-/// planted bug.
-fn pinned_seed_tests(scenario: &Scenario) -> impl Iterator<Item = Trial> {
-    scenario.plan.seeds.clone().into_iter().map(|seed| {
+/// Returns one test for each of `seeds`, which checks that the scenario passes without a planted bug.
+fn passing_tests(scenario: &Scenario, seeds: &[u64]) -> impl Iterator<Item = Trial> {
+    seeds.iter().map(|&seed| {
         let plan = Arc::clone(&scenario.plan);
         Trial::test(
             test_name("passes", scenario, &format!("seed_{seed}")),
@@ -159,7 +191,7 @@ fn determinism_test(scenario: &Scenario) -> Trial {
             ..RunOptions::default()
         };
         let first = hash(seed, &quiet);
-        let other = hash(seed + 1, &quiet);
+        let other = hash(seed.wrapping_add(1), &quiet);
         if hash(seed, &quiet) != first {
             return Err("the same seed produced different trace hashes".into());
         }

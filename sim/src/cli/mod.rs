@@ -38,6 +38,13 @@ pub(crate) fn main() -> ExitCode {
     if closed_stdout::was_closed() {
         return ExitCode::from(report_error(&stdout_closed_error()));
     }
+    if std::env::var_os("MADSIM_TEST_SEED").is_some() {
+        // A failed write to stderr cannot be reported.
+        let _ = writeln!(
+            io::stderr(),
+            "gatehouse-sim: warning: MADSIM_TEST_SEED applies only to `cargo test`; use --seed or --seeds here"
+        );
+    }
     let mut out = BufWriter::new(io::stdout().lock());
     let result = execute(args, &mut out).and_then(|exit| Ok(out.flush().map(|()| exit)?));
     match result {

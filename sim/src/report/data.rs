@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 #[derive(Serialize)]
 pub(super) struct HtmlReportData {
     scenario: String,
-    seed: u64,
+    /// The seed as text, because JavaScript rounds numbers above 2^53.
+    seed: String,
     bug: Option<String>,
     commit: Option<String>,
     verdict: VerdictKind,
@@ -109,7 +110,7 @@ impl HtmlReportData {
             headline: summary.headline,
             details: summary.details,
             scenario: header.scenario.clone(),
-            seed: header.seed,
+            seed: header.seed.to_string(),
             bug: header.bug.clone(),
             commit: header.commit.clone(),
             verdict: verdict.kind,

@@ -250,3 +250,41 @@ fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
     assert_eq!(page.status.code(), Some(0), "{}", stderr(&page));
     assert!(stdout(&page).contains("violation P14"), "{}", stdout(&page));
 }
+
+#[test]
+fn failure_with_a_seed_above_2_to_the_63_is_saved_replayed_and_reported() {
+    const SEED: &str = "18446744073709551615";
+    let report = tempfile::tempdir().unwrap();
+    let run = |command: &str| {
+        let arguments: Vec<&str> = command.split(' ').collect();
+        let output = simulate(report.path(), &arguments);
+        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+        json_lines(&output).remove(0)
+    };
+    let options = "--bug lock-key-stays --format json";
+    let shrunk = run(&format!(
+        "shrink lock-revoked --seed {SEED} --minutes 0 {options}"
+    ));
+    let plan = shrunk["plan"].as_str().unwrap();
+    let replayed = run(&format!("replay {plan} {options}"));
+    assert_eq!(replayed["seed"], u64::MAX);
+    assert_eq!(replayed["verdict"], "violation");
+
+    let history = Path::new(replayed["history"].as_str().unwrap());
+    simulate(report.path(), &["report", history.to_str().unwrap()]);
+    let page = std::fs::read_to_string(history.with_extension("html")).unwrap();
+    // A browser would round a JSON number.
+    assert!(page.contains(&format!("\"seed\":\"{SEED}\"")));
+}
+
+#[test]
+fn command_line_warns_that_it_ignores_the_madsim_seed_variable() {
+    let report = tempfile::tempdir().unwrap();
+    let mut command = command(report.path(), &["scenarios"]);
+    let output = command.env("MADSIM_TEST_SEED", "7").output().unwrap();
+    assert_eq!(output.status.code(), Some(0));
+    assert_eq!(
+        stderr(&output),
+        "gatehouse-sim: warning: MADSIM_TEST_SEED applies only to `cargo test`; use --seed or --seeds here\n"
+    );
+}

@@ -18,6 +18,7 @@ fn command(report: &Path, arguments: &[&str]) -> Command {
     command
         .args(arguments)
         .env_remove("RUST_LOG")
+        .env_remove("MADSIM_TEST_SEED")
         .current_dir(root);
     if ["run", "replay", "fuzz", "shrink"].contains(&arguments[0]) {
         command.arg("--report").arg(report);

@@ -11,6 +11,7 @@ mod fault;
 mod jwt;
 mod read;
 pub mod scenarios;
+mod seeds;
 mod split;
 mod step;
 mod suggestions;
@@ -48,7 +49,7 @@ pub struct Plan {
     pub why: String,
     /// Seeds with which `cargo test` and `gatehouse-sim run` run this plan by default. With the first seed, the plan
     /// must expose each planted bug that the field `shows` lists.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "seeds")]
     pub seeds: Vec<u64>,
     /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
     /// were saved from a failing run.
