@@ -82,6 +82,32 @@ impl EventLoop {
         Ok(())
     }
 
+    /// Stops a member that has applied its own removal, once the others no longer need it. Call this on every tick.
+    ///
+    /// The member keeps running for one election timeout, because it may be the only one that knows that the removal is
+    /// committed. If only one voter remains, that voter cannot win an election without this member until it has applied
+    /// the removal. The member then keeps running until the voter reports the removal on their stream.
+    ///
+    /// # Errors
+    /// Returns [`MemberError::Removed`] when the member must stop.
+    pub(super) fn stop_if_removed(&mut self) -> Result<(), MemberError> {
+        let is_removed = self.applier.state.is_removed(self.raft.raft.id);
+        if is_removed && !self.is_needed_by_last_voter() {
+            self.ticks_since_removal += 1;
+            if self.ticks_since_removal > self.peers.election_ticks() {
+                return Err(MemberError::Removed);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the configuration from before this member's removal consists of itself and one other voter.
+    fn is_needed_by_last_voter(&self) -> bool {
+        let raft = &self.raft.raft;
+        let voters = raft.prs().conf().to_conf_state().voters;
+        voters.len() == 2 && voters.contains(&raft.id)
+    }
+
     /// Publishes the index that lets linearizable reads skip the ReadIndex request in a single-member cluster. If this
     /// member is the leader and the only member, the published value is its applied index. Otherwise the value is 0,
     /// which means that reads need a ReadIndex request.

@@ -231,15 +231,7 @@ impl EventLoop {
     fn tick(&mut self) -> Result<(), MemberError> {
         self.raft.tick();
         self.peers.tick();
-        if self.applier.state.is_removed(self.raft.raft.id) {
-            // A removed member keeps running for one election timeout so that its peers learn of the removal. A removed
-            // leader may be the only member that knows the change is committed, and the others might otherwise still
-            // need its vote.
-            self.ticks_since_removal += 1;
-            if self.ticks_since_removal > self.peers.election_ticks() {
-                return Err(MemberError::Removed);
-            }
-        }
+        self.stop_if_removed()?;
         self.tick_snapshots()?;
         self.proposals.prune();
         self.proposals.retry_dropped();
@@ -368,6 +360,11 @@ impl EventLoop {
             .count_written(&self.applier.state, rows);
         charge_rows(self.raft.raft.id, rows).await;
         self.apply_conf_changes(&results.conf_changes)?;
+        if !results.conf_changes.is_empty() && !self.applier.state.is_removed(self.raft.raft.id) {
+            // The commit index is not synced. After a crash, this member would go back to the previous membership, whose
+            // quorum may include a member that has left.
+            self.applier.sync_store().await?;
+        }
         if cfg!(simulated) && results.includes_membership_change {
             self.check_raft_membership();
         }
