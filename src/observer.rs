@@ -112,6 +112,10 @@ pub trait Observer: Send + Sync + 'static {
     /// Called at startup with the raft term and vote that the member loaded from disk. `candidate` is the member that
     /// it voted for in that term, or 0 if it has not voted.
     fn recalled(&self, _term: u64, _candidate: u64) {}
+
+    /// Called with each state that the member publishes to its readers.
+    #[doc(hidden)]
+    fn published_state(&self, _state: &crate::state::State) {}
 }
 
 /// An [`Observer`] that ignores all events.

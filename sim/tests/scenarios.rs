@@ -67,12 +67,23 @@ fn seeds_from(variable: impl Fn(&str) -> Option<String>) -> Result<Option<Vec<u6
 fn seed_variables_test() -> Trial {
     Trial::test("madsim_variables_select_the_seeds", || {
         let seeds = |seed: Option<&str>, count: Option<&str>| {
-            seeds_from(|name| if name == "MADSIM_TEST_SEED" { seed } else { count }.map(str::to_owned))
+            seeds_from(|name| {
+                if name == "MADSIM_TEST_SEED" {
+                    seed
+                } else {
+                    count
+                }
+                .map(str::to_owned)
+            })
         };
         assert_eq!(seeds(None, None), Ok(None));
         assert_eq!(seeds(Some("7"), None), Ok(Some(vec![7])));
         assert_eq!(seeds(Some("7"), Some("2")), Ok(Some(vec![7, 8])));
-        assert!(seeds(Some("x"), None).unwrap_err().contains("MADSIM_TEST_SEED"));
+        assert!(
+            seeds(Some("x"), None)
+                .unwrap_err()
+                .contains("MADSIM_TEST_SEED")
+        );
         Ok(())
     })
 }

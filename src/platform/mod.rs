@@ -45,6 +45,7 @@ pub use time::SimClock;
 pub use self::{
     cost::{limit_bandwidth, set_connect_time, set_row_costs},
     net::TlsPemData,
+    seeded_rng::rekey_generators,
 };
 #[doc(hidden)]
 pub use address::{address_in, addresses_in};

@@ -1,5 +1,16 @@
 //! A small RNG for the simulated hardware. It has its own seed, so using it does not affect any other random sequence.
 
+use std::cell::Cell;
+
+thread_local! {
+    static BRANCH_KEY: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Changes the further output of the generators of all simulated disks on the current thread. A branch of a run calls this.
+pub fn rekey_generators(key: u64) {
+    BRANCH_KEY.set(key);
+}
+
 /// SplitMix64 generator (Steele, Lea, Flood 2014). Each number costs one addition and three mixing steps.
 #[derive(Clone, Debug)]
 pub(super) struct SeededRng(u64);
@@ -11,7 +22,7 @@ impl SeededRng {
 
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
+        let mut mixed = self.0 ^ BRANCH_KEY.get();
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^ (mixed >> 31)

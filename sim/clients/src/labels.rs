@@ -55,6 +55,20 @@ impl StepLabels {
         }
     }
 
+    /// Whether the step with this label has been sent.
+    pub fn is_sent(&self, label: &str) -> bool {
+        !matches!(self.progress(label), None | Some(StepProgress::NotSent))
+    }
+
+    /// Whether the step with this label has finished.
+    pub fn has_returned(&self, label: &str) -> bool {
+        matches!(self.progress(label), Some(StepProgress::Returned(_)))
+    }
+
+    fn progress(&self, label: &str) -> Option<StepProgress> {
+        Some(self.0.get(label)?.watched().get())
+    }
+
     /// Waits until the step with this label has been sent.
     pub async fn wait_sent(&self, label: &str) {
         self.wait(label, |progress| !matches!(progress, StepProgress::NotSent))

@@ -4,7 +4,18 @@
 //! Task scheduling and network latency use the simulated runtime's own generator, which is seeded with the run's seed.
 //! All other random choices of a run come from the generators in this module.
 
+use std::cell::Cell;
+
 pub use crate::deprecated::rng::*;
+
+thread_local! {
+    static BRANCH_KEY: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Changes the further output of every [`Rng`] on the current thread. A branch of a run calls this.
+pub fn rekey_generators(key: u64) {
+    BRANCH_KEY.set(key);
+}
 
 /// The purpose of a random number generator. Each purpose gets an independent sequence of numbers from the same seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +70,7 @@ impl Rng {
     /// Returns the next 64 random bits.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mix(self.0)
+        mix(self.0 ^ BRANCH_KEY.get())
     }
 
     /// Returns a random number from `low` to `high` inclusive, or `low` if `low` is greater than `high`.

@@ -4,6 +4,7 @@ use crate::cli::options::{
     CommonOptions, DeterminismOptions, OutputOptions, ParallelismOptions, ReportOptions,
     SimulationOptions,
 };
+use crate::cli::run_name::RunName;
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::Object;
 use gatehouse_sim::fuzz::FuzzProfile;
@@ -52,6 +53,9 @@ pub(crate) enum SimulatorCommand {
         /// Logs the run at debug level
         #[arg(long)]
         verbose: bool,
+        /// Prints each member's role, log position, users and tokens at this virtual time, such as 2.5s or 2500ms
+        #[arg(long, value_name = "TIME", value_parser = parse_virtual_time)]
+        until: Option<Duration>,
         #[command(flatten)]
         server: SimulationOptions,
         #[command(flatten)]
@@ -75,6 +79,15 @@ pub(crate) enum SimulatorCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
+    /// Explains a failing run: finds the event at which the failure became inevitable, and how often the plan fails
+    Why {
+        #[command(flatten)]
+        what: PlanSelectionArgs,
+        #[command(flatten)]
+        options: CommonOptions,
+    },
+    /// Tries every way to delay a few messages and steps of a race; Ctrl-C stops it and keeps the results
+    Explore(ExploreArgs),
     /// Checks determinism: runs every seed in two processes and compares the hashes of their event traces
     Twice {
         /// Scenario files or names [default: all scenarios]
@@ -148,6 +161,24 @@ pub(crate) struct FuzzArgs {
     options: CommonOptions,
 }
 
+/// Arguments of the `explore` command.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ExploreArgs {
+    #[command(flatten)]
+    pub(crate) what: PlanSelectionArgs,
+    /// Largest number of delays in one run. A race with N delay points takes about N^D / D! runs
+    #[arg(long, value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=4))]
+    pub(crate) delays: u8,
+    /// Splits the schedules into N shards by their first delay, and runs shard I
+    #[arg(long, value_name = "I/N", value_parser = parse_shard)]
+    pub(crate) shard: Option<SeedShard>,
+    /// Skips the schedules that an earlier search has recorded in the report directory, also with a lower --delays
+    #[arg(long)]
+    pub(crate) resume: bool,
+    #[command(flatten)]
+    options: CommonOptions,
+}
+
 /// Arguments of the `bugs` command.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct BugsCommandArgs {
@@ -172,7 +203,7 @@ pub(crate) struct BugsCommandArgs {
     output: OutputOptions,
 }
 
-/// Command-line arguments of the `replay` and `shrink` commands that select one test plan and the seed to run it with.
+/// Command-line arguments that select one test plan and the seed to run it with.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PlanSelectionArgs {
     /// Plan to run: a plan file, a scenario's name or a seed. A seed selects a generated plan, unless --scenario names
@@ -184,9 +215,10 @@ pub(crate) struct PlanSelectionArgs {
     pub(crate) scenario: Option<String>,
     #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<FuzzProfile>,
-    /// Seed with which to run a plan file [default: the first seed that the file lists]
+    /// Seed with which to run a plan file [default: the first seed that the file lists]. A seed may be followed by
+    /// branches (N/EVENT:K) and by delay points (N+POINT)
     #[arg(long, value_name = "N")]
-    pub(crate) seed: Option<u64>,
+    pub(crate) seed: Option<RunName>,
 }
 
 impl SimulatorArgs {
@@ -197,6 +229,8 @@ impl SimulatorArgs {
             None => return self.options.clone(),
             Some(
                 SimulatorCommand::Run { options, .. }
+                | SimulatorCommand::Why { options, .. }
+                | SimulatorCommand::Explore(ExploreArgs { options, .. })
                 | SimulatorCommand::Fuzz(FuzzArgs { options, .. }),
             ) => {
                 return options.clone();
@@ -305,6 +339,13 @@ impl SeedSequence {
     }
 }
 
+impl SeedShard {
+    /// Whether the item with this number, counted from 1, belongs to the shard.
+    pub(crate) fn contains(self, item: u64) -> bool {
+        (item - 1) % self.of == self.number - 1
+    }
+}
+
 impl std::fmt::Display for SeedShard {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}-of-{}", self.number, self.of)
@@ -339,6 +380,20 @@ fn parse_minutes(text: &str) -> Result<Duration, String> {
         ));
     }
     Ok(Duration::from_secs_f64(minutes * 60.0))
+}
+
+/// Parses a time since the start of a run. A number without a unit is in seconds, as in verdicts.
+fn parse_virtual_time(text: &str) -> Result<Duration, String> {
+    let units = [("us", 1.0), ("ms", 1e3), ("s", 1e6), ("", 1e6)];
+    let micros = units.iter().find_map(|(unit, micros)| {
+        Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * micros)
+    });
+    // Half a microsecond keeps the conversion from rounding down to the previous one.
+    let time =
+        micros.and_then(|micros| Duration::try_from_secs_f64((micros.round() + 0.5) / 1e6).ok());
+    time.ok_or_else(|| {
+        "expected a time since the start of the run, such as 2.5s or 2500ms".to_owned()
+    })
 }
 
 /// Arguments that select the seeds to run.

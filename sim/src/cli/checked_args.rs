@@ -108,6 +108,7 @@ impl ValidatedArgs {
             brief: false,
             keep_trace: self.keep_trace,
             log: self.log.as_deref().map(log_lines::to_stderr),
+            inspect_at: None,
         }
     }
 }

@@ -4,20 +4,24 @@ mod args;
 mod checked_args;
 mod closed_stdout;
 mod commands;
+mod explore_log;
 mod file_error;
 mod found_plans;
 mod interrupt;
+mod member_states;
 mod options;
 mod output;
 mod progress;
 mod report_directory;
 mod results_file;
+mod run_name;
 
 use args::{SeedArgs, SimulatorArgs, SimulatorCommand};
 use checked_args::ValidatedArgs;
 use clap::Parser as _;
 use commands::{
-    CommandError, ExitStatus, bugs, check, fuzz, replay, report, run, scenarios, shrink, twice,
+    CommandError, ExitStatus, bugs, check, explore, fuzz, replay, report, run, scenarios, shrink,
+    twice, why,
 };
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
@@ -92,9 +96,14 @@ fn execute(args: SimulatorArgs, out: &mut impl Write) -> Result<ExitStatus, Comm
             run::execute(&files, &seeds, &checked, out)
         }
         Some(SimulatorCommand::Fuzz(fuzz_args)) => fuzz::execute(&fuzz_args, &checked, out),
-        Some(SimulatorCommand::Replay { what, verbose, .. }) => {
-            replay::execute(&what, verbose, checked, out)
-        }
+        Some(SimulatorCommand::Replay {
+            what,
+            verbose,
+            until,
+            ..
+        }) => replay::execute(&what, verbose, until, checked, out),
+        Some(SimulatorCommand::Why { what, .. }) => why::execute(&what, &checked, out),
+        Some(SimulatorCommand::Explore(command)) => explore::execute(&command, &checked, out),
         Some(SimulatorCommand::Shrink { what, minutes, .. }) => {
             shrink::execute(&what, minutes, &checked, out)
         }

@@ -1,5 +1,6 @@
 //! Prints results as JSON lines or as a table. Results go to stdout, and diagnostics go to stderr.
 
+use crate::cli::member_states::{self, MemberSummary};
 use gatehouse_judge::marks::CoverageCounts;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::run::{COMMIT, FinishedRun};
@@ -29,6 +30,11 @@ struct RunJsonLine<'r> {
     explanation: &'r [String],
     history: Option<String>,
     commit: Option<&'static str>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    variation: &'r str,
+    /// The members' states at the time of `replay --until`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    members: Vec<MemberSummary>,
 }
 
 /// Formats the hash of a run's event trace as 16 hex digits.
@@ -69,6 +75,8 @@ pub(crate) fn json_run(
             explanation: &run.verdict.explanation,
             history: history.map(|path| path.display().to_string()),
             commit: COMMIT,
+            variation: &run.history.header.variation,
+            members: member_states::summaries(run),
         },
     )
 }

@@ -33,6 +33,21 @@ impl ProgressDisplay {
         jobs: u32,
         is_logging: bool,
     ) -> ProgressDisplay {
+        ProgressDisplay::start(runs, time_limit, jobs, is_logging, "")
+    }
+
+    /// Starts the progress display for a search whose number of runs is not known, but rarely exceeds `runs`.
+    pub(crate) fn up_to(runs: usize, jobs: u32, is_logging: bool) -> ProgressDisplay {
+        ProgressDisplay::start(runs, None, jobs, is_logging, "up to about ")
+    }
+
+    fn start(
+        runs: usize,
+        time_limit: Option<Duration>,
+        jobs: u32,
+        is_logging: bool,
+        prefix: &str,
+    ) -> ProgressDisplay {
         let is_silent = is_logging || runs < 2;
         let is_terminal = io::stderr().is_terminal();
         let target = if is_silent || !is_terminal {
@@ -54,7 +69,7 @@ impl ProgressDisplay {
                     "running simulations for {} s, {jobs} at a time",
                     time_limit.as_secs()
                 )),
-                None => print_stderr(&format!("{runs} runs, {jobs} at a time")),
+                None => print_stderr(&format!("{prefix}{runs} runs, {jobs} at a time")),
             }
         }
         ProgressDisplay {

@@ -56,7 +56,12 @@ impl ReportDirectory {
             .bug
             .map(|slug| format!("-{}", slug.replace('/', "-")))
             .unwrap_or_default();
-        let name = format!("{}-{}{bug}", run.scenario, run.seed);
+        let seed = run
+            .name()
+            .replace('/', "-b")
+            .replace(':', "-")
+            .replace('+', "-d");
+        let name = format!("{}-{seed}{bug}", run.scenario);
         let path = self.reserve_path(&name);
         if load_history(&path).is_ok_and(|stored| is_from_different_plan(&stored, &run.history)) {
             self.back_up(&path, &name)?;

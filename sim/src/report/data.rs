@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Serialize)]
 pub(super) struct HtmlReportData {
     scenario: String,
-    /// The seed as text, because JavaScript rounds numbers above 2^53.
+    /// The seed and its variation. It is text also because JavaScript rounds numbers above 2^53.
     seed: String,
     bug: Option<String>,
     commit: Option<String>,
@@ -110,7 +110,7 @@ impl HtmlReportData {
             headline: summary.headline,
             details: summary.details,
             scenario: header.scenario.clone(),
-            seed: header.seed.to_string(),
+            seed: header.run_name(),
             bug: header.bug.clone(),
             commit: header.commit.clone(),
             verdict: verdict.kind,

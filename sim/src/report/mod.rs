@@ -7,6 +7,8 @@ mod story;
 #[cfg(test)]
 mod tests;
 
+use crate::run::FinishedRun;
+use crate::why::Explanation;
 use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
@@ -19,6 +21,8 @@ const PAGE_TEMPLATE: &str = include_str!("page.html");
 const DATA_PLACEHOLDER: &str = "{{data}}";
 const MESSAGES_SCRIPT: &str = include_str!("messages.js");
 const MESSAGES_PLACEHOLDER: &str = "{{messages}}";
+const PROBABILITY_SCRIPT: &str = include_str!("probability.js");
+const PROBABILITY_PLACEHOLDER: &str = "{{probability}}";
 
 /// All data that is embedded in the report page as JSON.
 #[derive(Serialize)]
@@ -29,6 +33,9 @@ struct HtmlReportContent<'p> {
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
+    /// The result of the `why` command, if it wrote the report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    why: Option<&'p Explanation>,
 }
 
 impl<'p> HtmlReportContent<'p> {
@@ -40,7 +47,20 @@ impl<'p> HtmlReportContent<'p> {
     ) -> HtmlReportContent<'p> {
         let data = HtmlReportData::of(history, verdict, again);
         let story = story::summary_events(&data, &verdict.calls);
-        HtmlReportContent { data, story, plan }
+        HtmlReportContent {
+            data,
+            story,
+            plan,
+            why: None,
+        }
+    }
+
+    fn to_html(&self) -> String {
+        let data = serde_json::to_string(self).expect("the page content can be serialised as JSON");
+        let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
+        let page = page.replacen(PROBABILITY_PLACEHOLDER, PROBABILITY_SCRIPT, 1);
+        // Escape `<`, so that a value containing `</script>` cannot end the data element.
+        page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
     }
 }
 
@@ -57,11 +77,21 @@ pub fn page_with_plan(
     again: &[String],
     plan: Option<&str>,
 ) -> String {
-    let content = HtmlReportContent::of(history, verdict, again, plan);
-    let data = serde_json::to_string(&content).expect("the page content can be serialised as JSON");
-    let page = PAGE_TEMPLATE.replacen(MESSAGES_PLACEHOLDER, MESSAGES_SCRIPT, 1);
-    // Escape `<`, so that a value containing `</script>` cannot end the data element.
-    page.replacen(DATA_PLACEHOLDER, &data.replace('<', "\\u003c"), 1)
+    HtmlReportContent::of(history, verdict, again, plan).to_html()
+}
+
+/// Returns the HTML report of a failing run, with a chart of the failure's probability over time. `replay` is the
+/// command line that repeats the run, and `plan` is the TOML text of its plan.
+pub fn page_with_explanation(
+    run: &FinishedRun,
+    replay: &str,
+    plan: &str,
+    why: &Explanation,
+) -> String {
+    let mut content =
+        HtmlReportContent::of(&run.history, &run.verdict, &[replay.to_owned()], Some(plan));
+    content.why = Some(why);
+    content.to_html()
 }
 
 /// Returns a summary of the run's most important calls and faults, in at most twelve lines.

@@ -1,6 +1,7 @@
 //! Injects the plan's delays at the server's delay windows, which are named points between two steps of the server. It
 //! also counts how often each window is reached, and reports the counts as coverage of the run.
 
+use crate::run::delay_points;
 use crate::run::recorder::HistoryRecorder;
 use gatehouse::window::{DelayWindow, set_delay_fn};
 use gatehouse_clients::plan::Plan;
@@ -44,11 +45,15 @@ impl InjectedDelayTracker {
         let held: Vec<_> = plan.windows.clone();
         set_delay_fn(Some(Box::new(move |window, member| {
             counter.count(window);
+            let subject = |recorder: &HistoryRecorder| {
+                format!("n{} at {}", recorder.machine(member), window.name())
+            };
+            let scheduled = delay_points::pass(subject);
             let applies = |held: &&gatehouse_clients::plan::DelayWindow| {
                 held.name == window.name() && held.member.is_none_or(|only| only == member)
             };
             let Some(held) = held.iter().find(applies) else {
-                return Duration::ZERO;
+                return scheduled;
             };
             // Always generate both random values, so that the decision for one pass does not shift the RNG for later
             // passes.
@@ -57,6 +62,9 @@ impl InjectedDelayTracker {
                 rng.between(held.ms.low, held.ms.high),
             );
             let delay = Duration::from_millis(if hold { ms } else { 0 });
+            if !delay.is_zero() {
+                recorder.note_delay(&subject(&recorder), delay, false);
+            }
             if hold && ms > UNRECORDED_DELAY_MS_MAX {
                 recorder.fault(format!("hold n{member} in {} for {ms} ms", window.name()));
                 // The remaining windows delay only a single request, which the liveness check need not wait for.
@@ -68,7 +76,7 @@ impl InjectedDelayTracker {
                     stats.stalled_until = stats.stalled_until.max(Some(Instant::now() + delay));
                 }
             }
-            delay
+            delay + scheduled
         })));
         tracker
     }

@@ -9,6 +9,7 @@ mod batch;
 mod cluster;
 mod context;
 mod credentials;
+mod delay_points;
 mod delay_windows;
 mod expectations;
 mod faults;
@@ -19,6 +20,7 @@ mod recorder;
 
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
+pub use recorder::{InjectedDelay, MemberState, RunNotes};
 
 use cluster::{SimulatedCluster, latency_range};
 use context::RunContext;
@@ -72,6 +74,8 @@ pub struct RunOptions {
     pub keep_trace: bool,
     /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
+    /// Virtual time at which each member's state is noted in [`RunNotes::members`].
+    pub inspect_at: Option<Duration>,
 }
 
 /// Git commit from which this program was built. It is recorded in each history as [`Header::commit`].
@@ -112,9 +116,16 @@ pub struct FinishedRun {
     pub staleness: Staleness,
     /// Recorded history of the run, which is the checker's input.
     pub history: History,
+    /// Facts about the run that the history does not contain.
+    pub notes: RunNotes,
 }
 
 impl FinishedRun {
+    /// Returns the name of the run within its plan: the seed, followed by the variation.
+    pub fn name(&self) -> String {
+        self.history.header.run_name()
+    }
+
     /// Whether this run detected its planted bug. This is true if a planted bug was enabled and the run violated a
     /// property. A run that only panicked or stopped making progress does not count.
     pub fn found_bug(&self) -> bool {
@@ -156,11 +167,14 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     if !options.brief {
         recorder.keep_messages();
     }
+    recorder.prepare_notes(&plan.variation, options.inspect_at);
     let (phase_results, mut marks) = simulate(plan, seed, bug, options.log.clone(), &recorder);
     let mut record = recorder.take();
     let trace = record.trace.take_lines();
     let mut header = Header::new(&plan.name, plan.cluster.machines());
+    let notes = std::mem::take(&mut record.collector.notes);
     header.seed = seed;
+    header.variation = notes.variation.to_string();
     header.bug = bug.map(|bug| bug.slug().to_owned());
     header.commit = COMMIT.map(ToOwned::to_owned);
     header.tokens = plan.token_rules();
@@ -196,6 +210,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
         marks,
         staleness,
         history,
+        notes,
     }
 }
 
@@ -252,6 +267,7 @@ async fn run_phases(
     recorder: HistoryRecorder,
     tracker: InjectedDelayTracker,
 ) -> SetupAndLivenessResults {
+    recorder.branch_at_start();
     let context = Arc::new(RunContext {
         cluster: SimulatedCluster::boot(&plan, seed, &recorder),
         labels: StepLabels::new(&plan),
@@ -286,6 +302,7 @@ async fn run_phases(
 /// Runs the first phase of a run, in which clients make calls while faults are injected. Returns when every client has
 /// finished.
 async fn run_safety_phase(context: &Arc<RunContext>) {
+    delay_points::start(context);
     let faults = faults::start(context);
     let machine = context.cluster.clients();
     let planned = context.plan.clients.iter().enumerate();
@@ -311,6 +328,7 @@ async fn run_safety_phase(context: &Arc<RunContext>) {
     for fault in faults {
         fault.abort();
     }
+    delay_points::stop();
 }
 
 /// Returns a verdict if the simulator itself noticed a failure during the run, such as a panic or a cluster that made

@@ -2,7 +2,8 @@
 //! settings.
 
 use gatehouse_clients::plan::{
-    ClientSpec, ClusterSpec, Fault, NetworkSpec, Plan, PlanStep, RandomRange, SimpleTokenConfig,
+    ClientSpec, ClusterSpec, Fault, NetworkSpec, Plan, PlanStep, Race, RandomRange,
+    SimpleTokenConfig, Variation,
 };
 use gatehouse_judge::record::Op;
 
@@ -42,6 +43,8 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
                 plan.network = NetworkSpec::default();
                 plan.tokens = SimpleTokenConfig::default();
             },
+            &|plan| plan.variation = Variation::default(),
+            &|plan| plan.race = Race::default(),
             &|plan| plan.cluster.members = 1,
             &|plan| plan.cluster.members = plan.cluster.members.min(3),
             &|plan| plan.cluster.spares = 0,

@@ -6,6 +6,7 @@
 mod batch;
 mod fuzzing;
 mod histories;
+mod searches;
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -20,7 +21,7 @@ fn command(report: &Path, arguments: &[&str]) -> Command {
         .env_remove("RUST_LOG")
         .env_remove("MADSIM_TEST_SEED")
         .current_dir(root);
-    if ["run", "replay", "fuzz", "shrink"].contains(&arguments[0]) {
+    if ["run", "replay", "fuzz", "shrink", "why", "explore"].contains(&arguments[0]) {
         command.arg("--report").arg(report);
     }
     command

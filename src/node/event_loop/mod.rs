@@ -406,6 +406,7 @@ impl EventLoop {
             &self.view,
         );
         self.observer.observe(ObservedEvent::Published { index });
+        self.observer.published_state(&self.applier.state);
         // Update the size first, so that the quota check of the caller's next write includes this write.
         self.publish_status();
         for (answer, outcome) in results.answers {

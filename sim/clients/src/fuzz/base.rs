@@ -57,6 +57,8 @@ pub(super) fn empty_plan(
         name: format!("fuzz-{profile}"),
         why: format!("Generated from seed {seed} of the profile \"{profile}\"."),
         seeds: vec![seed],
+        variation: crate::plan::Variation::default(),
+        race: crate::plan::Race::default(),
         bug: None,
         shows: Vec::new(),
         limit_ms: LIMIT_MS,

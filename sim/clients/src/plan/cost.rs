@@ -142,6 +142,7 @@ impl Plan {
         let (cluster, network) = (&self.cluster, &self.network);
         let is_undisturbed = self.faults.is_empty()
             && self.windows.is_empty()
+            && self.variation.delays.is_empty()
             && network.loss == 0.0
             && cluster.drift_ppm.is_empty()
             && cluster.versions.is_empty();

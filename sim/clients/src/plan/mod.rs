@@ -15,6 +15,7 @@ mod seeds;
 mod split;
 mod step;
 mod suggestions;
+mod variation;
 mod write;
 
 pub use check::{MEMBERS_MAX, PlanError};
@@ -24,6 +25,7 @@ pub use jwt::{ExternalJwt, JwtConfig};
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
 pub use suggestions::{bug_names, no_such_bug};
+pub use variation::{Branch, Race, Variation};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};
@@ -51,6 +53,12 @@ pub struct Plan {
     /// must expose each planted bug that the field `shows` lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "seeds")]
     pub seeds: Vec<u64>,
+    /// Branches and delays that apply to every seed. Set in plans that were saved from such a run.
+    #[serde(default, skip_serializing_if = "Variation::is_empty")]
+    pub variation: Variation,
+    /// The part of the run in which `explore` tries delays.
+    #[serde(default, skip_serializing_if = "Race::is_default")]
+    pub race: Race,
     /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
     /// were saved from a failing run.
     #[serde(default, skip_serializing_if = "Option::is_none")]

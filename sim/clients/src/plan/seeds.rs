@@ -48,7 +48,9 @@ pub(super) fn serialize<S: Serializer>(seeds: &[u64], serializer: S) -> Result<S
     serializer.collect_seq(seeds.iter().copied().map(Seed))
 }
 
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u64>, D::Error> {
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<u64>, D::Error> {
     let seeds = Vec::<Seed>::deserialize(deserializer)?;
     Ok(seeds.into_iter().map(|seed| seed.0).collect())
 }

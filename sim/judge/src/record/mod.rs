@@ -52,6 +52,9 @@ pub struct Header {
     pub scenario: String,
     /// Random seed of the run.
     pub seed: u64,
+    /// Branches and delays by which the run differs from the plain run of its seed, such as `/120:3`. Usually empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub variation: String,
     /// Name of the planted bug that was enabled for this run, if any. A planted bug is a deliberate bug in the server
     /// that the simulator can switch on.
     pub bug: Option<String>,
@@ -84,6 +87,11 @@ impl Header {
             members,
             ..Header::default()
         }
+    }
+
+    /// Returns the name of the run within its plan: the seed, followed by the variation.
+    pub fn run_name(&self) -> String {
+        format!("{}{}", self.seed, self.variation)
     }
 }
 

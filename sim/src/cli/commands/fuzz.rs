@@ -1,6 +1,6 @@
 //! The `fuzz` command: generates a random test plan from each seed and runs it.
 
-use super::result_handler::{FuzzResultHandler, report_run};
+use super::result_handler::FuzzResultHandler;
 use super::run::RunReporter;
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{FuzzArgs, SEEDS_MAX, SeedSequence};
@@ -169,33 +169,6 @@ pub(crate) fn execute(
         ));
     }
     Ok(exit)
-}
-
-/// Generates the plan for one seed and runs it. Unlike a full `fuzz` command, it writes no results file and does not
-/// minimise the plan if the run fails.
-///
-/// # Errors
-/// Returns an error if stdout or the report directory cannot be written.
-pub(crate) fn run_seed(
-    profile: FuzzProfile,
-    seed: u64,
-    args: &ValidatedArgs,
-    out: &mut impl Write,
-) -> Result<ExitStatus, CommandError> {
-    let bugs = args.bug_runs();
-    let mut report = RunReporter::new(args, bugs.len(), None, out)?;
-    let mut reported = Ok(());
-    let work = |number: usize| run_spec(profile, seed, bugs[number], args);
-    run_each(bugs.len(), work, args.jobs, |run| {
-        reported = report_run(&mut report, &run, profile).map(|_| ());
-        if reported.is_ok() {
-            ControlFlow::Continue(())
-        } else {
-            ControlFlow::Break(())
-        }
-    });
-    reported?;
-    report.finish()
 }
 
 fn run_spec(profile: FuzzProfile, seed: u64, bug: Option<Bug>, args: &ValidatedArgs) -> RunSpec {

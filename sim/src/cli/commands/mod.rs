@@ -2,6 +2,7 @@
 
 pub(crate) mod bugs;
 pub(crate) mod check;
+pub(crate) mod explore;
 pub(crate) mod fuzz;
 pub(crate) mod replay;
 pub(crate) mod report;
@@ -11,6 +12,7 @@ pub(crate) mod scenarios;
 mod selection;
 pub(crate) mod shrink;
 pub(crate) mod twice;
+pub(crate) mod why;
 
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::verdict::VerdictKind;

@@ -1,21 +1,29 @@
-//! The `replay` command: repeats one run, optionally with a log that has virtual timestamps.
+//! The `replay` command: repeats one run, optionally with a log that has virtual timestamps, or with the state of each
+//! member at a chosen time.
 
-use super::selection::{SelectedPlan, select_plan};
-use super::{CommandError, ExitStatus, fuzz, run};
-use crate::cli::args::{PlanSelectionArgs, SeedArgs};
+use super::run::RunReporter;
+use super::selection::{PlanSource, select_run};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::member_states;
+use crate::cli::report_directory::write_plan;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::run::run;
 use std::io::Write;
+use std::time::Duration;
 
 /// Log filter for `replay --verbose`, used if no log level is set.
 const VERBOSE_LOG_FILTER: &str = "warn,gatehouse=debug,gatehouse_sim=debug";
 
-/// Repeats the selected run and prints its details.
+/// Repeats the selected run and prints its details. With `until`, also prints each member's state at that time.
 ///
 /// # Errors
 /// Returns an error if the arguments are invalid or the output cannot be written.
 pub(crate) fn execute(
     plan_args: &PlanSelectionArgs,
     verbose: bool,
+    until: Option<Duration>,
     mut args: ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
@@ -23,13 +31,30 @@ pub(crate) fn execute(
         args.log = Some(VERBOSE_LOG_FILTER.to_owned());
     }
     args.details = true;
-    // The logs of parallel runs would interleave on stderr.
     args.jobs = 1;
-    match select_plan(plan_args)? {
-        SelectedPlan::Scenarios(scenarios, seed) => {
-            let seed_args = SeedArgs { seed, seeds: None };
-            run::execute_on(&scenarios, &seed_args, &args, out)
+    let selected = select_run(plan_args)?;
+    let bugs = args.bug_runs();
+    let mut report = RunReporter::new(&args, bugs.len(), None, out)?;
+    for bug in bugs {
+        let mut spec = selected.spec(&args, bug);
+        spec.options.inspect_at = until;
+        let run = run(&spec.plan, spec.seed, &spec.options);
+        if run.notes.variation != spec.plan.variation {
+            let (seed, wanted, name) = (run.seed, &spec.plan.variation, run.name());
+            let warning = format!(
+                "the run ends before a branch or delay point of {seed}{wanted}, so it equals {name}"
+            );
+            report.warn(&warning, ExitStatus::Success);
         }
-        SelectedPlan::Generated(profile, seed) => fuzz::run_seed(profile, seed, &args, out),
+        let history = report.add_run(&run, &selected.replay_args(&run))?;
+        if let (PlanSource::Generated(_), Some(history)) = (&selected.source, &history)
+            && run.verdict.kind != VerdictKind::Ok
+        {
+            write_plan(history, &spec.plan)?;
+        }
+        if let Some(until) = until {
+            report.print_text(&member_states::text(&run, until))?;
+        }
     }
+    report.finish()
 }

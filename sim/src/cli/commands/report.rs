@@ -81,7 +81,12 @@ fn report_history(
         )?,
         OutputFormat::Text => {
             let summary = Summary::new(verdict, history);
-            writeln!(out, "{} seed {}: {summary}", header.scenario, header.seed)?;
+            writeln!(
+                out,
+                "{} seed {}: {summary}",
+                header.scenario,
+                header.run_name()
+            )?;
             for line in story {
                 writeln!(out, "    {line}")?;
             }
@@ -118,13 +123,13 @@ fn replay_commands(history: &History, args: &ValidatedArgs) -> Vec<String> {
     let bug = bug.unwrap_or_default();
     let plan_args = match header.scenario.strip_prefix("fuzz-") {
         Some(profile) if gatehouse_sim::fuzz::FuzzProfile::named(profile).is_some() => {
-            format!("{} --profile {profile}", header.seed)
+            format!("{} --profile {profile}", header.run_name())
         }
         _ if scenarios::named(&header.scenario).is_ok() => {
-            format!("{} --scenario {}", header.seed, header.scenario)
+            format!("{} --scenario {}", header.run_name(), header.scenario)
         }
         // The history records only the plan's name, so the path of any other plan is unknown.
-        _ => format!("PLAN.toml --seed {}", header.seed),
+        _ => format!("PLAN.toml --seed {}", header.run_name()),
     };
     ["replay", "shrink"]
         .map(|command| format!("{} {command} {plan_args}{bug}", args.program))

@@ -105,7 +105,7 @@ impl<'s> FuzzResultHandler<'s> {
 ///
 /// # Errors
 /// Returns an error if stdout or the report directory cannot be written.
-pub(super) fn report_run<W: Write>(
+fn report_run<W: Write>(
     report: &mut RunReporter<'_, W>,
     run: &FinishedRun,
     profile: FuzzProfile,

@@ -70,20 +70,8 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    execute_on(&scenarios(files)?, seed_args, args, out)
-}
-
-/// Runs scenarios that are already loaded.
-///
-/// # Errors
-/// Returns an error if stdout or the report directory cannot be written.
-pub(crate) fn execute_on(
-    scenarios: &[Scenario],
-    seed_args: &SeedArgs,
-    args: &ValidatedArgs,
-    out: &mut impl Write,
-) -> Result<ExitStatus, CommandError> {
-    let mut work = run_specs(scenarios, seed_args, args);
+    let scenarios = scenarios(files)?;
+    let mut work = run_specs(&scenarios, seed_args, args);
     if args.backwards {
         work.reverse();
     }
@@ -97,7 +85,7 @@ pub(crate) fn execute_on(
         let file = files
             .next()
             .expect("`run_all` yields one result per requested run, in order");
-        let replay_args = format!("{} --seed {}", file.display(), run.seed);
+        let replay_args = format!("{} --seed {}", file.display(), run.name());
         match report.add_run(&run, &replay_args) {
             Ok(_) => ControlFlow::Continue(()),
             Err(error) => {
@@ -270,7 +258,7 @@ impl<'r, W: Write> RunReporter<'r, W> {
 }
 
 /// Prints a run's verdict and the command that replays it.
-fn describe_run(
+pub(super) fn describe_run(
     out: &mut impl Write,
     run: &FinishedRun,
     replay_args: &str,
@@ -278,7 +266,7 @@ fn describe_run(
     args: &ValidatedArgs,
 ) -> io::Result<()> {
     let summary = Summary::new(&run.verdict, &run.history);
-    writeln!(out, "{} seed {}: {summary}", run.scenario, run.seed)?;
+    writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
     print_explanation(out, &run.verdict)?;
     if args.details {
         let seconds = run.virtual_time.as_secs_f64();

@@ -1,50 +1,97 @@
-//! Resolves the plan and seed arguments of the commands that take a single plan.
+//! Resolves the plan and seed arguments of the commands that take a single run.
 
 use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
-use gatehouse_sim::fuzz::FuzzProfile;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::run_name::RunName;
+use gatehouse::planted::Bug;
+use gatehouse_sim::fuzz::{self, FuzzProfile};
+use gatehouse_sim::plan::Plan;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
+use gatehouse_sim::run::{FinishedRun, RunSpec};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-/// Plan and seed that the command-line arguments select: an existing plan, or one to generate.
-pub(crate) enum SelectedPlan {
-    /// A plan that was loaded from a scenario or a plan file. The `Vec` always holds exactly that one plan. The second
-    /// field is the seed to run it with, if one is known.
-    Scenarios(Vec<Scenario>, Option<u64>),
-    /// A plan generated from a profile and a seed.
-    Generated(FuzzProfile, u64),
+/// The plan and seed that the command-line arguments select.
+pub(crate) struct SelectedRun {
+    /// The plan, with the variation that follows the seed in the arguments.
+    pub(crate) plan: Arc<Plan>,
+    pub(crate) seed: u64,
+    pub(crate) source: PlanSource,
 }
 
-fn first_seed(scenario: &Scenario) -> u64 {
-    scenario.plan.seeds.first().copied().unwrap_or(1)
+/// Origin of a selected plan.
+pub(crate) enum PlanSource {
+    /// The plan was read from this file, or is the built-in scenario of this path.
+    File(PathBuf),
+    /// The plan was generated from the seed, with this profile.
+    Generated(FuzzProfile),
+}
+
+impl SelectedRun {
+    fn new(plan: &Plan, name: RunName, source: PlanSource) -> SelectedRun {
+        let mut plan = plan.clone();
+        if !name.variation.is_empty() {
+            plan.variation = name.variation;
+        }
+        SelectedRun {
+            plan: Arc::new(plan),
+            seed: name.seed,
+            source,
+        }
+    }
+
+    fn of_scenario(scenario: Scenario, name: Option<RunName>) -> SelectedRun {
+        let first_seed = scenario.plan.seeds.first().copied().unwrap_or(1);
+        let name = name.unwrap_or_else(|| RunName::from(first_seed));
+        SelectedRun::new(&scenario.plan, name, PlanSource::File(scenario.file))
+    }
+
+    /// Returns the specification of this run with the planted bug `bug`.
+    pub(crate) fn spec(&self, args: &ValidatedArgs, bug: Option<Bug>) -> RunSpec {
+        RunSpec {
+            plan: Arc::clone(&self.plan),
+            seed: self.seed,
+            options: args.options(bug),
+        }
+    }
+
+    /// Returns the arguments with which `replay` repeats `run`, which is a run of this plan.
+    pub(crate) fn replay_args(&self, run: &FinishedRun) -> String {
+        match &self.source {
+            PlanSource::File(file) => format!("{} --seed {}", file.display(), run.name()),
+            PlanSource::Generated(profile) => {
+                format!("{} --profile {}", run.name(), profile.name())
+            }
+        }
+    }
 }
 
 /// Resolves the arguments to a plan and a seed.
 ///
 /// # Errors
 /// Returns an error if the arguments conflict or the plan does not exist.
-pub(crate) fn select_plan(plan_args: &PlanSelectionArgs) -> Result<SelectedPlan, CommandError> {
+pub(crate) fn select_run(plan_args: &PlanSelectionArgs) -> Result<SelectedRun, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
-    match (plan_args.what.parse::<u64>(), &plan_args.scenario) {
+    match (plan_args.what.parse::<RunName>(), &plan_args.scenario) {
         (Ok(_), _) if plan_args.seed.is_some() => {
             usage("--seed cannot be used if the positional argument is a seed")
         }
-        (Ok(seed), Some(name)) => Ok(SelectedPlan::Scenarios(
-            vec![scenarios::named(name)?],
-            Some(seed),
+        (Ok(name), Some(scenario)) => Ok(SelectedRun::of_scenario(
+            scenarios::named(scenario)?,
+            Some(name),
         )),
-        (Ok(seed), None) => Ok(SelectedPlan::Generated(
-            plan_args.profile.unwrap_or(FuzzProfile::Default),
-            seed,
-        )),
-        (Err(_), Some(_)) => {
-            usage("with --scenario, the positional argument must be a seed, not a plan file")
+        (Ok(name), None) => {
+            let profile = plan_args.profile.unwrap_or(FuzzProfile::Default);
+            let plan = fuzz::plan(profile, name.seed);
+            Ok(SelectedRun::new(
+                &plan,
+                name,
+                PlanSource::Generated(profile),
+            ))
         }
-        (Err(_), None) if plan_args.profile.is_some() => {
-            usage("--profile requires a seed as the argument, not a plan file")
-        }
-        // The argument looks like a seed, but is out of range or not a decimal number.
-        (Err(problem), None)
+        // The argument looks like a seed, but is out of range or malformed.
+        (Err(problem), _)
             if plan_args
                 .what
                 .starts_with(|c: char| c.is_ascii_digit() || c == '-')
@@ -56,10 +103,33 @@ pub(crate) fn select_plan(plan_args: &PlanSelectionArgs) -> Result<SelectedPlan,
                 u64::MAX
             ))
         }
-        (Err(_), None) => {
-            let scenarios = scenarios::from_files(&[PathBuf::from(&plan_args.what)])?;
-            let seed = plan_args.seed.or_else(|| scenarios.first().map(first_seed));
-            Ok(SelectedPlan::Scenarios(scenarios, seed))
+        (Err(_), Some(_)) => {
+            usage("with --scenario, the positional argument must be a seed, not a plan file")
         }
+        (Err(_), None) if plan_args.profile.is_some() => {
+            usage("--profile requires a seed as the argument, not a plan file")
+        }
+        (Err(_), None) => {
+            let mut scenarios = scenarios::from_files(&[PathBuf::from(&plan_args.what)])?;
+            let scenario = scenarios
+                .pop()
+                .expect("a plan file contains exactly one plan");
+            Ok(SelectedRun::of_scenario(scenario, plan_args.seed.clone()))
+        }
+    }
+}
+
+/// Returns the planted bug that `--bug` selects, for a `command` that can enable only one.
+///
+/// # Errors
+/// Returns an error if `--bug` selects several variants.
+pub(crate) fn single_bug(args: &ValidatedArgs, command: &str) -> Result<Option<Bug>, CommandError> {
+    match args.bugs[..] {
+        [] => Ok(None),
+        [bug] => Ok(Some(bug)),
+        _ => Err(CommandError::Usage(format!(
+            "--bug selects several variants of a planted bug, but `{command}` needs exactly one: name it as --bug \
+             SLUG/VARIANT"
+        ))),
     }
 }

@@ -1,6 +1,6 @@
 //! The `shrink` command: minimises a failing plan and saves it as a scenario.
 
-use super::selection::{SelectedPlan, select_plan};
+use super::selection::{SelectedRun, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
@@ -11,14 +11,12 @@ use crate::cli::output::json_line;
 use crate::cli::progress::print_stderr;
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::fuzz;
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{FinishedRun, run};
 use gatehouse_sim::shrink::{LONGEST, MinimisedPlan, after, can_shrink, shrink};
 use serde::Serialize;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Summary of a minimised plan that was saved to a file. The `shrink` command prints it as text or as a JSON line.
@@ -59,29 +57,15 @@ pub(crate) fn execute(
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
-    let (plan, seed) = match select_plan(plan_args)? {
-        SelectedPlan::Scenarios(scenarios, seed) => {
-            let scenario = scenarios
-                .first()
-                .expect("a plan file contains exactly one plan");
-            (Arc::clone(&scenario.plan), seed.unwrap_or(1))
-        }
-        SelectedPlan::Generated(profile, seed) => (Arc::new(fuzz::plan(profile, seed)), seed),
-    };
-    let bug = match args.bugs[..] {
-        [] => None,
-        [bug] => Some(bug),
-        _ => {
-            let problem = "--bug selects several variants of a planted bug, but `shrink` needs exactly one: name it as --bug SLUG/VARIANT";
-            return Err(CommandError::Usage(problem.to_owned()));
-        }
-    };
+    let SelectedRun { plan, seed, .. } = select_run(plan_args)?;
+    let bug = single_bug(args, "shrink")?;
     let run = run(&plan, seed, &args.options(bug));
     if !can_shrink(&run) {
         let verdict = &run.verdict;
         let problem = format!(
-            "{} seed {seed} does not fail, so there is nothing to minimise: {verdict}",
-            plan.name
+            "{} seed {} does not fail, so there is nothing to minimise: {verdict}",
+            plan.name,
+            run.name()
         );
         return Err(CommandError::Usage(problem));
     }
@@ -131,7 +115,7 @@ pub(crate) fn shrink_and_save(
         runs,
     } = shrunk;
     smaller.why = run.verdict.to_string();
-    let origin = format!("Found with seed {} of \"{}\"", failed.seed, plan.name);
+    let origin = format!("Found with seed {} of \"{}\"", failed.name(), plan.name);
     let file = found_plans::save(&mut smaller, &origin, &destinations(plan, failed, args))?;
     // The history must name the minimised plan, since that is the plan that reproduces it.
     run.scenario.clone_from(&smaller.name);

@@ -264,7 +264,7 @@ impl SimulatedCluster {
         reason = "the message faults are thread-local state, but they belong to this cluster"
     )]
     pub(crate) fn clear_message_faults(&self) {
-        gatehouse::message_hooks::decide(None);
+        crate::run::delay_points::set_message_faults(None);
     }
 
     /// Sets the drift of a member's clock, in parts per million. `None` restores the plan's drift.

@@ -1,7 +1,8 @@
 //! Drops, delays or duplicates individual raft messages. Faults of the network cannot do this, because a connection
 //! delivers data at most once and in order.
 
-use gatehouse::message_hooks::{MessageFate, decide};
+use crate::run::delay_points::set_message_faults;
+use gatehouse::message_hooks::MessageFate;
 use gatehouse_clients::plan::MessageFaultRates;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 /// Starts dropping, duplicating and delaying raft messages at the given rates.
 pub(super) fn begin(rates: MessageFaultRates, seed: u64) {
     let mut rng = Rng::new(seed, RngPurpose::Messages);
-    decide(Some(Box::new(move |_, _| {
+    set_message_faults(Some(Box::new(move |_, _| {
         let delay = Duration::from_millis(rng.between(rates.ms.low, rates.ms.high));
         if rng.chance(rates.lost) {
             MessageFate::Lost

@@ -1,16 +1,18 @@
 //! Records the history of a run as it happens: client calls, events reported by members, and injected faults. The
 //! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
-//! never waits or uses an RNG, because recording must not affect the run.
+//! never waits, and uses an RNG only at a branch of the run, because recording must not affect the run otherwise.
 
 mod lock_steps;
 mod members;
 mod messages;
+mod notes;
 mod stop_reason;
 mod trace;
 mod votes;
 
 pub(crate) use members::peer_url;
 pub(crate) use messages::LinkOrMemberOutage;
+pub use notes::{InjectedDelay, MemberState, RunNotes};
 pub(crate) use stop_reason::MemberStopReason;
 
 use gatehouse::message_hooks::{self, MessageFate, MessageInfo, MessageObserver};
@@ -22,6 +24,7 @@ use madsim::net::NetSim;
 use madsim::time::TimeHandle;
 use members::MembershipTracker;
 use messages::RaftMessageLog;
+use notes::NoteCollector;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -58,6 +61,8 @@ pub(crate) struct RecordedRun {
     pub(crate) unmet_expectations: Vec<(u64, String)>,
     /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
+    /// Facts about the run that are not part of its history.
+    pub(crate) collector: NoteCollector,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
     /// The client name and auth token of each call to the Lock or Election service, keyed by call number. A member
@@ -99,6 +104,7 @@ impl HistoryRecorder {
     /// Records the start of an outage that blocks raft messages: a blocked network link, or a member that is isolated,
     /// down or paused.
     pub(crate) fn start_outage(&self, outage: LinkOrMemberOutage) {
+        self.note_stopped(outage, true);
         if let Some(messages) = &mut self.record().messages {
             messages.start_outage(now_us(), outage);
         }
@@ -106,6 +112,7 @@ impl HistoryRecorder {
 
     /// Records the end of an outage, such as a network partition, that blocked raft messages.
     pub(crate) fn end_outage(&self, outage: LinkOrMemberOutage) {
+        self.note_stopped(outage, false);
         if let Some(messages) = &mut self.record().messages {
             messages.end_outage(now_us(), outage);
         }
@@ -168,6 +175,11 @@ impl HistoryRecorder {
         self.record().members.id_of(machine)
     }
 
+    /// Returns the number of the machine with this raft id.
+    pub(crate) fn machine(&self, id: u64) -> u64 {
+        self.record().members.machine(id).unwrap_or(id)
+    }
+
     /// Whether a machine is a voting member of the cluster.
     pub(crate) fn is_voter(&self, machine: u64) -> bool {
         self.record().members.is_voter(machine)
@@ -222,6 +234,7 @@ impl RecordedRun {
             at_us: micros(elapsed),
             what,
         });
+        self.collector.branch_if_due(self.events.len());
     }
 
     /// Converts the recorded events and raft messages into a history.
@@ -298,12 +311,20 @@ impl Observer for MemberEventRecorder {
         );
     }
 
+    fn published_state(&self, state: &state::State) {
+        let collector = &mut self.recorder.record().collector;
+        collector.update_member(self.member, |member| member.state = Some(state.clone()));
+    }
+
     fn observe(&self, event: ObservedEvent<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();
         match event {
             ObservedEvent::Started { id, applied } => {
                 record.members.started(id, member);
+                record
+                    .collector
+                    .update_member(member, |noted| *noted = MemberState::default());
                 record.push(What::Started {
                     member,
                     index: applied,
@@ -440,6 +461,9 @@ fn applied_entry(
 
 impl RecordedRun {
     fn update_leader(&mut self, member: u64, term: u64, is_leader: bool) {
+        self.collector.update_member(member, |noted| {
+            (noted.term, noted.is_leader) = (term, is_leader)
+        });
         match (is_leader, self.leader) {
             (true, Some((newest, _))) if newest > term => {}
             (true, _) => self.leader = Some((term, member)),

@@ -7,9 +7,8 @@ use crate::node::{NodeError, ProposalOutcome, ReadView};
 use crate::pb::etcdserverpb::ResponseHeader;
 use crate::planted::{Bug, planted};
 use crate::state::{
-    ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator,
-    DeleteRange, KeyValue, Op, Put, Range, RawRange, SortOrder, SortTarget, Txn, TxnOp,
-    TxnOpResponse,
+    ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator, DeleteRange,
+    KeyValue, Op, Put, Range, RawRange, SortOrder, SortTarget, Txn, TxnOp, TxnOpResponse,
 };
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
@@ -212,7 +211,10 @@ impl Api {
         op: Op,
     ) {
         loop {
-            match self.propose_detached(call, caller.clone(), op.clone()).await {
+            match self
+                .propose_detached(call, caller.clone(), op.clone())
+                .await
+            {
                 Ok(_) | Err(NodeError::Stopped) => return,
                 Err(_) => sleep(self.node.config().election).await,
             }

@@ -6,6 +6,7 @@ mod clock;
 mod cost;
 mod credentials;
 mod disk;
+mod race;
 mod retention;
 mod sending;
 mod snapshot;
@@ -69,6 +70,7 @@ impl Plan {
         self.check_steps()?;
         self.check_shows()?;
         self.check_labels()?;
+        self.check_race()?;
         self.check_users()?;
         for (at, fault) in self.faults.iter().enumerate() {
             self.check_fault(&format!("fault {}", at + 1), fault)?;

@@ -317,7 +317,5 @@ fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let entries = pass.evidence.log.entries();
     let mut before = entries.take_while(|entry| entry.first_applied < call.invoked);
     let existed_before = before.any(|entry| entry.applied.kv_revision >= pair.create_revision);
-    !may_be_granted(pass, call, name, pair)
-        && !requested_again
-        && !existed_before
+    !may_be_granted(pass, call, name, pair) && !requested_again && !existed_before
 }

@@ -1,0 +1,259 @@
+//! The `explore` command: tries every way to delay a few messages and steps of a race.
+
+use super::run::describe_run;
+use super::selection::{SelectedRun, select_run, single_bug};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::{ExploreArgs, SeedShard};
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::explore_log::ExploreLog;
+use crate::cli::interrupt::InterruptFlag;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::json_line;
+use crate::cli::progress::{ProgressDisplay, print_stderr};
+use crate::cli::report_directory::ReportDirectory;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::words::seconds;
+use gatehouse_sim::explore::{Exploration, Schedule, SearchMonitor, explore};
+use gatehouse_sim::plan;
+use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run};
+use serde::Serialize;
+use std::io::{self, Write};
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// The line that `explore --format json` prints.
+#[derive(Serialize)]
+struct ExploreOutput<'e> {
+    scenario: &'e str,
+    seed: u64,
+    bug: Option<&'e str>,
+    delays: u8,
+    delay_ms: u64,
+    delay_points: u64,
+    schedules: usize,
+    complete: bool,
+    verdict: VerdictKind,
+    property: Option<&'e str>,
+    /// Name of the failing run, for `replay --seed`.
+    run: Option<String>,
+    history: Option<PathBuf>,
+}
+
+struct Monitor<'m> {
+    args: &'m ValidatedArgs,
+    shard: Option<SeedShard>,
+    log: ExploreLog,
+    interrupt: InterruptFlag,
+    progress: ProgressDisplay,
+    delays: usize,
+    write_result: io::Result<()>,
+}
+
+impl SearchMonitor for Monitor<'_> {
+    fn covers(&self, point: u64) -> bool {
+        self.shard.is_none_or(|shard| shard.contains(point))
+    }
+
+    fn recorded(&self, schedule: &Schedule) -> Option<u64> {
+        self.log.resumed.get(schedule).copied()
+    }
+
+    fn begin(&mut self, delays: usize, runs: usize) {
+        self.progress.clear();
+        let jobs = u32::try_from(self.args.jobs).unwrap_or(1);
+        self.progress = ProgressDisplay::new(runs, None, jobs, self.args.log.is_some());
+        self.delays = delays;
+    }
+
+    fn passed(&mut self, schedule: &Schedule, delay_points: u64) -> ControlFlow<()> {
+        self.progress
+            .advance(|| format!("; schedules with {}", delay_count(self.delays)));
+        self.write_result = self.log.add(schedule, delay_points);
+        match self.write_result.is_err() || self.interrupt.is_set() {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    }
+}
+
+/// Searches the schedules of the selected run.
+///
+/// # Errors
+/// Returns an error if the arguments are invalid or the output cannot be written.
+pub(crate) fn execute(
+    command: &ExploreArgs,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    let selected = select_run(&command.what)?;
+    let spec = selected.spec(args, single_bug(args, "explore")?);
+    if !spec.plan.variation.delays.is_empty() {
+        let problem =
+            "`explore` chooses the delays itself; give it a seed and a plan without delay points";
+        return Err(CommandError::Usage(problem.to_owned()));
+    }
+    let mut directory = ReportDirectory::new(args.report.clone())?;
+    let bug = spec
+        .options
+        .bug
+        .map(|bug| bug.slug())
+        .or(spec.plan.bug.as_deref());
+    let mut monitor = Monitor {
+        args,
+        shard: command.shard,
+        log: open_log(command, args, &spec, bug)?,
+        interrupt: InterruptFlag::install()?,
+        progress: ProgressDisplay::new(0, None, 1, true),
+        delays: 0,
+        write_result: Ok(()),
+    };
+    let mut result = explore(&spec, command.delays.into(), args.jobs, &mut monitor);
+    monitor.progress.clear();
+    monitor.write_result?;
+    // The search skips the parts of the check that only explain a failure.
+    let failed = result
+        .failing
+        .take()
+        .map(|plan| run(&Arc::new(plan), spec.seed, &spec.options));
+    if failed
+        .as_ref()
+        .is_some_and(|run| run.verdict.kind == VerdictKind::Ok)
+    {
+        print_stderr(
+            "a schedule failed but passed when it was repeated, so the simulation is nondeterministic",
+        );
+        return Ok(ExitStatus::Nondeterminism);
+    }
+    let history = failed.as_ref().map(|run| directory.store_if_needed(run));
+    let output = ExploreOutput {
+        scenario: &spec.plan.name,
+        seed: spec.seed,
+        bug,
+        delays: command.delays,
+        delay_ms: spec.plan.race.delay_ms,
+        delay_points: result.delay_points,
+        schedules: result.passed + usize::from(failed.is_some()),
+        complete: result.is_complete,
+        verdict: verdict(&result, failed.as_ref()),
+        property: failed
+            .as_ref()
+            .and_then(|run| run.verdict.property.as_deref()),
+        run: failed.as_ref().map(FinishedRun::name),
+        history: history.transpose()?.flatten(),
+    };
+    match (args.format, &failed) {
+        (OutputFormat::Json, _) => json_line(out, &output)?,
+        (OutputFormat::Text, Some(run)) => print_failure(out, &output, run, &selected, args)?,
+        (OutputFormat::Text, None) => print_bound(out, &output, command.shard)?,
+    }
+    Ok(match (bug, &failed) {
+        (Some(_), Some(run)) if run.found_bug() => ExitStatus::Success,
+        (Some(_), None) if result.is_complete => ExitStatus::Violation,
+        _ => ExitStatus::of(output.verdict),
+    })
+}
+
+/// Returns the verdict of a search. A search that was interrupted, or that had nothing to delay, proves nothing.
+fn verdict(result: &Exploration, failed: Option<&FinishedRun>) -> VerdictKind {
+    match failed {
+        Some(run) => run.verdict.kind,
+        None if result.is_complete && result.delay_points > 0 => VerdictKind::Ok,
+        None => VerdictKind::Undecided,
+    }
+}
+
+fn open_log(
+    command: &ExploreArgs,
+    args: &ValidatedArgs,
+    spec: &RunSpec,
+    bug: Option<&str>,
+) -> Result<ExploreLog, CommandError> {
+    let bug = bug
+        .map(|slug| format!("-{}", slug.replace('/', "-")))
+        .unwrap_or_default();
+    let shard = command
+        .shard
+        .map(|shard| format!("-{shard}"))
+        .unwrap_or_default();
+    let name = format!("{}-{}{bug}{shard}.schedules", spec.plan.name, spec.seed);
+    let plan_hash = xxhash_rust::xxh3::xxh3_64(plan::text(&spec.plan).as_bytes());
+    let commit = COMMIT.unwrap_or("unknown");
+    let identity = format!(
+        "plan {plan_hash:016x}, commit {commit}, general {}",
+        args.general
+    );
+    ExploreLog::open(&args.report.join(name), &identity, command.resume)
+}
+
+fn delay_count(delays: usize) -> String {
+    format!("{delays} delay{}", if delays == 1 { "" } else { "s" })
+}
+
+fn print_failure(
+    out: &mut impl Write,
+    output: &ExploreOutput<'_>,
+    run: &FinishedRun,
+    selected: &SelectedRun,
+    args: &ValidatedArgs,
+) -> io::Result<()> {
+    describe_run(
+        out,
+        run,
+        &selected.replay_args(run),
+        output.history.as_deref(),
+        args,
+    )?;
+    let delays = delay_count(run.notes.variation.delays.len());
+    writeln!(out, "schedule {} fails, with {delays}", output.schedules)?;
+    for delay in run.notes.delays.iter().filter(|delay| delay.is_scheduled) {
+        writeln!(
+            out,
+            "    at {}, {}",
+            seconds(delay.at_us),
+            delay.description
+        )?;
+    }
+    Ok(())
+}
+
+fn print_bound(
+    out: &mut impl Write,
+    output: &ExploreOutput<'_>,
+    shard: Option<SeedShard>,
+) -> io::Result<()> {
+    let ExploreOutput {
+        scenario,
+        seed,
+        schedules,
+        delay_ms,
+        delay_points,
+        ..
+    } = output;
+    write!(out, "{scenario} seed {seed}: ")?;
+    if !output.complete {
+        return writeln!(
+            out,
+            "undecided: interrupted after {schedules} schedules; --resume continues the search"
+        );
+    }
+    if *delay_points == 0 {
+        return writeln!(
+            out,
+            "undecided: the race has no message or delay window; check the labels in [race]"
+        );
+    }
+    let shard = shard
+        .map(|shard| format!(" of shard {shard}"))
+        .unwrap_or_default();
+    let delays = delay_count(output.delays.into());
+    writeln!(
+        out,
+        "no violation in all {schedules} schedules{shard} with up to {delays} of {delay_ms} ms ({delay_points} delay \
+         points)"
+    )?;
+    match output.bug {
+        Some(bug) => writeln!(out, "no schedule found the planted bug: {bug}"),
+        None => Ok(()),
+    }
+}

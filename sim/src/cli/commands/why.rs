@@ -1,0 +1,172 @@
+//! The `why` command: finds the event at which the failure of a run became inevitable.
+
+use super::selection::{select_run, single_bug};
+use super::{CommandError, ExitStatus};
+use crate::cli::args::PlanSelectionArgs;
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::file_error::with_path;
+use crate::cli::options::OutputFormat;
+use crate::cli::output::json_line;
+use crate::cli::progress::{ProgressDisplay, print_stderr};
+use crate::cli::report_directory::ReportDirectory;
+use gatehouse_judge::summary::Summary;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::words::seconds;
+use gatehouse_sim::run::{FinishedRun, run};
+use gatehouse_sim::shrink::can_shrink;
+use gatehouse_sim::why::{Explanation, explain};
+use gatehouse_sim::{plan, report};
+use serde::Serialize;
+use std::io::{self, Write};
+use std::path::Path;
+
+/// Typical upper bound for the number of runs that an explanation takes. It is used only to show progress.
+const RUNS_ESTIMATE: usize = 300;
+
+/// The line that `why --format json` prints.
+#[derive(Serialize)]
+struct WhyOutput<'w> {
+    scenario: &'w str,
+    seed: u64,
+    verdict: VerdictKind,
+    property: Option<&'w str>,
+    bug: Option<&'static str>,
+    #[serde(flatten)]
+    explanation: &'w Explanation,
+    page: &'w Path,
+}
+
+/// Explains the failure of the selected run, and writes its HTML report.
+///
+/// # Errors
+/// Returns an error if the arguments are invalid, the run does not fail, or the output cannot be written.
+pub(crate) fn execute(
+    plan_args: &PlanSelectionArgs,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<ExitStatus, CommandError> {
+    let selected = select_run(plan_args)?;
+    let spec = selected.spec(args, single_bug(args, "why")?);
+    let mut directory = ReportDirectory::new(args.report.clone())?;
+    let run = run(&spec.plan, spec.seed, &spec.options);
+    if !can_shrink(&run) {
+        let (name, verdict) = (run.name(), &run.verdict);
+        let problem = format!(
+            "{} seed {name} does not fail, so there is nothing to explain: {verdict}",
+            run.scenario
+        );
+        return Err(CommandError::Usage(problem));
+    }
+    let jobs = u32::try_from(args.jobs).unwrap_or(1);
+    let mut progress = ProgressDisplay::up_to(RUNS_ESTIMATE, jobs, args.log.is_some());
+    let explained = explain(&spec, &run, args.jobs, &mut || {
+        progress.advance(String::new)
+    });
+    progress.clear();
+    let explanation = match explained {
+        Ok(explanation) => explanation,
+        Err(divergent) => {
+            print_stderr(&format!("{} seed {}: {divergent}", run.scenario, run.seed));
+            return Ok(ExitStatus::Nondeterminism);
+        }
+    };
+    let plan_file = directory.store_with_plan(&run, &spec.plan)?;
+    let bug = run
+        .bug
+        .map(|slug| format!(" --bug {slug}"))
+        .unwrap_or_default();
+    let general = if args.general { " --general" } else { "" };
+    let replay = format!(
+        "{} replay {}{bug}{general}",
+        args.program,
+        selected.replay_args(&run)
+    );
+    let page = plan_file.with_extension("html");
+    let html = report::page_with_explanation(&run, &replay, &plan::text(&spec.plan), &explanation);
+    std::fs::write(&page, html).map_err(with_path(&page))?;
+    match args.format {
+        OutputFormat::Json => json_line(
+            out,
+            &WhyOutput {
+                scenario: &run.scenario,
+                seed: run.seed,
+                verdict: run.verdict.kind,
+                property: run.verdict.property.as_deref(),
+                bug: run.bug,
+                explanation: &explanation,
+                page: &page,
+            },
+        )?,
+        OutputFormat::Text => {
+            print_explanation(out, &run, &explanation, &replay)?;
+            writeln!(
+                out,
+                "plan: {}\npage: {}",
+                plan_file.display(),
+                page.display()
+            )?;
+        }
+    }
+    Ok(ExitStatus::Success)
+}
+
+fn print_explanation(
+    out: &mut impl Write,
+    run: &FinishedRun,
+    explanation: &Explanation,
+    replay: &str,
+) -> io::Result<()> {
+    let summary = Summary::new(&run.verdict, &run.history);
+    writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
+    let share = |event: usize| {
+        let sample = explanation
+            .samples
+            .iter()
+            .find(|sample| sample.event == event);
+        sample.map_or_else(String::new, |sample| {
+            format!("{} of {}", sample.failed, sample.branches)
+        })
+    };
+    if let Some(decisive) = &explanation.decisive {
+        let (event, time) = (decisive.event, seconds(decisive.at_us));
+        writeln!(
+            out,
+            "inevitable at {time}, event {event}: {}",
+            decisive.sentence
+        )?;
+        for line in &decisive.preceded_by {
+            writeln!(out, "    just before: {line}")?;
+        }
+        for call in &decisive.in_flight {
+            writeln!(out, "    in flight: {call}")?;
+        }
+        writeln!(
+            out,
+            "    branches that fail: {} before this event, {} after it",
+            share(event - 1),
+            share(event)
+        )?;
+        writeln!(
+            out,
+            "    members at that time: {replay} --until {}us",
+            decisive.at_us
+        )?;
+    } else {
+        writeln!(
+            out,
+            "inevitable from the start: {} branches fail, so the failure does not depend on timing",
+            share(0)
+        )?;
+    }
+    let Explanation {
+        other_seeds,
+        other_failures,
+        seeds_to_confirm,
+        ..
+    } = explanation;
+    writeln!(
+        out,
+        "the plan fails on {other_failures} of {other_seeds} other seeds, so it takes {seeds_to_confirm} clean \
+         seeds to confirm a fix with 99 % confidence"
+    )
+}

@@ -1,0 +1,113 @@
+//! Formats the members' states that `replay --until` prints.
+
+use gatehouse_sim::run::{FinishedRun, MemberState};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::time::Duration;
+
+/// A member's role, log position, users and tokens.
+#[derive(Default, Serialize)]
+pub(crate) struct MemberSummary {
+    member: u64,
+    role: &'static str,
+    term: u64,
+    applied_index: u64,
+    auth_enabled: bool,
+    auth_revision: u64,
+    /// The roles of each user.
+    users: BTreeMap<String, Vec<String>>,
+    tokens: Vec<TokenSummary>,
+}
+
+/// A simple token, identified by the log index of its login.
+#[derive(Serialize)]
+struct TokenSummary {
+    user: String,
+    login_index: u64,
+}
+
+/// Returns a summary of each member whose state was noted in `run`.
+pub(crate) fn summaries(run: &FinishedRun) -> Vec<MemberSummary> {
+    let members = run.notes.members.iter();
+    members
+        .map(|(number, member)| summary(*number, member))
+        .collect()
+}
+
+fn summary(number: u64, member: &MemberState) -> MemberSummary {
+    let role = match member {
+        MemberState {
+            is_stopped: true, ..
+        } => "down or paused",
+        MemberState { state: None, .. } => "starting",
+        MemberState {
+            is_leader: true, ..
+        } => "leader",
+        _ => "follower",
+    };
+    let mut summary = MemberSummary {
+        member: number,
+        role,
+        term: member.term,
+        ..MemberSummary::default()
+    };
+    if let Some(state) = &member.state {
+        let (meta, image) = (state.meta(), state.image());
+        summary.applied_index = meta.applied_index;
+        (summary.auth_enabled, summary.auth_revision) = (meta.auth_enabled, meta.auth_revision);
+        for (name, user) in &image.users {
+            let roles = user.roles.iter().map(|role| role.as_str().to_owned());
+            summary
+                .users
+                .insert(name.as_str().to_owned(), roles.collect());
+        }
+        summary
+            .tokens
+            .extend(image.tokens.iter().map(|(key, token)| TokenSummary {
+                user: token.user.as_str().to_owned(),
+                login_index: key.index,
+            }));
+    }
+    summary
+}
+
+/// Returns the members' states at the time `at` as lines of text.
+pub(crate) fn text(run: &FinishedRun, at: Duration) -> String {
+    let mut text = format!("members at {:.3} s", at.as_secs_f64());
+    if at > run.virtual_time {
+        let _ = write!(
+            text,
+            " (the run ends at {:.3} s)",
+            run.virtual_time.as_secs_f64()
+        );
+    }
+    let list = |items: Vec<String>| {
+        if items.is_empty() {
+            "none".to_owned()
+        } else {
+            items.join(", ")
+        }
+    };
+    for member in summaries(run) {
+        let users = member
+            .users
+            .iter()
+            .map(|(name, roles)| format!("{name} [{}]", roles.join(" ")));
+        let tokens = member.tokens.iter();
+        let tokens = tokens.map(|token| format!("{} (index {})", token.user, token.login_index));
+        let _ = write!(
+            text,
+            "\n    n{}: {} in term {}, applied index {}, auth {} at auth revision {}\n        users: {}\n        tokens: {}",
+            member.member,
+            member.role,
+            member.term,
+            member.applied_index,
+            if member.auth_enabled { "on" } else { "off" },
+            member.auth_revision,
+            list(users.collect()),
+            list(tokens.collect()),
+        );
+    }
+    text
+}

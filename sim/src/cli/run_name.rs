@@ -1,0 +1,34 @@
+//! The name of a run on the command line: a seed, optionally followed by a variation, as in `7/120:3`.
+
+use gatehouse_sim::plan::Variation;
+use std::str::FromStr;
+
+/// A seed, and the variation of its run.
+#[derive(Clone, Debug)]
+pub(crate) struct RunName {
+    pub(crate) seed: u64,
+    pub(crate) variation: Variation,
+}
+
+impl From<u64> for RunName {
+    fn from(seed: u64) -> RunName {
+        RunName {
+            seed,
+            variation: Variation::default(),
+        }
+    }
+}
+
+impl FromStr for RunName {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<RunName, String> {
+        // A leading plus sign belongs to the number.
+        let text = text.strip_prefix('+').unwrap_or(text);
+        let (seed, variation) = text.split_at(text.find(['/', '+']).unwrap_or(text.len()));
+        Ok(RunName {
+            seed: seed.parse().map_err(|error| format!("{error}"))?,
+            variation: variation.parse()?,
+        })
+    }
+}

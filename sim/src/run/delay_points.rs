@@ -1,0 +1,82 @@
+//! Numbers the delay points of a run, and delays those that the plan's variation names. Each raft message and each
+//! passage of a delay window inside the plan's race is a delay point.
+
+use super::context::RunContext;
+use super::recorder::HistoryRecorder;
+use gatehouse::message_hooks::{MessageFate, MessageFateFn, decide};
+use gatehouse_clients::labels::StepLabels;
+use gatehouse_clients::plan::Plan;
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+struct DelayPoints {
+    plan: Arc<Plan>,
+    labels: StepLabels,
+    recorder: HistoryRecorder,
+}
+
+thread_local! {
+    static POINTS: RefCell<Option<DelayPoints>> = const { RefCell::new(None) };
+}
+
+/// Starts numbering the delay points of the simulation on the current thread.
+pub(super) fn start(context: &RunContext) {
+    POINTS.set(Some(DelayPoints {
+        plan: Arc::clone(&context.plan),
+        labels: context.labels.clone(),
+        recorder: context.recorder.clone(),
+    }));
+    set_message_faults(None);
+}
+
+/// Stops numbering delay points.
+pub(super) fn stop() {
+    POINTS.set(None);
+}
+
+/// Counts one delay point if the race is in progress, and returns its delay. `subject` describes what is delayed.
+pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration {
+    POINTS.with_borrow(|points| {
+        let Some(DelayPoints {
+            plan,
+            labels,
+            recorder,
+        }) = points
+        else {
+            return Duration::ZERO;
+        };
+        let race = &plan.race;
+        let is_in_race = race.from.as_ref().is_none_or(|label| labels.is_sent(label))
+            && !race
+                .until
+                .as_ref()
+                .is_some_and(|label| labels.has_returned(label));
+        if !is_in_race || !recorder.count_delay_point(&plan.variation.delays) {
+            return Duration::ZERO;
+        }
+        let delay = Duration::from_millis(race.delay_ms);
+        recorder.note_delay(&subject(recorder), delay, true);
+        delay
+    })
+}
+
+/// Installs or removes the faults of single raft messages. A message that `faults` lets through is a delay point.
+pub(super) fn set_message_faults(mut faults: Option<MessageFateFn>) {
+    decide(Some(Box::new(move |from, to| {
+        let fate = faults
+            .as_mut()
+            .map_or(MessageFate::Sent, |fate| fate(from, to));
+        if fate != MessageFate::Sent {
+            return fate;
+        }
+        let subject = |recorder: &HistoryRecorder| {
+            let (from, to) = (recorder.machine(from), recorder.machine(to));
+            format!("a raft message from n{from} to n{to}")
+        };
+        match pass(subject) {
+            Duration::ZERO => MessageFate::Sent,
+            delay => MessageFate::Late(delay),
+        }
+    })));
+}

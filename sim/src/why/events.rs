@@ -1,0 +1,99 @@
+//! Describes single events of a run, and the calls that are in flight at an event.
+
+use gatehouse_judge::record::{Event, What};
+use gatehouse_judge::words;
+
+/// Returns a sentence for `events[at]`.
+pub(super) fn describe(events: &[Event], at: usize) -> String {
+    let call = |number: &u64| describe_call(events, *number);
+    match &events[at].what {
+        What::Invoke { call: number, .. } => format!("{} is sent", call(number)),
+        What::Return {
+            call: number,
+            outcome,
+        } => format!("{} returns: {}", call(number), words::outcome(outcome)),
+        What::Proposed {
+            member,
+            call: number,
+            ..
+        } => format!("n{member} proposes {}", call(number)),
+        What::Served {
+            member,
+            call: number,
+            index,
+        } => {
+            format!("n{member} evaluates {} at index {index}", call(number))
+        }
+        What::Applied(entry) => {
+            let proposed = events.iter().find_map(|event| match &event.what {
+                What::Proposed {
+                    call: number,
+                    request_id,
+                    ..
+                } if *request_id == entry.request_id => Some(call(number)),
+                _ => None,
+            });
+            let subject = proposed.unwrap_or_else(|| match entry.kind.as_str() {
+                "" => "an empty entry".to_owned(),
+                kind => format!("an internal {kind} entry"),
+            });
+            format!(
+                "n{} applies {subject} at index {}",
+                entry.member, entry.index
+            )
+        }
+        What::Started { member, index } => format!("n{member} starts at index {index}"),
+        What::Truncated {
+            member,
+            first_index,
+        } => format!("n{member} truncates its log before index {first_index}"),
+        What::SnapshotSent { member, to, index } => {
+            format!("n{member} sends n{to} a snapshot of index {index}")
+        }
+        What::Installed(snapshot) => format!(
+            "n{} installs a snapshot of index {}",
+            snapshot.member, snapshot.index
+        ),
+        What::Role {
+            member,
+            term,
+            leader: true,
+        } => format!("n{member} becomes leader in term {term}"),
+        What::Role { member, term, .. } => format!("n{member} is not the leader in term {term}"),
+        What::Fault { what } => format!("fault: {what}"),
+        What::Healed => "all faults end".to_owned(),
+        other => serde_json::to_string(other).unwrap_or_default(),
+    }
+}
+
+fn describe_call(events: &[Event], number: u64) -> String {
+    let described = events.iter().find_map(|event| match &event.what {
+        What::Invoke {
+            call,
+            client,
+            member,
+            op,
+            ..
+        } if *call == number => Some(format!(
+            "call {number} ({client}: {} on n{member})",
+            words::describe_op(op)
+        )),
+        _ => None,
+    });
+    described.unwrap_or_else(|| format!("call {number}"))
+}
+
+/// Describes the calls that have been sent but have not returned after the last of `events`.
+pub(super) fn calls_in_flight(events: &[Event]) -> Vec<String> {
+    let mut open = Vec::new();
+    for event in events {
+        match &event.what {
+            What::Invoke { call, .. } => open.push(*call),
+            What::Return { call, .. } => open.retain(|other| other != call),
+            _ => {}
+        }
+    }
+    open.into_iter()
+        .map(|call| describe_call(events, call))
+        .collect()
+}

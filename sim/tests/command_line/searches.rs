@@ -1,0 +1,228 @@
+//! Command-line tests for branches, `why`, `explore` and `replay --until`.
+
+use super::{assert_rejected, json_lines, simulate, stderr, stdout};
+use serde_json::{Value, json};
+use std::path::Path;
+
+/// Runs `command` with JSON output, checks its exit code, and returns its first line.
+fn json_result(report: &Path, command: &str, code: i32) -> Value {
+    let arguments: Vec<&str> = command.split(' ').chain(["--format", "json"]).collect();
+    let output = simulate(report, &arguments);
+    assert_eq!(
+        output.status.code(),
+        Some(code),
+        "{command}: {}{}",
+        stdout(&output),
+        stderr(&output)
+    );
+    json_lines(&output).remove(0)
+}
+
+fn history_lines(run: &Value) -> Vec<String> {
+    let text = std::fs::read_to_string(run["history"].as_str().unwrap()).unwrap();
+    text.lines().skip(1).map(str::to_owned).collect()
+}
+
+#[test]
+fn branch_repeats_the_first_events_and_then_differs() {
+    let report = tempfile::tempdir().unwrap();
+    let replay = |name: &str| {
+        json_result(
+            report.path(),
+            &format!("replay race-login --seed {name}"),
+            0,
+        )
+    };
+    let [plain, first, second] = ["1", "1/60:1", "1/60:2"].map(replay);
+    let [plain_events, first_events] = [&plain, &first].map(history_lines);
+    assert_eq!(plain_events[..60], first_events[..60]);
+    assert_ne!(plain_events[60..70], first_events[60..70]);
+    assert_ne!(first["trace_hash"], second["trace_hash"]);
+    assert_eq!(first["variation"], "/60:1");
+    assert_eq!(replay("1/60:1")["trace_hash"], first["trace_hash"]);
+
+    let page = json_result(
+        report.path(),
+        &format!("report {}", first["history"].as_str().unwrap()),
+        0,
+    );
+    let page = std::fs::read_to_string(page["page"].as_str().unwrap()).unwrap();
+    assert!(page.contains("replay 1/60:1 --scenario race-login"));
+
+    let beyond = simulate(
+        report.path(),
+        &["replay", "race-login", "--seed", "1/99999:1"],
+    );
+    assert!(
+        stderr(&beyond).contains("1/99999:1, so it equals 1\n"),
+        "{}",
+        stderr(&beyond)
+    );
+    assert_rejected(report.path(), &["replay", "1/60"], "expected EVENT:K");
+}
+
+/// Checks that no single delay breaks `scenario`, and that one of them reveals `bug` in a run that can be replayed.
+fn assert_race_is_covered(scenario: &str, bug: &str) {
+    let report = tempfile::tempdir().unwrap();
+    let clean = json_result(report.path(), &format!("explore {scenario} --delays 1"), 0);
+    assert_eq!(
+        (&clean["verdict"], &clean["complete"]),
+        (&json!("ok"), &json!(true))
+    );
+    assert_eq!(
+        clean["schedules"],
+        clean["delay_points"].as_u64().unwrap() + 1
+    );
+
+    let found = json_result(report.path(), &format!("explore {scenario} --bug {bug}"), 0);
+    let name = found["run"].as_str().unwrap();
+    assert!(
+        name.starts_with("1+"),
+        "the bug shows without a delay: {found}"
+    );
+    let replayed = json_result(
+        report.path(),
+        &format!("replay {scenario} --seed {name} --bug {bug}"),
+        0,
+    );
+    assert_eq!(replayed["property"], found["property"]);
+}
+
+#[test]
+fn explore_covers_login_against_password_change() {
+    assert_race_is_covered("race-login", "authn-changepw-toctou/a");
+}
+
+#[test]
+fn explore_covers_a_stale_follower() {
+    assert_race_is_covered("race-stale-follower", "stale-member-check/a");
+}
+
+#[test]
+fn explore_covers_token_lag() {
+    assert_race_is_covered("race-token-lag", "token-activation-lag");
+}
+
+#[test]
+fn explore_covers_revocation_during_a_write() {
+    assert_race_is_covered("race-revoked-write", "check-at-api-layer/a");
+}
+
+#[test]
+fn explore_resumes_a_shard_and_exits_1_if_it_misses_the_planted_bug() {
+    let report = tempfile::tempdir().unwrap();
+    let command = "explore race-revoked-write --shard 2/8 --bug lock-key-stays";
+    let first = json_result(report.path(), command, 1);
+    let points = first["delay_points"].as_u64().unwrap();
+    assert_eq!(first["schedules"], 1 + (points - 1).div_ceil(8));
+
+    // Remove the last schedule, and cut off the one before it.
+    let log = report
+        .path()
+        .join("race-revoked-write-1-lock-key-stays-2-of-8.schedules");
+    let complete = std::fs::read_to_string(&log).unwrap();
+    std::fs::write(&log, &complete[..complete.rfind('\n').unwrap() - 1]).unwrap();
+    assert_eq!(
+        json_result(report.path(), &format!("{command} --resume"), 1),
+        first
+    );
+    let resumed = std::fs::read_to_string(&log).unwrap();
+    assert_eq!(resumed.lines().count(), complete.lines().count() + 1);
+
+    let other = format!("{command} --resume --general");
+    assert_rejected(
+        report.path(),
+        &Vec::from_iter(other.split(' ')),
+        "cannot resume a search of another plan",
+    );
+}
+
+#[test]
+fn why_names_the_random_delay_that_decides_a_race() {
+    let report = tempfile::tempdir().unwrap();
+    let plan = report.path().join("plan.toml");
+    let window = "[cluster]\nmembers = 1\n[[window]]\nname = \"token-resolved-to-proposed\"\nms = 200\nchance = 0.3\n";
+    let scenario =
+        include_str!("../../../scenarios/race-revoked-write.toml").replace("\"follower\"", "1");
+    std::fs::write(&plan, scenario + window).unwrap();
+    let (plan, bug) = (plan.to_str().unwrap(), "check-at-api-layer/a");
+    let runs = simulate(
+        report.path(),
+        &[
+            "run", plan, "--seeds", "1..20", "--bug", bug, "--format", "json",
+        ],
+    );
+    let runs = json_lines(&runs);
+    let seed = &runs
+        .iter()
+        .find(|run| run["verdict"] == "violation")
+        .unwrap()["seed"];
+
+    let why = json_result(
+        report.path(),
+        &format!("why {plan} --seed {seed} --bug {bug}"),
+        0,
+    );
+    // The write is delayed, and then the revocation is not.
+    let decisive = &why["decisive"];
+    assert!(
+        decisive["sentence"]
+            .as_str()
+            .unwrap()
+            .contains("revoke-role"),
+        "{why}"
+    );
+    assert!(
+        decisive["in_flight"][0]
+            .as_str()
+            .unwrap()
+            .contains("alice: put k"),
+        "{why}"
+    );
+    assert!(
+        (5..100).contains(&why["seeds_to_confirm"].as_u64().unwrap()),
+        "{why}"
+    );
+    let page = std::fs::read_to_string(why["page"].as_str().unwrap()).unwrap();
+    assert!(page.contains("\"why\":{\"decisive\":{"));
+
+    assert_rejected(
+        report.path(),
+        &["why", "race-login"],
+        "does not fail, so there is nothing to explain",
+    );
+}
+
+#[test]
+fn replay_until_shows_that_a_follower_lacks_a_new_token() {
+    let report = tempfile::tempdir().unwrap();
+    let options = "race-token-lag --bug token-activation-lag";
+    let found = json_result(report.path(), &format!("explore {options}"), 0);
+    let events = history_lines(&found).into_iter();
+    let mut events = events.map(|line| serde_json::from_str::<Value>(&line).unwrap());
+    let read = events.find(|event| event["op"]["do"] == "get").unwrap();
+    let command = format!(
+        "replay {options} --seed {} --until {}us",
+        found["run"].as_str().unwrap(),
+        read["at_us"]
+    );
+    let replayed = json_result(report.path(), &command, 0);
+    let members = replayed["members"].as_array().unwrap();
+    let leader = members
+        .iter()
+        .find(|member| member["role"] == "leader")
+        .unwrap();
+    let follower = members
+        .iter()
+        .find(|member| member["member"] == read["member"])
+        .unwrap();
+    assert_eq!(leader["users"], json!({"alice": ["app"], "root": ["root"]}));
+    assert_eq!(
+        leader["tokens"],
+        json!([{"user": "alice", "login_index": leader["applied_index"]}])
+    );
+    assert_eq!(
+        (&follower["role"], &follower["tokens"]),
+        (&json!("follower"), &json!([]))
+    );
+}
