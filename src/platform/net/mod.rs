@@ -13,7 +13,6 @@ mod response_body;
 mod runtime;
 mod serve;
 mod tls;
-mod tls_rules;
 mod unsent_status;
 
 pub use channel::Channel;
@@ -27,6 +26,5 @@ pub use runtime::{HyperExecutor, HyperTimer};
 pub use serve::{MAX_CONCURRENT_STREAMS, SHUTDOWN_GRACE, ServeOptions, serve, serve_for_now};
 #[cfg(simulated)]
 pub use tls::TlsPemData;
-pub use tls::{ClientTls, CommonName, ServerTls, TlsError, TlsFiles};
-pub use tls_rules::TlsRules;
+pub use tls::{ClientTls, CommonName, ServerTls, TlsError, TlsFiles, TlsRules};
 pub use unsent_status::{UNSENT, is_unsent};

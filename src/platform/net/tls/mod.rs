@@ -2,7 +2,10 @@
 //! simulation. As in etcd, the certificate files are read again for every handshake, so that a renewed certificate
 //! needs no restart.
 
-use super::TlsRules;
+mod rules;
+
+pub use rules::TlsRules;
+
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
