@@ -36,7 +36,7 @@ use gatehouse::config::{
     Config, ExtraConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
     TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchRules,
 };
-use gatehouse::platform::TlsRules;
+use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsRules};
 use gatehouse::state::{ParseVersionError, Version};
 use listen::ListenArgs;
 use log::{LogArgs, LogSettings};
@@ -237,8 +237,10 @@ pub(crate) struct ServerSettings {
     /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
     /// connections. An item is `None` if no URL for that kind of connection uses `https://`.
     pub(crate) tls: [Option<CertificateSource>; 2],
-    /// Certificate revocation lists for client and for peer connections, in that order.
-    pub(crate) crl_files: [Option<PathBuf>; 2],
+    /// Requirements on the certificates of clients and of peers, in that order.
+    pub(crate) certificate_policies: [CertificatePolicy; 2],
+    /// Certificate and key for connections to other members, if they differ from those of the peer listener.
+    pub(crate) peer_client_files: Option<(PathBuf, PathBuf)>,
     /// Whether this member connects to its peers over TLS.
     pub(crate) peers_use_tls: bool,
     /// TLS versions and cipher suites for both client and peer connections.
@@ -249,6 +251,17 @@ pub(crate) struct ServerSettings {
     pub(crate) log: LogSettings,
     /// TLS flags that were given but have no effect, because no URL uses `https://`.
     pub(crate) unused_tls_flags: Vec<&'static str>,
+}
+
+impl ServerSettings {
+    /// Returns the files for connections to other members, given those of the peer listener.
+    pub(crate) fn outgoing_peer_files(&self, listener: &TlsFiles) -> TlsFiles {
+        let mut files = listener.clone();
+        if let Some(separate) = self.peer_client_files.clone() {
+            (files.certificate, files.key) = separate;
+        }
+        files
+    }
 }
 
 impl Args {
@@ -322,8 +335,9 @@ impl Args {
             config,
             extras,
             auth_token: self.auth_token,
+            certificate_policies: self.tls.policies(&endpoints.tls)?,
+            peer_client_files: self.tls.peer_client_files()?,
             tls: endpoints.tls,
-            crl_files: self.tls.crl_files(),
             peers_use_tls: endpoints.peers_use_tls,
             tls_rules: self.tls.rules()?,
             data_dir: self.cluster.data_dir(),

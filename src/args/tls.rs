@@ -3,7 +3,7 @@
 use super::error::ArgsError;
 use super::url::HttpUrl;
 use clap::ValueEnum;
-use gatehouse::platform::{TlsFiles, TlsRules};
+use gatehouse::platform::{AddressCheck, CertificatePolicy, TlsFiles, TlsRules};
 use std::path::PathBuf;
 
 /// Maximum `--self-signed-cert-validity`, in years.
@@ -47,6 +47,24 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_CLIENT_CRL_FILE", value_name = "FILE")]
     client_crl_file: Option<PathBuf>,
 
+    /// Common names, comma-separated, one of which a client's certificate must have.
+    #[arg(
+        long,
+        env = "ETCD_CLIENT_CERT_ALLOWED_CN",
+        value_name = "NAMES",
+        value_delimiter = ','
+    )]
+    client_cert_allowed_cn: Vec<String>,
+
+    /// Host names or IP addresses, comma-separated, for one of which a client's certificate must be valid.
+    #[arg(
+        long,
+        env = "ETCD_CLIENT_CERT_ALLOWED_HOSTNAME",
+        value_name = "HOSTS",
+        value_delimiter = ','
+    )]
+    client_cert_allowed_hostname: Vec<String>,
+
     /// If --cert-file is not given, generate a self-signed certificate for client connections in the data directory. It
     /// encrypts connections but does not prove the member's identity.
     #[arg(long, env = "ETCD_AUTO_TLS", value_name = "BOOL", num_args = 0..=1, require_equals = true,
@@ -66,6 +84,14 @@ pub(crate) struct TlsArgs {
     #[arg(long, env = "ETCD_PEER_KEY_FILE", value_name = "FILE")]
     peer_key_file: Option<PathBuf>,
 
+    /// Certificate that this member presents when it connects to other members [default: --peer-cert-file].
+    #[arg(long, env = "ETCD_PEER_CLIENT_CERT_FILE", value_name = "FILE")]
+    peer_client_cert_file: Option<PathBuf>,
+
+    /// Private key for --peer-client-cert-file.
+    #[arg(long, env = "ETCD_PEER_CLIENT_KEY_FILE", value_name = "FILE")]
+    peer_client_key_file: Option<PathBuf>,
+
     /// CA certificates that must have signed the certificates of other members.
     #[arg(long, env = "ETCD_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
@@ -74,6 +100,36 @@ pub(crate) struct TlsArgs {
     /// the file changes.
     #[arg(long, env = "ETCD_PEER_CRL_FILE", value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
+
+    /// Common names, comma-separated, one of which the certificates of other members must have.
+    #[arg(
+        long,
+        env = "ETCD_PEER_CERT_ALLOWED_CN",
+        value_name = "NAMES",
+        value_delimiter = ','
+    )]
+    peer_cert_allowed_cn: Vec<String>,
+
+    /// Host names or IP addresses, comma-separated, for one of which the certificates of other members must be valid.
+    #[arg(
+        long,
+        env = "ETCD_PEER_CERT_ALLOWED_HOSTNAME",
+        value_name = "HOSTS",
+        value_delimiter = ','
+    )]
+    peer_cert_allowed_hostname: Vec<String>,
+
+    /// Do not warn about a member that connects from an address which its certificate does not list.
+    #[arg(long, env = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION", value_name = "BOOL", num_args = 0..=1,
+          require_equals = true, default_value_t = false, default_missing_value = "true",
+          action = clap::ArgAction::Set)]
+    peer_skip_client_san_verification: bool,
+
+    /// Reject a member that connects from an address which its certificate does not list, as etcd does by default.
+    #[arg(long, env = "ETCD_PEER_ENFORCE_CLIENT_SAN_VERIFICATION", value_name = "BOOL", num_args = 0..=1,
+          require_equals = true, default_value_t = false, default_missing_value = "true",
+          action = clap::ArgAction::Set)]
+    peer_enforce_client_san_verification: bool,
 
     /// Accepted for compatibility with etcd; members always check each other's certificates.
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, require_equals = true,
@@ -199,10 +255,77 @@ impl TlsArgs {
         files(https, certificate, key, &self.peer_trusted_ca_file)
     }
 
-    /// Returns the paths of the certificate revocation lists. The first path is for client connections, and the second
-    /// is for peer connections.
-    pub(super) fn crl_files(&self) -> [Option<PathBuf>; 2] {
-        [self.client_crl_file.clone(), self.peer_crl_file.clone()]
+    /// Returns the requirements on the certificates of clients and of peers, in that order. `sources` are the member's
+    /// own certificates, in the same order.
+    ///
+    /// # Errors
+    /// Returns an error if two flags conflict, or if a requirement cannot be checked because there is no CA.
+    pub(super) fn policies(
+        &self,
+        sources: &[Option<CertificateSource>; 2],
+    ) -> Result<[CertificatePolicy; 2], ArgsError> {
+        let lacks_client_ca = sources[0].is_some() && self.trusted_ca_file.is_none();
+        let mut clients = allowed_names(
+            ("client-cert-allowed-cn", &self.client_cert_allowed_cn),
+            (
+                "client-cert-allowed-hostname",
+                &self.client_cert_allowed_hostname,
+            ),
+            lacks_client_ca.then_some("--trusted-ca-file"),
+        )?;
+        clients.crl_file.clone_from(&self.client_crl_file);
+        let lacks_peer_ca = sources[1].is_some() && self.peer_trusted_ca_file.is_none();
+        let mut peers = allowed_names(
+            ("peer-cert-allowed-cn", &self.peer_cert_allowed_cn),
+            (
+                "peer-cert-allowed-hostname",
+                &self.peer_cert_allowed_hostname,
+            ),
+            lacks_peer_ca.then_some("--peer-trusted-ca-file"),
+        )?;
+        peers.crl_file.clone_from(&self.peer_crl_file);
+        let invalid = |reason| {
+            Err(ArgsError::new(
+                "peer-enforce-client-san-verification",
+                true,
+                reason,
+            ))
+        };
+        let (skip, enforce) = (
+            self.peer_skip_client_san_verification,
+            self.peer_enforce_client_san_verification,
+        );
+        peers.address_check = match (skip, enforce) {
+            (true, true) => {
+                return invalid("cannot be used with --peer-skip-client-san-verification");
+            }
+            (false, true) if lacks_peer_ca => return invalid("needs --peer-trusted-ca-file"),
+            (false, true) => AddressCheck::Enforce,
+            (false, false) => AddressCheck::Warn,
+            (true, false) => AddressCheck::Skip,
+        };
+        Ok([clients, peers])
+    }
+
+    /// Returns the paths of the certificate and key for connections to other members, if they are set separately.
+    ///
+    /// # Errors
+    /// Returns an error if only one of the two is given.
+    pub(super) fn peer_client_files(&self) -> Result<Option<(PathBuf, PathBuf)>, ArgsError> {
+        let (certificate, key) = (&self.peer_client_cert_file, &self.peer_client_key_file);
+        match (certificate, key) {
+            (Some(_), None) => Err(file_flag_error(
+                "peer-client-cert-file",
+                certificate,
+                "needs --peer-client-key-file",
+            )),
+            (None, Some(_)) => Err(file_flag_error(
+                "peer-client-key-file",
+                key,
+                "needs --peer-client-cert-file",
+            )),
+            _ => Ok(certificate.clone().zip(key.clone())),
+        }
     }
 
     /// Returns the TLS versions and the cipher suites that the flags allow. They apply to both client connections and
@@ -246,6 +369,41 @@ impl TlsArgs {
             ),
             (peers, "peer-crl-file", self.peer_crl_file.is_some()),
             (peers, "peer-auto-tls", self.peer_auto_tls),
+            (
+                peers,
+                "peer-client-cert-file",
+                self.peer_client_cert_file.is_some(),
+            ),
+            (
+                peers,
+                "peer-client-key-file",
+                self.peer_client_key_file.is_some(),
+            ),
+            (
+                peers,
+                "peer-cert-allowed-cn",
+                !self.peer_cert_allowed_cn.is_empty(),
+            ),
+            (
+                peers,
+                "peer-cert-allowed-hostname",
+                !self.peer_cert_allowed_hostname.is_empty(),
+            ),
+            (
+                peers,
+                "peer-enforce-client-san-verification",
+                self.peer_enforce_client_san_verification,
+            ),
+            (
+                clients,
+                "client-cert-allowed-cn",
+                !self.client_cert_allowed_cn.is_empty(),
+            ),
+            (
+                clients,
+                "client-cert-allowed-hostname",
+                !self.client_cert_allowed_hostname.is_empty(),
+            ),
         ];
         let unused = flags.into_iter().filter(|(used, _, given)| !used && *given);
         unused.map(|(_, flag, _)| flag).collect()
@@ -262,6 +420,37 @@ impl TlsArgs {
             authority,
         }
     }
+}
+
+/// Builds a policy from the flags for allowed common names and allowed host names, each given with its name.
+/// `missing_ca` names the CA flag if TLS is in use without a CA.
+fn allowed_names(
+    common_names: (&'static str, &[String]),
+    hostnames: (&'static str, &[String]),
+    missing_ca: Option<&str>,
+) -> Result<CertificatePolicy, ArgsError> {
+    let invalid = |(flag, names): (&'static str, &[String]), reason: String| {
+        Err(ArgsError::new(flag, names.join(","), reason))
+    };
+    let mut given = [common_names, hostnames]
+        .into_iter()
+        .filter(|(_, names)| !names.is_empty());
+    match (given.next(), given.next(), missing_ca) {
+        (Some(first), Some((second, _)), _) => {
+            return invalid(first, format!("cannot be used with --{second}"));
+        }
+        (Some(flag), None, Some(ca)) => {
+            return invalid(
+                flag,
+                format!("needs {ca}, without which certificates are not checked"),
+            );
+        }
+        _ => {}
+    }
+    let mut policy = CertificatePolicy::default();
+    policy.common_names = common_names.1.to_vec();
+    policy.hostnames = hostnames.1.to_vec();
+    Ok(policy)
 }
 
 /// Builds the error for an invalid flag whose value is a file path. The error names the flag, the path and the reason.

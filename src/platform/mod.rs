@@ -56,6 +56,8 @@ pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
 pub use disk::{CommitRegister, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
 #[doc(hidden)]
+pub use net::{AddressCheck, CertificatePolicy, CertificateRole};
+#[doc(hidden)]
 pub use net::{
     CommonName, FlushFilterStream, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
     ResponseBody, SHUTDOWN_GRACE, ServeOptions, UNSENT, bind, deadline, grpc_timeout, is_unsent,

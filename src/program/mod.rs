@@ -3,6 +3,7 @@
 
 mod background_sync;
 mod backup;
+mod certificate_check;
 mod config_file;
 mod data_dir;
 mod error;
@@ -73,6 +74,7 @@ pub(crate) fn run() -> ExitCode {
     for flag in &settings.unused_tls_flags {
         tracing::warn!("--{flag} has no effect, because the URLs that it applies to use http://");
     }
+    certificate_check::warn_about_own_certificates(&settings);
     match serve(settings, jwt, tls) {
         Ok(()) => ExitCode::SUCCESS,
         // Removal from the cluster is not a failure, and a restart would not help.
@@ -125,7 +127,7 @@ fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), Str
 fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>> {
     let data_dir = &settings.data_dir;
     let [clients, peers] = &settings.tls;
-    let [revoked_clients, revoked_peers] = settings.crl_files.clone();
+    let [client_policy, peer_policy] = settings.certificate_policies.clone();
     let with_rules = |files: TlsFiles| TlsFiles {
         rules: settings.tls_rules.clone(),
         ..files
@@ -142,14 +144,17 @@ fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>
             ..self_signed::load_or_generate(data_dir, "client", hosts, *years)?
         }),
     };
-    let load = |files| ServerTls::load_checked(files, revoked_clients);
+    let load = |files| ServerTls::load_with_policy(files, client_policy);
     let clients = clients.map(with_rules).map(load).transpose()?;
     let (peers, to_peers) = match peers {
         None => (None, None),
         Some(CertificateSource::Files(files)) => {
             let files = with_rules(files.clone());
-            let to_peers = ClientTls::load_checked(files.clone(), revoked_peers.clone())?;
-            let from_peers = ServerTls::load_checked(files, revoked_peers)?;
+            let to_peers = ClientTls::load_with_policy(
+                settings.outgoing_peer_files(&files),
+                peer_policy.clone(),
+            )?;
+            let from_peers = ServerTls::load_with_policy(files, peer_policy)?;
             (Some(from_peers), Some(to_peers))
         }
         // Each member signs its own certificate, so there is no CA to verify peers against.
@@ -157,7 +162,7 @@ fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>
             let files = with_rules(self_signed::load_or_generate(
                 data_dir, "peer", hosts, *years,
             )?);
-            let to_peers = ClientTls::insecure_skip_verify(files.clone())?;
+            let to_peers = ClientTls::insecure_skip_verify(settings.outgoing_peer_files(&files))?;
             (Some(ServerTls::load(files)?), Some(to_peers))
         }
     };

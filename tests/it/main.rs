@@ -56,6 +56,18 @@ mod jwt;
 #[cfg(not(simulated))]
 mod certificates;
 
+/// Certificates that are made with `openssl` for one test.
+#[cfg(not(simulated))]
+mod pki;
+
+/// Tests that each supported kind of certificate is accepted, and rejected when it is invalid.
+#[cfg(not(simulated))]
+mod certificate_kinds;
+
+/// Tests of allowed names, the address check for peers, and warnings about certificates.
+#[cfg(not(simulated))]
+mod certificate_policy;
+
 /// Tests of listing, adding, promoting and removing members.
 #[cfg(not(simulated))]
 mod members;

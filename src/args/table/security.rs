@@ -1,12 +1,10 @@
 //! Flags for TLS and auth.
 
 use super::flag::{
-    ALL, BEFORE_4, FlagDefinition, SINCE_5, SINCE_6, ignored, rejected, renamed, supported,
+    ALL, BEFORE_4, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, ignored, rejected, renamed,
+    supported,
 };
 use super::value::FlagValueType::{Bool, Count, List, Text};
-
-const SEPARATE_CA_ADVICE: &str = "every certificate signed by the trusted CA is accepted; to restrict access, use a dedicated CA";
-const SAN_CHECK_REASON: &str = "the server never compares a member's certificate with its address";
 
 #[rustfmt::skip]
 pub(super) const FLAGS: &[FlagDefinition] = &[
@@ -18,19 +16,22 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     ignored("client-cert-file", SINCE_5, Text, &[""], "the server never connects to its own client port"),
     ignored("client-key-file", SINCE_5, Text, &[""], "the server never connects to its own client port"),
     supported("client-crl-file", ALL, Text),
-    rejected("client-cert-allowed-hostname", ALL, List, &[""], SEPARATE_CA_ADVICE),
+    supported("client-cert-allowed-cn", GATEHOUSE_ONLY, List),
+    supported("client-cert-allowed-hostname", ALL, List),
+    ignored("client-skip-client-san-verification", GATEHOUSE_ONLY, Bool, &["true", "false"], "only the addresses of peers are compared with their certificates"),
     supported("peer-cert-file", ALL, Text),
     supported("peer-key-file", ALL, Text),
     supported("peer-trusted-ca-file", ALL, Text),
     supported("peer-client-cert-auth", ALL, Bool),
     supported("peer-auto-tls", ALL, Bool),
-    rejected("peer-client-cert-file", SINCE_5, Text, &[""], "members use --peer-cert-file for both outgoing and incoming peer connections"),
-    rejected("peer-client-key-file", SINCE_5, Text, &[""], "members use --peer-key-file for both outgoing and incoming peer connections"),
+    supported("peer-client-cert-file", SINCE_5, Text),
+    supported("peer-client-key-file", SINCE_5, Text),
     supported("peer-crl-file", ALL, Text),
-    rejected("peer-cert-allowed-cn", ALL, List, &[""], SEPARATE_CA_ADVICE),
-    rejected("peer-cert-allowed-hostname", ALL, List, &[""], SEPARATE_CA_ADVICE),
-    ignored("peer-skip-client-san-verification", SINCE_6, Bool, &["true"], SAN_CHECK_REASON),
+    supported("peer-cert-allowed-cn", ALL, List),
+    supported("peer-cert-allowed-hostname", ALL, List),
+    supported("peer-skip-client-san-verification", SINCE_6, Bool),
     renamed("experimental-peer-skip-client-san-verification", ALL, "peer-skip-client-san-verification"),
+    supported("peer-enforce-client-san-verification", GATEHOUSE_ONLY, Bool),
     supported("self-signed-cert-validity", SINCE_5, Count),
     supported("cipher-suites", ALL, List),
     supported("tls-min-version", SINCE_5, Text),

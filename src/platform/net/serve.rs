@@ -14,6 +14,7 @@ use hyper::server::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -169,17 +170,12 @@ async fn accept(
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
                     let (app, options) = (app.clone(), options.clone());
-                    let connection = serve_stream(stream, app, options, draining.clone());
+                    let connection = serve_stream(stream, peer, app, options, draining.clone());
                     let open = open.clone();
                     tokio::spawn(async move {
                         let _open = open;
-                        match connection.await {
-                            Ok(()) => {}
-                            // A port check disconnects without sending anything, which deserves no warning.
-                            Err(ServerConnectionError::Tls(error)) if error.kind() != ErrorKind::UnexpectedEof => {
-                                tracing::warn!(%peer, %error, "rejected connection");
-                            }
-                            Err(error) => tracing::debug!(%peer, %error, "connection ended"),
+                        if let Err(error) = connection.await {
+                            tracing::debug!(%peer, %error, "connection ended");
                         }
                     });
                 }
@@ -209,6 +205,7 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 /// Serves one client connection, after a TLS handshake if the listener uses TLS.
 async fn serve_stream(
     stream: TcpStream,
+    peer: SocketAddr,
     app: axum::Router,
     mut options: ServeOptions,
     drain: WatchedValue<bool>,
@@ -224,18 +221,20 @@ async fn serve_stream(
         return serve_connection(stream, app, options, drain).await;
     };
     // Box the future, or the task of every plaintext connection would reserve memory for TLS too.
-    Box::pin(serve_tls(stream, tls, app, options, drain)).await
+    Box::pin(serve_tls(stream, peer, tls, app, options, drain)).await
 }
 
 async fn serve_tls(
     stream: FlushFilterStream<ByteCountingStream<IdleTimeoutStream<Socket>>>,
+    peer: SocketAddr,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
     drain: WatchedValue<bool>,
 ) -> Result<(), ServerConnectionError> {
-    let handshake = tokio::time::timeout(options.handshake_timeout, tls.accept(stream)).await;
-    let stream = handshake.map_err(|_| ServerConnectionError::HandshakeTimeout)??;
+    let stream = tls
+        .accept(stream, Some(peer), options.handshake_timeout)
+        .await?;
     let Some(name) = common_name(stream.get_ref().1) else {
         return serve_connection(stream, app, options, drain).await;
     };
@@ -248,8 +247,6 @@ async fn serve_tls(
 /// The reason why a connection ended before its client closed it.
 #[derive(Debug, thiserror::Error)]
 enum ServerConnectionError {
-    #[error("TLS handshake timed out")]
-    HandshakeTimeout,
     #[error("TLS: {0}")]
     Tls(#[from] std::io::Error),
     #[error(transparent)]

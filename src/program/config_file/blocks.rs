@@ -43,12 +43,12 @@ const BLOCKS: [NestedConfigBlock; 4] = [
             ("auto-tls", "auto-tls"),
             ("ca-file", "ca-file"),
             ("crl-file", "client-crl-file"),
-            // etcd has no flags for these two keys.
-            ("allowed-cn", "client-cert-allowed-hostname"),
             ("allowed-hostname", "client-cert-allowed-hostname"),
+            // etcd has no flags for these two keys.
+            ("allowed-cn", "client-cert-allowed-cn"),
             (
                 "skip-client-san-verification",
-                "peer-skip-client-san-verification",
+                "client-skip-client-san-verification",
             ),
         ],
     },

@@ -82,6 +82,17 @@ fn yaml_keys_and_values_map_to_flags() {
 }
 
 #[test]
+fn certificate_checks_in_the_client_block_set_their_own_flags() {
+    assert_parses_to(
+        "client-transport-security: {allowed-cn: [a], skip-client-san-verification: true}\n",
+        &[
+            ("client-cert-allowed-cn", "a"),
+            ("client-skip-client-san-verification", "true"),
+        ],
+    );
+}
+
+#[test]
 fn nested_yaml_blocks_set_tls_flags_and_socket_flags() {
     assert_parses_to(
         "client-transport-security:\n  cert-file: a\n  client-cert-auth: true\n  allowed-hostname: [h]\n\

@@ -1,0 +1,125 @@
+//! Compares the address from which a peer connects with the subject alternative names of its certificate.
+//!
+//! The rules are etcd's. A certificate without host names and IP addresses matches every address. Otherwise the address
+//! must be listed, or a listed name must resolve to it, or its reverse lookup must give a listed name.
+
+use super::cause::quoted;
+use super::certificate::CertificateFields;
+use std::net::IpAddr;
+use tokio::sync::{Semaphore, oneshot};
+
+/// Limits the number of threads that wait for the resolver.
+static LOOKUPS: Semaphore = Semaphore::const_new(8);
+
+/// A peer's address that its certificate does not list as an IP address. It may still match by a host name.
+pub(super) struct UnlistedAddress {
+    address: IpAddr,
+    addresses: Vec<IpAddr>,
+    names: Vec<String>,
+}
+
+impl UnlistedAddress {
+    /// Returns `None` if `address` matches `certificate` without any DNS lookup.
+    pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<UnlistedAddress> {
+        let address = address.to_canonical();
+        let fields = CertificateFields::parse(certificate);
+        let lists = fields.map(|fields| (fields.ip_addresses(), fields.dns_names()));
+        let matches = |(addresses, names): &(Vec<IpAddr>, Vec<String>)| {
+            addresses.contains(&address) || (addresses.is_empty() && names.is_empty())
+        };
+        if lists.as_ref().is_some_and(matches) {
+            return None;
+        }
+        let (addresses, names) = lists.unwrap_or_default();
+        Some(UnlistedAddress {
+            address,
+            addresses,
+            names,
+        })
+    }
+
+    /// Asks the system's resolver whether the address belongs to one of the certificate's host names.
+    pub(super) async fn matches_by_name(&self) -> bool {
+        // A simulation has no resolver.
+        if self.names.is_empty() || cfg!(simulated) {
+            return false;
+        }
+        let permit = LOOKUPS.acquire().await;
+        let (address, names) = (self.address, self.names.clone());
+        let (sender, receiver) = oneshot::channel();
+        // The runtime's blocking pool is not used, because a resolver that hangs would then delay the process's exit.
+        let spawned = std::thread::Builder::new().spawn(move || {
+            let _permit = permit;
+            let forward = |name: &str| {
+                dns_lookup::lookup_host(name)
+                    .into_iter()
+                    .flatten()
+                    .collect()
+            };
+            let reverse = || dns_lookup::lookup_addr(&address).ok();
+            let _ = sender.send(resolves_to(&names, address, forward, reverse));
+        });
+        spawned.is_ok() && receiver.await.unwrap_or(false)
+    }
+
+    /// Explains the mismatch.
+    pub(super) fn explain(&self) -> String {
+        let mut listed: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
+        listed.extend(self.names.iter().cloned());
+        let (address, listed) = (self.address, quoted(&listed));
+        format!("the peer connects from {address}, but its certificate is for {listed}")
+    }
+}
+
+fn resolves_to(
+    names: &[String],
+    address: IpAddr,
+    forward: impl Fn(&str) -> Vec<IpAddr>,
+    reverse: impl FnOnce() -> Option<String>,
+) -> bool {
+    let exact = names.iter().filter(|name| !name.starts_with("*."));
+    if exact
+        .flat_map(|name| forward(name))
+        .any(|found| found.to_canonical() == address)
+    {
+        return true;
+    }
+    let Some(found) = reverse() else {
+        return false;
+    };
+    let found = found.trim_end_matches('.').to_ascii_lowercase();
+    names
+        .iter()
+        .map(|name| name.to_ascii_lowercase())
+        .any(|name| match name.strip_prefix("*.") {
+            Some(domain) => found.ends_with(&format!(".{domain}")),
+            None => found == name,
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_matches_by_forward_lookup_or_by_reverse_lookup() {
+        let address = IpAddr::from([10, 0, 0, 1]);
+        let forward = |name: &str| match name {
+            "m1.example" => vec![address],
+            _ => vec![IpAddr::from([10, 0, 0, 2])],
+        };
+        for (name, reverse, expected) in [
+            ("m1.example", None, true),
+            ("m2.example", None, false),
+            ("m2.example", Some("M2.example."), true),
+            ("m2.example", Some("xm2.example"), false),
+            ("*.etcd.svc", Some("etcd-0.etcd.svc."), true),
+            ("*.etcd.svc", Some("etcd-0.other-etcd.svc"), false),
+            ("*.etcd.svc", None, false),
+        ] {
+            let lookup = || reverse.map(str::to_owned);
+            let found = resolves_to(&[name.to_owned()], address, forward, lookup);
+            assert_eq!(found, expected, "{name} {reverse:?}");
+        }
+    }
+}

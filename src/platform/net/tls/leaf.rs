@@ -1,0 +1,121 @@
+//! Adapts two kinds of end-entity certificates that Go accepts and webpki rejects: those of X.509 version 1, and those
+//! marked `CA:TRUE`, which `openssl req -x509` writes.
+//!
+//! webpki gets a copy that says version 3 and `CA:FALSE` and is otherwise identical. When it checks the issuer's
+//! signature on that copy, the signature is verified over the original bytes. So validity, usage, names, name
+//! constraints, revocation and the chain all remain webpki's checks. Issuers are never adapted.
+//!
+//! No other verifier fits: OpenSSL would be a system requirement for every build, and the alternative providers of
+//! rustls also use webpki.
+
+use super::certificate::{CertificateFields, EXTENSIONS_TAG, VERSION_TAG};
+use rustls::pki_types::{
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
+};
+use x509_cert::der::asn1::AnyRef;
+use x509_cert::der::{self, Decode as _, Encode as _};
+
+/// DER of the integer 2, which stands for version 3.
+const VERSION_3: &[u8] = &[0x02, 0x01, 0x02];
+/// DER of a basic constraints extension that says `CA:FALSE`.
+const NOT_A_CA: &[u8] = &[
+    0x30, 0x09, 0x06, 0x03, 0x55, 0x1d, 0x13, 0x04, 0x02, 0x30, 0x00,
+];
+
+/// An end-entity certificate in a form that webpki can process.
+pub(super) struct Leaf<'a> {
+    /// The certificate itself, or its adapted copy.
+    pub(super) der: CertificateDer<'a>,
+    /// Whether the original is marked `CA:TRUE`.
+    pub(super) is_ca: bool,
+    signed: Option<SignedParts>,
+}
+
+/// The `tbsCertificate` of an adapted copy and of its original.
+#[derive(Debug)]
+struct SignedParts {
+    copy: Vec<u8>,
+    original: Vec<u8>,
+}
+
+impl<'a> Leaf<'a> {
+    /// Adapts `certificate` if necessary. A malformed certificate is left as it is, for webpki to reject.
+    pub(super) fn new(certificate: &'a CertificateDer<'_>) -> Leaf<'a> {
+        let fields = CertificateFields::parse(certificate);
+        let fields = fields.filter(|it| it.version.is_none() || it.ca_extension().is_some());
+        let adapted = fields.and_then(|fields| Leaf::adapt(fields).ok());
+        adapted.unwrap_or_else(|| Leaf {
+            der: certificate.as_ref().into(),
+            is_ca: false,
+            signed: None,
+        })
+    }
+
+    fn adapt(mut fields: CertificateFields<'_>) -> der::Result<Leaf<'a>> {
+        let ca_extension = fields.ca_extension();
+        if let Some(index) = ca_extension {
+            fields.extensions[index] = AnyRef::from_der(NOT_A_CA)?;
+        }
+        let extensions = fields.extensions.to_der()?;
+        let mut parts = vec![
+            fields
+                .version
+                .unwrap_or(AnyRef::new(VERSION_TAG, VERSION_3)?),
+        ];
+        parts.extend(fields.required);
+        if !fields.extensions.is_empty() {
+            parts.push(AnyRef::new(EXTENSIONS_TAG, &extensions)?);
+        }
+        let copy = parts.to_der()?;
+        let [algorithm, signature] = fields.signature;
+        let der = vec![AnyRef::from_der(&copy)?, algorithm, signature].to_der()?;
+        let original = fields.signed.to_der()?;
+        Ok(Leaf {
+            der: der.into(),
+            is_ca: ca_extension.is_some(),
+            signed: Some(SignedParts { copy, original }),
+        })
+    }
+
+    /// Wraps `algorithm` for use in the verification of this certificate's chain.
+    pub(super) fn wrap(
+        &self,
+        algorithm: &'static dyn SignatureVerificationAlgorithm,
+    ) -> OverOriginal<'_> {
+        OverOriginal {
+            algorithm,
+            signed: self.signed.as_ref(),
+        }
+    }
+}
+
+/// A signature algorithm that verifies the original when it is asked about the adapted copy.
+#[derive(Debug)]
+pub(super) struct OverOriginal<'a> {
+    algorithm: &'static dyn SignatureVerificationAlgorithm,
+    signed: Option<&'a SignedParts>,
+}
+
+impl SignatureVerificationAlgorithm for OverOriginal<'_> {
+    fn verify_signature(
+        &self,
+        public_key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
+        let message = match self.signed {
+            Some(signed) if message == signed.copy => &signed.original,
+            _ => message,
+        };
+        self.algorithm
+            .verify_signature(public_key, message, signature)
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        self.algorithm.public_key_alg_id()
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        self.algorithm.signature_alg_id()
+    }
+}

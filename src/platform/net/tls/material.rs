@@ -1,0 +1,296 @@
+//! Reads certificates, keys and revocation lists, and builds rustls configurations from them.
+
+use super::cause::{explain, from_webpki, weak_rsa_key};
+use super::certificate::{CertificateFields, RSA_BITS_MIN};
+use super::leaf::Leaf;
+use super::policy::CertificatePolicy;
+use super::provider::{provider, signing_key};
+use super::rules::TlsRules;
+use super::verifier::{CertificateRole, ServerVerifier, Verifier, check_hosts};
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig, ServerConfig};
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use webpki::{CertRevocationList, EndEntityCert, OwnedCertRevocationList};
+
+/// ALPN protocol id of HTTP/2, which members and gRPC clients use.
+const HTTP_2: &[u8] = b"h2";
+/// ALPN protocol id of HTTP/1.1. It is used by clients that do not speak HTTP/2.
+const HTTP_1: &[u8] = b"http/1.1";
+
+/// An invalid TLS configuration. The message names the file and the reason, and never includes file contents.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TlsError(String);
+
+fn file_error(path: &Path, cause: impl Display) -> TlsError {
+    TlsError(format!("{}: {cause}", path.display()))
+}
+
+/// The TLS settings for one side of a connection: the paths of the PEM files, and the allowed protocol versions and
+/// cipher suites.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// Path of the certificate file, which may also hold intermediate certificates after the certificate itself.
+    pub certificate: PathBuf,
+    /// Path of the certificate's private key.
+    pub key: PathBuf,
+    /// Path of the file with the CA certificates that are used to verify the other side of the connection. If this is
+    /// `None` on a server, the server does not ask clients for a certificate.
+    pub authority: Option<PathBuf>,
+    /// The allowed TLS versions and cipher suites.
+    pub rules: TlsRules,
+}
+
+impl TlsFiles {
+    /// Checks the certificate as the other side of a connection would if it had the same CA and `policy`, and returns
+    /// the reasons for which it would reject the certificate. The other side is assumed to connect to each of `hosts`.
+    /// Without a CA, the issuer is not checked.
+    #[doc(hidden)]
+    pub fn self_check(
+        &self,
+        policy: &CertificatePolicy,
+        role: CertificateRole,
+        hosts: &[String],
+    ) -> Vec<String> {
+        let material = match TlsMaterial::read(self, policy) {
+            Ok(material) => material,
+            Err(error) => return vec![error.to_string()],
+        };
+        let Some((certificate, intermediates)) = material.identity.cert.split_first() else {
+            return Vec::new();
+        };
+        let verify =
+            |verifier: Verifier| verifier.verify(certificate, intermediates, role, UnixTime::now());
+        let verified = match material.verifier {
+            Some(verifier) => verify(verifier),
+            // webpki checks validity and usage before it looks for the issuer.
+            None => match Verifier::new(Vec::new()).and_then(verify) {
+                Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Ok(()),
+                other => other,
+            },
+        };
+        let names = hosts.chunks(1).map(|host| check_hosts(certificate, host));
+        let errors = [verified].into_iter().chain(names).filter_map(Result::err);
+        errors.map(|error| explain(&error)).collect()
+    }
+}
+
+/// Certificates and a key in PEM format, held in memory. A simulation reads no real files, so it uses this type instead
+/// of [`TlsFiles`].
+#[cfg(simulated)]
+#[derive(Clone, Copy)]
+pub struct TlsPemData {
+    /// The certificate, in PEM format.
+    pub certificate: &'static [u8],
+    /// The private key of the certificate.
+    pub key: &'static [u8],
+    /// The CA certificates, in PEM format, that are used to verify the other side of the connection.
+    pub authority: &'static [u8],
+}
+
+/// The parsed certificates, key and settings for one side of a TLS connection.
+pub(super) struct TlsMaterial {
+    identity: CertifiedKey,
+    /// Verifier for the other side's certificate, if a CA is configured.
+    verifier: Option<Verifier>,
+    /// Path of the certificate file, for error messages.
+    error_path: PathBuf,
+    rules: TlsRules,
+}
+
+impl TlsMaterial {
+    /// Reads the certificate, key, CA and CRL files.
+    pub(super) fn read(
+        files: &TlsFiles,
+        policy: &CertificatePolicy,
+    ) -> Result<TlsMaterial, TlsError> {
+        let crls = policy.crl_file.as_deref().map(read_crls).transpose()?;
+        let mut verifier = files
+            .authority
+            .as_deref()
+            .map(read_authorities)
+            .transpose()?;
+        if let Some(verifier) = &mut verifier {
+            verifier.crls = crls.unwrap_or_default();
+            verifier.policy = policy.clone();
+        }
+        let chain = certificates(&files.certificate, &read(&files.certificate)?)?;
+        let key = private_key(&files.key, &read(&files.key)?)?;
+        Ok(TlsMaterial {
+            identity: identity(chain, key, &files.certificate, &files.key)?,
+            verifier,
+            error_path: files.certificate.clone(),
+            rules: files.rules.clone(),
+        })
+    }
+
+    #[cfg(simulated)]
+    pub(super) fn parse(data: TlsPemData) -> Result<TlsMaterial, TlsError> {
+        let path = Path::new("simulated");
+        let verifier = Verifier::new(certificates(path, data.authority)?);
+        let (chain, key) = (
+            certificates(path, data.certificate)?,
+            private_key(path, data.key)?,
+        );
+        Ok(TlsMaterial {
+            identity: identity(chain, key, path, path)?,
+            verifier: Some(verifier.map_err(|cause| file_error(path, cause))?),
+            error_path: path.to_owned(),
+            rules: TlsRules::default(),
+        })
+    }
+
+    fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
+        let all = provider();
+        if !self.rules.is_supported_by(&all) {
+            let wanted = self.rules.suites.join(", ");
+            return Err(TlsError(format!(
+                "none of the cipher suites is supported: {wanted}"
+            )));
+        }
+        Ok(self.rules.restrict(&all))
+    }
+
+    pub(super) fn server(self) -> Result<ServerConfig, TlsError> {
+        let builder = ServerConfig::builder_with_provider(self.provider()?)
+            .with_protocol_versions(&self.rules.versions())
+            .map_err(|cause| file_error(&self.error_path, cause))?;
+        let builder = match self.verifier {
+            None => builder.with_no_client_auth(),
+            Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
+        };
+        let mut config =
+            builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(self.identity)));
+        config.alpn_protocols = vec![HTTP_2.to_vec(), HTTP_1.to_vec()];
+        Ok(config)
+    }
+
+    /// Builds the client configuration. If `verify_server` is set, the server's certificate must be signed by the CA.
+    pub(super) fn client(self, verify_server: bool) -> Result<ClientConfig, TlsError> {
+        let failed = |cause: &dyn Display| file_error(&self.error_path, cause);
+        let builder = ClientConfig::builder_with_provider(self.provider()?)
+            .with_protocol_versions(&self.rules.versions())
+            .map_err(|cause| failed(&cause))?;
+        let verifier = match (verify_server, self.verifier) {
+            (true, Some(verifier)) => ServerVerifier::Trusted(Box::new(verifier)),
+            (true, None) => {
+                return Err(failed(&"no CA certificate is configured to verify servers"));
+            }
+            (false, _) => ServerVerifier::AcceptAny,
+        };
+        let builder = builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
+        let mut config =
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(self.identity)));
+        config.alpn_protocols = vec![HTTP_2.to_vec()];
+        Ok(config)
+    }
+}
+
+/// Builds the configuration of a client that has no certificate, and verifies servers against the CA file `authority`.
+pub(super) fn anonymous_client(authority: &Path) -> Result<ClientConfig, TlsError> {
+    let verifier = ServerVerifier::Trusted(Box::new(read_authorities(authority)?));
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider()))
+        .with_safe_default_protocol_versions()
+        .map_err(|cause| file_error(authority, cause))?;
+    let builder = builder
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = builder.with_no_client_auth();
+    config.alpn_protocols = vec![HTTP_2.to_vec()];
+    Ok(config)
+}
+
+/// Pairs a certificate chain, which must not be empty, with its private key. The paths are for error messages.
+fn identity(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    chain_path: &Path,
+    key_path: &Path,
+) -> Result<CertifiedKey, TlsError> {
+    let bits = CertificateFields::parse(&chain[0]).and_then(|fields| fields.rsa_bits());
+    if let Some(bits) = bits.filter(|bits| *bits < RSA_BITS_MIN) {
+        return Err(file_error(
+            chain_path,
+            weak_rsa_key("the certificate", bits),
+        ));
+    }
+    let unsupported = "the private key is malformed or unsupported; use RSA with 2048 to 4096 bits, Ed25519, or ECDSA \
+                       with P-256, P-384 or P-521";
+    let key = signing_key(key).ok_or_else(|| file_error(key_path, unsupported))?;
+    let leaf = Leaf::new(&chain[0]);
+    let parsed = EndEntityCert::try_from(&leaf.der);
+    let parsed = parsed.map_err(|cause| file_error(chain_path, explain(&from_webpki(cause))))?;
+    if key
+        .public_key()
+        .is_some_and(|key| key != parsed.subject_public_key_info())
+    {
+        let cause = format!(
+            "the first certificate does not match the private key in {}",
+            key_path.display()
+        );
+        return Err(file_error(chain_path, cause));
+    }
+    Ok(CertifiedKey::new(chain, key))
+}
+
+/// Reads a file, without the byte order mark that some editors add.
+fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let bytes = std::fs::read(path).map_err(|cause| file_error(path, cause))?;
+    Ok(bytes
+        .strip_prefix("\u{feff}".as_bytes())
+        .map(<[u8]>::to_vec)
+        .unwrap_or(bytes))
+}
+
+fn pem_blocks<T: PemObject>(path: &Path, text: &[u8]) -> Result<Vec<T>, TlsError> {
+    let blocks: Result<Vec<T>, pem::Error> = T::pem_slice_iter(text).collect();
+    blocks.map_err(|cause| file_error(path, cause))
+}
+
+fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let certificates = pem_blocks(path, text)?;
+    if certificates.is_empty() {
+        return Err(file_error(path, "the file contains no certificate"));
+    }
+    Ok(certificates)
+}
+
+fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
+    // The parser's own messages can quote a line of the file.
+    let cause = "the file contains no unencrypted private key in PEM format";
+    PrivateKeyDer::from_pem_slice(text).map_err(|_| file_error(path, cause))
+}
+
+fn read_authorities(path: &Path) -> Result<Verifier, TlsError> {
+    let verifier = Verifier::new(certificates(path, &read(path)?)?);
+    verifier.map_err(|cause| file_error(path, explain(&cause)))
+}
+
+/// Reads the CRLs in a file, which holds either PEM blocks or a single DER-encoded list.
+fn read_crls(path: &Path) -> Result<Vec<CertRevocationList<'static>>, TlsError> {
+    let bytes = read(path)?;
+    let mut lists: Vec<CertificateRevocationListDer<'_>> = pem_blocks(path, &bytes)?;
+    if lists.is_empty() {
+        lists.push(bytes.into());
+    }
+    let invalid = |cause| {
+        let advice = "it must have version 2, which `openssl ca` writes if its configuration has a `crlnumber`";
+        file_error(
+            path,
+            format!("the CRL cannot be parsed ({cause}); {advice}"),
+        )
+    };
+    let parsed = lists
+        .iter()
+        .map(|der| OwnedCertRevocationList::from_der(der));
+    parsed
+        .map(|list| list.map(Into::into).map_err(invalid))
+        .collect()
+}

@@ -1,0 +1,305 @@
+//! Verifies the certificates of clients and servers with webpki, and applies a [`CertificatePolicy`].
+//!
+//! The verifiers of rustls are not used, because they offer no way to accept the certificates of [`super::leaf`] or the
+//! extended key usage "any".
+
+use super::cause::{from_webpki, quoted, rejection, weak_rsa_key};
+use super::certificate::{CertificateFields, RSA_BITS_MIN};
+use super::leaf::Leaf;
+use super::policy::CertificatePolicy;
+use super::provider::algorithms;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+    SignatureScheme,
+};
+use webpki::{
+    CertRevocationList, EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter,
+    KeyUsage, RevocationOptionsBuilder, UnknownStatusPolicy,
+};
+
+/// The extended key usage `anyExtendedKeyUsage`, 2.5.29.37.0.
+const ANY_USAGE: KeyPurposeId<'static> = KeyPurposeId::new(&[0x55, 0x1d, 0x25, 0x00]);
+
+/// The end of a TLS connection at which a certificate is presented.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CertificateRole {
+    /// The end that accepts the connection.
+    Server,
+    /// The end that opens the connection.
+    Client,
+}
+
+/// An extended key usage that either is listed or is covered by "any", as in Go.
+struct UsageOrAny(KeyUsage);
+
+impl ExtendedKeyUsageValidator for UsageOrAny {
+    fn validate(&self, listed: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        match self.0.validate(listed) {
+            Err(webpki::Error::RequiredEkuNotFoundContext(context))
+                if context.present.contains(&ANY_USAGE.to_decoded_oid()) =>
+            {
+                Ok(())
+            }
+            result => result,
+        }
+    }
+}
+
+/// Verifier for the certificate of the other side of a connection.
+#[derive(Debug)]
+pub(super) struct Verifier {
+    authorities: Vec<CertificateDer<'static>>,
+    roots: RootCertStore,
+    subjects: Vec<DistinguishedName>,
+    pub(super) crls: Vec<CertRevocationList<'static>>,
+    pub(super) policy: CertificatePolicy,
+}
+
+impl Verifier {
+    /// Creates a verifier that trusts the CA certificates `authorities`. It has no CRLs and the default policy.
+    pub(super) fn new(authorities: Vec<CertificateDer<'static>>) -> Result<Verifier, Error> {
+        let mut roots = RootCertStore::empty();
+        for authority in &authorities {
+            roots.add(authority.clone())?;
+        }
+        Ok(Verifier {
+            authorities,
+            subjects: roots.subjects(),
+            roots,
+            crls: Vec::new(),
+            policy: CertificatePolicy::default(),
+        })
+    }
+
+    /// Verifies a certificate's chain, validity, usage and revocation status, and that the policy allows its names.
+    pub(super) fn verify(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        role: CertificateRole,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let fields = CertificateFields::parse(certificate);
+        if let Some(bits) = fields.as_ref().and_then(weak_rsa_bits) {
+            return Err(rejection(weak_rsa_key("the certificate", bits)));
+        }
+        match self.verify_chain(&Leaf::new(certificate), intermediates, role, now) {
+            Ok(()) => self.check_allowed_names(certificate),
+            // `ring` reports a key that is too short as a wrong signature.
+            Err(webpki::Error::InvalidSignatureForPublicKey) => {
+                Err(match self.weak_issuer_bits(certificate, intermediates) {
+                    Some(bits) => rejection(weak_rsa_key("the certificate's CA", bits)),
+                    None => CertificateError::BadSignature.into(),
+                })
+            }
+            Err(error) => Err(from_webpki(error)),
+        }
+    }
+
+    fn verify_chain(
+        &self,
+        leaf: &Leaf<'_>,
+        intermediates: &[CertificateDer<'_>],
+        role: CertificateRole,
+        now: UnixTime,
+    ) -> Result<(), webpki::Error> {
+        let certificate = EndEntityCert::try_from(&leaf.der)?;
+        let wrapped: Vec<_> = algorithms().all.iter().map(|it| leaf.wrap(*it)).collect();
+        let algorithms = wrapped
+            .iter()
+            .map(|it| it as &dyn SignatureVerificationAlgorithm);
+        let algorithms: Vec<_> = algorithms.collect();
+        let usage = UsageOrAny(match role {
+            CertificateRole::Server => KeyUsage::server_auth(),
+            CertificateRole::Client => KeyUsage::client_auth(),
+        });
+        let crls: Vec<_> = self.crls.iter().collect();
+        // The builder fails only if there are no CRLs. A certificate whose CA has no CRL is accepted.
+        let revocation = RevocationOptionsBuilder::new(&crls).ok();
+        let revocation =
+            revocation.map(|it| it.with_status_policy(UnknownStatusPolicy::Allow).build());
+        let roots = &self.roots.roots;
+        certificate.verify_for_usage(
+            &algorithms,
+            roots,
+            intermediates,
+            now,
+            usage,
+            revocation,
+            None,
+        )?;
+        // For an end entity, webpki skips a CRL that covers only CAs. A revoked CA must not get in by that route.
+        for crl in self.crls.iter().filter(|_| leaf.is_ca) {
+            if crl.issuer() == certificate.issuer()
+                && crl.find_serial(certificate.serial())?.is_some()
+            {
+                return Err(webpki::Error::CertRevoked);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the key size of an issuer in the chain whose RSA key is too short, if there is one.
+    fn weak_issuer_bits(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Option<usize> {
+        let chain = intermediates
+            .iter()
+            .map(AsRef::as_ref)
+            .chain([certificate.as_ref()]);
+        let chain: Vec<_> = chain.filter_map(CertificateFields::parse).collect();
+        let authorities = self
+            .authorities
+            .iter()
+            .filter_map(|der| CertificateFields::parse(der));
+        let mut issuers =
+            authorities.filter(|ca| chain.iter().any(|it| it.issuer() == ca.subject()));
+        let in_chain = chain.iter().find_map(weak_rsa_bits);
+        in_chain.or_else(|| issuers.find_map(|ca| weak_rsa_bits(&ca)))
+    }
+
+    fn check_allowed_names(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
+        let (common_names, hostnames) = (&self.policy.common_names, &self.policy.hostnames);
+        if !common_names.is_empty() {
+            let name = CertificateFields::parse(certificate).and_then(|it| it.common_name());
+            if !name
+                .as_ref()
+                .is_some_and(|name| common_names.contains(name))
+            {
+                let (name, allowed) = (quoted(&[name.unwrap_or_default()]), quoted(common_names));
+                return Err(rejection(format!(
+                    "the certificate's common name {name} is not allowed; allowed are {allowed}"
+                )));
+            }
+        }
+        if hostnames.is_empty() {
+            return Ok(());
+        }
+        check_hosts(certificate, hostnames)
+    }
+}
+
+fn weak_rsa_bits(fields: &CertificateFields<'_>) -> Option<usize> {
+    fields.rsa_bits().filter(|bits| *bits < RSA_BITS_MIN)
+}
+
+/// Checks that `certificate` is valid for at least one of `hosts`, which are host names or IP addresses.
+pub(super) fn check_hosts(certificate: &CertificateDer<'_>, hosts: &[String]) -> Result<(), Error> {
+    let leaf = Leaf::new(certificate);
+    let parsed = EndEntityCert::try_from(&leaf.der).map_err(from_webpki)?;
+    let names = hosts
+        .iter()
+        .map(|host| ServerName::try_from(host.trim_matches(['[', ']'])));
+    if names
+        .flatten()
+        .any(|name| parsed.verify_is_valid_for_subject_name(&name).is_ok())
+    {
+        return Ok(());
+    }
+    let mut listed = Vec::new();
+    if let Some(fields) = CertificateFields::parse(certificate) {
+        listed.extend(fields.dns_names());
+        listed.extend(fields.ip_addresses().iter().map(ToString::to_string));
+    }
+    let listed = match listed.is_empty() {
+        true => "it has no subject alternative name, and its common name does not count".to_owned(),
+        false => format!("it lists {}", quoted(&listed)),
+    };
+    let hosts = quoted(hosts);
+    Err(rejection(format!(
+        "the certificate is not valid for {hosts}: {listed}"
+    )))
+}
+
+impl ClientCertVerifier for Verifier {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &self.subjects
+    }
+
+    fn verify_client_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.verify(certificate, intermediates, CertificateRole::Client, now)?;
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}
+
+/// Verifier for the certificate of a server. In both variants, the server must hold the certificate's private key.
+#[derive(Debug)]
+pub(super) enum ServerVerifier {
+    /// The certificate must pass the verifier and be valid for the server's name.
+    Trusted(Box<Verifier>),
+    /// Any certificate is accepted.
+    AcceptAny,
+}
+
+impl ServerCertVerifier for ServerVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if let ServerVerifier::Trusted(verifier) = self {
+            verifier.verify(certificate, intermediates, CertificateRole::Server, now)?;
+            check_hosts(certificate, &[name.to_str().into_owned()])?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        algorithms().supported_schemes()
+    }
+}

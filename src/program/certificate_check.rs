@@ -1,0 +1,65 @@
+//! Checks a member's own certificates at startup, as its peers and clients will check them.
+//!
+//! A finding is only a warning, because the other side may trust a different CA than this member does.
+
+use crate::args::{CertificateSource, ServerSettings};
+use gatehouse::platform::{CertificatePolicy, CertificateRole, TlsFiles, address_in};
+
+/// Logs a warning for each reason why peers or clients would reject one of the member's certificates.
+pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
+    let ([clients, peers], config) = (&settings.tls, &settings.config);
+    if let Some(CertificateSource::Files(files)) = clients {
+        // The requirements on clients' certificates do not apply to the server's.
+        let policy = CertificatePolicy::default();
+        let urls = config
+            .advertise_client
+            .iter()
+            .filter(|url| url.starts_with("https://"));
+        let hosts = hosts(urls.filter_map(|url| address_in(url)));
+        let findings = files.self_check(&policy, CertificateRole::Server, &hosts);
+        warn(
+            files,
+            "clients may reject this member's certificate",
+            findings,
+        );
+    }
+    if let Some(CertificateSource::Files(files)) = peers {
+        let policy = &settings.certificate_policies[1];
+        let own = config
+            .members
+            .iter()
+            .filter(|member| member.name == config.name);
+        let addresses = own.flat_map(|member| member.peer_address.split(','));
+        let hosts = hosts(addresses.filter(|_| settings.peers_use_tls));
+        let findings = files.self_check(policy, CertificateRole::Server, &hosts);
+        warn(
+            files,
+            "peers may reject this member's server certificate",
+            findings,
+        );
+        let files = settings.outgoing_peer_files(files);
+        let findings = files.self_check(policy, CertificateRole::Client, &[]);
+        warn(
+            &files,
+            "peers may reject this member's client certificate",
+            findings,
+        );
+    }
+}
+
+fn warn(files: &TlsFiles, message: &str, findings: Vec<String>) {
+    let file = files.certificate.display();
+    for error in findings {
+        let ca_file = files
+            .authority
+            .as_ref()
+            .map(|path| tracing::field::display(path.display()));
+        tracing::warn!(%file, ca_file, %error, "{message}");
+    }
+}
+
+/// Returns the host of each `host:port` address.
+fn hosts<'a>(addresses: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let parts = addresses.filter_map(|address| address.rsplit_once(':'));
+    parts.map(|(host, _)| host.to_owned()).collect()
+}

@@ -1,0 +1,194 @@
+//! Tests of allowed names, separate peer client certificates, the address check for peers, and warnings.
+
+use crate::etcdctl::EtcdctlRunner;
+use crate::harness::{GatehouseCluster, run_to_exit};
+use crate::pki::{LOOPBACK, P256, Pki, wait_for_log};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+const MISMATCH: &str = "the peer connects from 127.0.0.1, but its certificate is for '127.0.0.9'";
+
+/// Returns a CA that has issued `a` and `b`, which are valid for the loopback address and for `NAME.example`.
+fn pki() -> Pki {
+    let pki = Pki::new(P256, "sha256");
+    for name in ["a", "b"] {
+        pki.issue(name, &format!("{LOOPBACK},DNS:{name}.example"));
+    }
+    pki
+}
+
+#[test]
+fn each_port_admits_only_its_allowed_names() {
+    let pki = pki();
+    for (flags, cause) in [
+        (
+            ["--peer-cert-allowed-cn=x,a", "--client-cert-allowed-cn=b"],
+            "common name 'b' is not allowed",
+        ),
+        (
+            [
+                "--peer-cert-allowed-hostname=x,a.example",
+                "--client-cert-allowed-hostname=b.example",
+            ],
+            "not valid for 'x', 'a.example': it lists 'b.example', '127.0.0.1'",
+        ),
+    ] {
+        let cluster = pki.start("a", &flags);
+        let member = &cluster.members[0];
+        let served = |url: String| ["a", "b"].map(|name| pki.is_served(&url, name, &[]));
+        assert_eq!(served(member.peer_url()), [true, false], "{flags:?}");
+        assert_eq!(served(member.client_url()), [false, true], "{flags:?}");
+        wait_for_log(member, &["rejected connection", cause]);
+    }
+}
+
+#[test]
+fn member_does_not_connect_to_peer_whose_name_is_not_allowed() {
+    let pki = pki();
+    let mut cluster = GatehouseCluster::prepare_tls(2, &[]);
+    cluster.members[0]
+        .flags
+        .extend(pki.flags("a", &["--peer-cert-allowed-cn=a"]));
+    cluster.members[1].flags.extend(pki.flags("b", &[]));
+    cluster.members.iter_mut().for_each(|member| member.start());
+    let peer = cluster.members[1].peer_url().replace("https://", "");
+    wait_for_log(
+        &cluster.members[0],
+        &[
+            "TLS handshake failed",
+            &peer,
+            "common name 'b' is not allowed",
+        ],
+    );
+    wait_for_log(
+        &cluster.members[1],
+        &[
+            "rejected connection",
+            "the other side rejected our certificate",
+        ],
+    );
+}
+
+#[test]
+fn cluster_forms_with_separate_server_and_client_certificates() {
+    let pki = Pki::new(P256, "sha256");
+    pki.issue(
+        "server",
+        &format!("{LOOPBACK}\nextendedKeyUsage=serverAuth"),
+    );
+    pki.issue("client", "extendedKeyUsage=clientAuth");
+    let client = pki.path("client");
+    let flags = [
+        &format!("--peer-client-cert-file={client}.crt")[..],
+        &format!("--peer-client-key-file={client}.key"),
+    ];
+    let cluster = GatehouseCluster::start_tls(2, &pki.flags("server", &flags));
+    let flags = format!(
+        "--cacert={} --cert={client}.crt --key={client}.key",
+        pki.path("ca.crt")
+    );
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.client_urls()).with_flags(&flags);
+    etcdctl.run("put k v").assert_stdout("OK\n");
+    assert!(!cluster.members[0].log().contains("may reject"));
+}
+
+#[test]
+fn unlisted_peer_address_is_logged_or_rejected_as_configured() {
+    let pki = pki();
+    pki.issue("elsewhere", "subjectAltName=IP:127.0.0.9");
+    pki.issue("by-name", "subjectAltName=IP:127.0.0.9,DNS:localhost");
+    pki.issue("unnamed", "");
+    let flags = [
+        &[][..],
+        &["--peer-enforce-client-san-verification"],
+        &["--peer-skip-client-san-verification"],
+    ];
+    let clusters = flags.map(|flags| pki.start("a", flags));
+    let [warning, enforcing, skipping] = clusters.each_ref().map(|cluster| &cluster.members[0]);
+    assert!(pki.is_served(&skipping.peer_url(), "elsewhere", &[]));
+    assert!(pki.is_served(&warning.peer_url(), "elsewhere", &[]));
+    wait_for_log(warning, &[MISMATCH, "--peer-skip-client-san-verification"]);
+    assert!(!pki.is_served(&enforcing.peer_url(), "elsewhere", &[]));
+    wait_for_log(enforcing, &["rejected connection", MISMATCH]);
+    for name in ["b", "by-name", "unnamed"] {
+        assert!(pki.is_served(&enforcing.peer_url(), name, &[]), "{name}");
+    }
+    assert!(pki.is_served(&enforcing.client_url(), "elsewhere", &[]));
+    assert!(!skipping.log().contains(MISMATCH));
+}
+
+#[test]
+fn member_warns_about_its_own_certificates_and_starts() {
+    let (pki, other) = (pki(), Pki::new(P256, "sha256"));
+    pki.issue(
+        "own",
+        "subjectAltName=IP:127.0.0.9\nextendedKeyUsage=serverAuth",
+    );
+    let mut flags = pki.flags("own", &[]);
+    flags.retain(|flag| !flag.starts_with("--trusted-ca-file"));
+    flags.push(format!("--trusted-ca-file={}", other.path("ca.crt")));
+    let cluster = GatehouseCluster::start_tls(1, &flags);
+    for [message, cause] in [
+        ["clients may reject", "not signed by a trusted CA"],
+        ["clients may reject", "not valid for '127.0.0.1'"],
+        [
+            "peers may reject this member's server certificate",
+            "not valid for '127.0.0.1'",
+        ],
+        [
+            "peers may reject this member's client certificate",
+            "clientAuth",
+        ],
+    ] {
+        wait_for_log(&cluster.members[0], &[message, "own.crt", cause]);
+    }
+}
+
+#[test]
+fn repeated_handshake_failure_is_logged_once_and_counted() {
+    let pki = pki();
+    let cluster = pki.start("a", &["--client-cert-allowed-cn=a"]);
+    let member = &cluster.members[0];
+    for _ in 0..5 {
+        let mut stream = TcpStream::connect(member.address()).unwrap();
+        stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
+        // The member may reset the connection.
+        let _ = stream.read_to_end(&mut Vec::new());
+    }
+    assert!(!pki.is_served(&member.client_url(), "b", &[]));
+    wait_for_log(member, &["common name 'b'", "suppressed"]);
+    assert_eq!(member.log().matches("does not speak TLS").count(), 1);
+}
+
+#[test]
+fn certificate_requirements_that_cannot_work_are_rejected_at_startup() {
+    for (flags, text) in [
+        ("--peer-cert-allowed-cn=a", "needs --peer-trusted-ca-file"),
+        (
+            "--client-cert-allowed-hostname=a",
+            "needs --trusted-ca-file",
+        ),
+        (
+            "--peer-enforce-client-san-verification",
+            "needs --peer-trusted-ca-file",
+        ),
+        (
+            "--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=a",
+            "cannot be used with --peer-cert-allowed-hostname",
+        ),
+        (
+            "--peer-enforce-client-san-verification --experimental-peer-skip-client-san-verification",
+            "cannot be used with --peer-skip-client-san-verification",
+        ),
+        ("--peer-client-cert-file=a", "needs --peer-client-key-file"),
+        ("--peer-client-key-file=a", "needs --peer-client-cert-file"),
+    ] {
+        let cluster = GatehouseCluster::prepare_tls(1, &["--auto-tls", "--peer-auto-tls"]);
+        let mut command = cluster.members[0].command();
+        command.args(flags.split(' '));
+        let output = run_to_exit(command);
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{flags}: {errors}");
+        assert!(errors.contains(text), "{flags}: {errors}");
+    }
+}

@@ -1,0 +1,187 @@
+//! A certificate authority for one test. It runs `openssl`, so the certificates are those that operators have.
+
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually, scratch_dir};
+use std::fs;
+use std::process::Command;
+use tempfile::TempDir;
+use x509_cert::der::asn1::BitString;
+use x509_cert::der::{Decode as _, Encode as _};
+
+pub(crate) const P256: &str = "EC -pkeyopt ec_paramgen_curve:P-256";
+/// Extension that makes a certificate valid for the address of the test's members.
+pub(crate) const LOOPBACK: &str = "subjectAltName=IP:127.0.0.1";
+
+const CONFIGURATION: &str = "\
+[ca]
+default_ca = test
+[test]
+database = index
+serial = serial
+crlnumber = crlnumber
+new_certs_dir = .
+unique_subject = no
+policy = policy
+default_days = 2
+default_crl_days = 2
+[policy]
+commonName = supplied
+[only_cas]
+issuingDistributionPoint = critical,fullname:URI:file:///crl,onlyCA:TRUE
+";
+
+/// A directory with a CA, `ca.crt`, and the certificates that it has issued. The certificate `NAME.crt` has the common
+/// name `NAME` and the key `NAME.key`. The CAs of all instances have the same name, but different keys.
+pub(crate) struct Pki {
+    directory: TempDir,
+    /// Key type, as arguments of `openssl genpkey -algorithm`.
+    key: &'static str,
+    digest: &'static str,
+}
+
+impl Pki {
+    pub(crate) fn new(key: &'static str, digest: &'static str) -> Pki {
+        let directory = scratch_dir();
+        let pki = Pki {
+            directory,
+            key,
+            digest,
+        };
+        for (name, text) in [
+            ("ca.cnf", CONFIGURATION),
+            ("index", ""),
+            ("serial", "01"),
+            ("crlnumber", "01"),
+        ] {
+            fs::write(pki.path(name), text).unwrap();
+        }
+        pki.openssl(&format!("genpkey -algorithm {key} -out ca.key"));
+        pki.openssl(&format!(
+            "req -x509 -key ca.key -{digest} -subj /CN=ca -addext {LOOPBACK} -out ca.crt"
+        ));
+        pki
+    }
+
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.directory.path().join(name).display().to_string()
+    }
+
+    pub(crate) fn openssl(&self, arguments: &str) {
+        let mut command = Command::new("openssl");
+        command
+            .args(arguments.split_whitespace())
+            .current_dir(self.directory.path());
+        let output = command.output().expect("openssl is installed");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "openssl {arguments}: {errors}");
+    }
+
+    /// Runs `openssl ca` with this CA.
+    pub(crate) fn ca(&self, arguments: &str) {
+        let digest = self.digest;
+        self.openssl(&format!(
+            "ca -batch -config ca.cnf -cert ca.crt -keyfile ca.key -md {digest} {arguments}"
+        ));
+    }
+
+    /// Issues the certificate `name` with `extensions`, one per line. A key is made unless `NAME.key` exists.
+    pub(crate) fn issue(&self, name: &str, extensions: &str) {
+        self.issue_with(name, name, extensions, "");
+    }
+
+    /// Issues the certificate `name` with the common name `subject`, passing `arguments` to `openssl ca`.
+    pub(crate) fn issue_with(&self, name: &str, subject: &str, extensions: &str, arguments: &str) {
+        if !fs::exists(self.path(&format!("{name}.key"))).unwrap() {
+            self.openssl(&format!("genpkey -algorithm {} -out {name}.key", self.key));
+        }
+        fs::write(
+            self.path("extensions"),
+            format!("subjectKeyIdentifier=hash\n{extensions}\n"),
+        )
+        .unwrap();
+        self.openssl(&format!(
+            "req -new -key {name}.key -subj /CN={subject} -out request"
+        ));
+        self.ca(&format!(
+            "-in request -extfile extensions -notext -out {name}.crt {arguments}"
+        ));
+    }
+
+    /// Rewrites the certificate `name` as version 1. OpenSSL 3.2 and later no longer issue that version.
+    pub(crate) fn convert_to_version_1(&self, name: &str) {
+        let path = self.path(&format!("{name}.crt"));
+        let block = pem::parse(fs::read(&path).unwrap()).unwrap();
+        let mut certificate = x509_cert::Certificate::from_der(block.contents()).unwrap();
+        certificate.tbs_certificate.version = x509_cert::Version::V1;
+        certificate.tbs_certificate.extensions = None;
+        fs::write(
+            self.path("signed"),
+            certificate.tbs_certificate.to_der().unwrap(),
+        )
+        .unwrap();
+        self.openssl(&format!(
+            "dgst -{} -sign ca.key -out signature signed",
+            self.digest
+        ));
+        certificate.signature =
+            BitString::from_bytes(&fs::read(self.path("signature")).unwrap()).unwrap();
+        let block = pem::Pem::new("CERTIFICATE", certificate.to_der().unwrap());
+        fs::write(path, pem::encode(&block)).unwrap();
+    }
+
+    /// Appends the certificate `issuer` to the file of the certificate `name`.
+    pub(crate) fn append_issuer(&self, name: &str, issuer: &str) {
+        let [chain, issuer] = [name, issuer].map(|name| self.path(&format!("{name}.crt")));
+        let text = fs::read_to_string(&chain).unwrap() + &fs::read_to_string(issuer).unwrap();
+        fs::write(chain, text).unwrap();
+    }
+
+    /// Returns the flags for mutual TLS on both ports with the certificate `name`, followed by `more`.
+    pub(crate) fn flags(&self, name: &str, more: &[&str]) -> Vec<String> {
+        let (own, ca) = (self.path(name), self.path("ca.crt"));
+        let flags = ["--", "--peer-"].into_iter().flat_map(|prefix| {
+            [
+                format!("{prefix}cert-file={own}.crt"),
+                format!("{prefix}key-file={own}.key"),
+                format!("{prefix}trusted-ca-file={ca}"),
+            ]
+        });
+        flags.chain(more.iter().map(ToString::to_string)).collect()
+    }
+
+    /// Starts a cluster of one member with [`Pki::flags`].
+    pub(crate) fn start(&self, name: &str, more: &[&str]) -> GatehouseCluster {
+        GatehouseCluster::start_tls(1, &self.flags(name, more))
+    }
+
+    /// Returns whether `curl` gets an HTTP/2 response from `url` with the client certificate `name`. It does not verify
+    /// the server's certificate, but does verify the server's signature in the handshake.
+    pub(crate) fn is_served(&self, url: &str, name: &str, arguments: &[&str]) -> bool {
+        let own = self.path(name);
+        let mut curl = Command::new("curl");
+        curl.args([
+            "--silent",
+            "--insecure",
+            "--http2",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "60",
+        ]);
+        curl.args([
+            "--cert",
+            &format!("{own}.crt"),
+            "--key",
+            &format!("{own}.key"),
+        ]);
+        let output = curl.args(arguments).arg(format!("{url}/version")).output();
+        output.expect("curl is installed").status.success()
+    }
+}
+
+/// Waits until a line of the member's log contains all of `texts`.
+pub(crate) fn wait_for_log(member: &GatehouseMember, texts: &[&str]) {
+    eventually(&format!("a log line with {texts:?}"), || {
+        let has_all = |line: &str| texts.iter().all(|text| line.contains(text));
+        member.log().lines().any(has_all).then_some(())
+    });
+}
