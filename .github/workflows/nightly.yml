@@ -30,6 +30,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client etcd-server
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
       - uses: actions/upload-artifact@v4
         if: always()

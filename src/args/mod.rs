@@ -87,6 +87,11 @@ pub(crate) struct Args {
     #[command(flatten)]
     cluster: ClusterArgs,
 
+    /// Directory of etcd's write-ahead log, which is read once to convert etcd's data directory. Gatehouse keeps its
+    /// own log in --data-dir.
+    #[arg(long, env = "ETCD_WAL_DIR", value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
+
     #[command(flatten)]
     listen: ListenArgs,
 
@@ -247,6 +252,8 @@ pub(crate) struct ServerSettings {
     pub(crate) tls_rules: TlsRules,
     /// Path of the member's data directory.
     pub(crate) data_dir: PathBuf,
+    /// Directory of etcd's write-ahead log, if it is not in the data directory.
+    pub(crate) etcd_wal_dir: Option<PathBuf>,
     /// Log level, format and outputs.
     pub(crate) log: LogSettings,
     /// TLS flags that were given but have no effect, because no URL uses `https://`.
@@ -341,6 +348,7 @@ impl Args {
             peers_use_tls: endpoints.peers_use_tls,
             tls_rules: self.tls.rules()?,
             data_dir: self.cluster.data_dir(),
+            etcd_wal_dir: self.wal_dir,
             log: self.log.log(),
             unused_tls_flags: unused,
         })

@@ -48,7 +48,7 @@ pub use peer::timeouts::PEER_KEEPALIVE;
 pub(crate) use peer::timeouts::PeerTimeouts;
 pub use proposal::ProposalOutcome;
 pub use snapshot::offline_backup::back_up;
-pub use snapshot::restore::{RestoredMemberConfig, restore};
+pub use snapshot::restore::{RestoredMemberConfig, restore, restore_etcd_member};
 pub use view::{NodeStatus, ReadView};
 pub use watch::{OpenWatches, WatchStream, WatchUpdate};
 

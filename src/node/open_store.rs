@@ -26,7 +26,18 @@ pub(super) async fn open(
     };
     let ids = (config.cluster_id, config.member_id);
     let version = version_config.initial_cluster_version(config.members.len());
-    open_as(ids, (&members, version), may_create, disk).await
+    let opened = open_as(ids, (&members, version), may_create, disk).await?;
+    let stored = &opened.1.image.members;
+    if config.members.len() > 1
+        && stored.len() == 1
+        && stored.values().all(MemberRecord::is_unnamed)
+    {
+        tracing::warn!(
+            "the data directory was restored without --initial-cluster, so this member forms a cluster of its own; to \
+             restore a larger cluster, give `gatehouse restore` the flags that name the members"
+        );
+    }
+    Ok(opened)
 }
 
 /// Opens the store. Unlike `open`, this function does not read the member's configuration. The caller instead passes

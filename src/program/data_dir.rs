@@ -12,29 +12,6 @@ pub(super) const STORE_FILE: &str = "member.redb";
 /// Permissions of the data directory. Only the owner has access, because the directory holds password hashes.
 const DATA_DIR_MODE: u32 = 0o700;
 
-/// Name of the subdirectory in which etcd keeps its data, inside its data directory. Gatehouse looks for this
-/// subdirectory to detect a data directory that belongs to etcd. The check is needed because both servers use
-/// `default.etcd` as their default data directory.
-const ETCD_DATA: &str = "member";
-
-/// Rejects a data directory that holds etcd's data. Without this check, a user who migrates from etcd would get an
-/// empty store without any warning.
-///
-/// # Errors
-/// Returns an error of kind `InvalidData` if the directory holds etcd's data and no Gatehouse store.
-pub(super) fn reject_etcd_data_dir(data_dir: &Path) -> io::Result<()> {
-    if !data_dir.join(ETCD_DATA).is_dir() || data_dir.join(STORE_FILE).exists() {
-        return Ok(());
-    }
-    let database = data_dir.join(ETCD_DATA).join("snap/db");
-    let reason = format!(
-        "the directory holds the data of an etcd member: import that data with `gatehouse restore {}`, or use \
-         another --data-dir",
-        database.display()
-    );
-    Err(io::Error::new(io::ErrorKind::InvalidData, reason))
-}
-
 /// Returns `path` with `suffix` appended. The caller uses the result as a temporary name while it builds a file or
 /// directory. This function checks that nothing exists under that name yet, so the caller may safely delete the
 /// temporary path after a failure.
@@ -67,6 +44,19 @@ pub(super) fn rename_durably(temporary: &Path, path: &Path) -> io::Result<()> {
     std::fs::rename(temporary, path)?;
     let parent = path.parent().filter(|parent| *parent != Path::new(""));
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
+}
+
+/// Moves the files of a complete store from `staging`, a subdirectory of `data_dir`, into `data_dir`, and removes
+/// `staging`. The store file comes last, so the store is complete as soon as that file is there. The function can be
+/// called again after an interruption.
+pub(super) fn move_store_files(staging: &Path, data_dir: &Path) -> io::Result<()> {
+    let names = staging.read_dir()?.map(|entry| Ok(entry?.file_name()));
+    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    names.sort_by_key(|name| name == STORE_FILE);
+    for name in names {
+        rename_durably(&staging.join(&name), &data_dir.join(&name))?;
+    }
+    std::fs::remove_dir(staging)
 }
 
 pub(super) fn create_private(path: &Path) -> io::Result<()> {

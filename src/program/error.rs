@@ -1,7 +1,7 @@
 //! The program's top-level error type.
 
 use gatehouse::server;
-use gatehouse::storage::BackupError;
+use gatehouse::storage::{BackupError, EtcdDirError};
 use std::io;
 use std::path::Path;
 
@@ -14,6 +14,8 @@ pub(super) enum ProgramError {
     Runtime(io::Error),
     #[error("{path}: {error}")]
     Backup { path: String, error: BackupError },
+    #[error(transparent)]
+    EtcdDir(#[from] EtcdDirError),
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
     #[error("{0}")]

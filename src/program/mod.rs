@@ -7,9 +7,12 @@ mod certificate_check;
 mod config_file;
 mod data_dir;
 mod error;
+mod etcd_conversion;
+mod etcd_files;
 mod log;
 mod mirror;
 mod output;
+mod restore;
 mod runtime;
 mod save;
 mod self_signed;
@@ -23,7 +26,7 @@ use crate::args::usage::usage_error;
 use crate::args::{Args, AuthTokenFlagValue, CertificateSource, ServerSettings};
 use clap::builder::Resettable;
 use clap::{CommandFactory as _, FromArgMatches as _};
-use data_dir::{STORE_FILE, create_private, reject_etcd_data_dir};
+use data_dir::{STORE_FILE, create_private};
 use error::ProgramError;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse::node::MemberError;
@@ -45,7 +48,7 @@ pub(crate) fn run() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();
     if let Some(command) = parse_subcommand(&words) {
         let done = match command {
-            CliSubcommand::Restore(args) => backup::restore(args),
+            CliSubcommand::Restore(args) => restore::run(*args),
             CliSubcommand::Snapshot { command } => backup::run(command),
             CliSubcommand::Mirror(args) => mirror::run(*args),
         };
@@ -191,7 +194,8 @@ fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), Pro
         "starting"
     );
     let unusable = |error| ProgramError::data_dir(&settings.data_dir, error);
-    reject_etcd_data_dir(&settings.data_dir).map_err(unusable)?;
+    restore::reject_unfinished(&settings.data_dir).map_err(unusable)?;
+    etcd_conversion::convert_if_needed(&settings)?;
     create_private(&settings.data_dir).map_err(unusable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -108,6 +108,11 @@ impl MemberRecord {
                 .any(|url| other.peer_urls.contains(url))
     }
 
+    /// Whether the member has the default of `--name` and has never started, as after a restore without that flag.
+    pub(crate) fn is_unnamed(&self) -> bool {
+        self.name == "default" && self.client_urls.is_empty()
+    }
+
     /// Placeholder record for a voter whose name and URLs are unknown.
     pub const UNKNOWN: MemberRecord = MemberRecord {
         name: String::new(),

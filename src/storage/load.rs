@@ -258,7 +258,7 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
 /// The expected cluster id and member id are computed from the command-line flags, in the same way as for a new
 /// cluster. An operator may update those flags after members have been added or moved. The computed ids then no longer
 /// match the stored ids. In that case, the store is still accepted if the member recorded in it has the configured name
-/// or one of the configured peer URLs.
+/// or one of the configured peer URLs. A store that was restored without flags that name a member is accepted too.
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
@@ -289,7 +289,11 @@ fn check_identity(
     }
     let mut members = identity.members.iter();
     let configured = members.find(|(id, _)| *id == identity.member_id);
-    let stored = self::members(store)?.remove(&member.0);
+    let mut stored_members = self::members(store)?;
+    let stored = stored_members.remove(&member.0);
+    if stored_members.is_empty() && stored.as_ref().is_some_and(MemberRecord::is_unnamed) {
+        return Ok(());
+    }
     if let (Some((_, configured)), Some(stored)) = (configured, &stored)
         && configured.shares_name_or_url(stored)
     {

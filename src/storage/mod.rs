@@ -30,6 +30,9 @@ mod tests;
 pub use error::StorageError;
 pub use reader::KvValueReader;
 pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};
+pub use snapshot::backup::{
+    EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, EtcdMembership, WalReplayOptions,
+};
 pub use snapshot::restore::RestoreError;
 
 pub(crate) use commit_counter::CommitCounter;

@@ -149,7 +149,7 @@ fn empty_environment_variable_is_ignored() {
 }
 
 #[test]
-fn member_refuses_to_start_on_a_data_directory_written_by_etcd() {
+fn member_refuses_to_start_on_an_incomplete_data_directory_of_etcd() {
     let cluster = GatehouseCluster::prepare(1, &[]);
     let member = &cluster.members[0];
     std::fs::create_dir_all(member.data_dir.join("member/snap")).unwrap();

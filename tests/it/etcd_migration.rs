@@ -141,7 +141,8 @@ async fn fill(client: &GrpcTestClient) -> i64 {
     revision
 }
 
-fn testdata_path(name: &str) -> PathBuf {
+/// Returns the path of a file in `tests/it/testdata`.
+pub(crate) fn testdata_path(name: &str) -> PathBuf {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/testdata");
     directory.join(name)
 }
@@ -164,7 +165,7 @@ pub(crate) fn restore_gatehouse(backup: &Path) -> GatehouseCluster {
 
 /// Returns the name of the installed tool that works on etcd's snapshot files. The tool is `etcdutl` in etcd 3.5 and
 /// later, and `etcdctl` in earlier releases.
-fn offline_tool() -> &'static str {
+pub(crate) fn offline_tool() -> &'static str {
     let has_etcdutl = EtcdVersion::installed() >= Some(EtcdVersion([3, 5, 0]));
     if has_etcdutl { "etcdutl" } else { "etcdctl" }
 }
@@ -259,8 +260,8 @@ fn data_survives_migration_from_etcd_and_back() {
 /// The test covers two kinds of file. A saved snapshot ends with a checksum. A database file copied from an etcd
 /// member's data directory has no checksum.
 #[test]
-fn snapshots_of_etcd_3_4_and_3_6_are_restored() {
-    for name in ["etcd/3.4.db", "etcd/3.6.db"] {
+fn snapshots_of_etcd_3_4_to_3_7_are_restored() {
+    for name in ["etcd/3.4.db", "etcd/3.6.db", "etcd/3.7.db"] {
         let directory = scratch_dir();
         let copy = directory.path().join("db");
         let mut bytes = fs::read(testdata_path(name)).unwrap();
@@ -316,9 +317,9 @@ fn damaged_or_unsupported_etcd_snapshot_is_rejected_and_leaves_no_files() {
         .windows(version_field.len())
         .position(|bytes| bytes == version_field)
     {
-        newer[at + version_field.len() - 3] = b'7';
+        newer[at + version_field.len() - 3] = b'8';
     }
-    assert_rejected(&newer, "the snapshot was written by etcd 3.7.0");
+    assert_rejected(&newer, "the snapshot was written by etcd 3.8.0");
     let leftovers: Vec<_> = fs::read_dir(new.directory()).unwrap().collect();
     assert!(leftovers.is_empty(), "{leftovers:?}");
 }

@@ -173,6 +173,14 @@ mod backup;
 #[cfg(not(simulated))]
 mod etcd_migration;
 
+/// Tests of taking over etcd's data directory, including its write-ahead log.
+#[cfg(not(simulated))]
+mod etcd_takeover;
+
+/// Tests of the flags of `gatehouse restore`.
+#[cfg(not(simulated))]
+mod restore_flags;
+
 /// Test that validates snapshots with `bbolt check`.
 #[cfg(not(simulated))]
 mod bbolt_check;

@@ -3,6 +3,7 @@
 use crate::args::cluster::ClusterArgs;
 use crate::args::error::ArgsError;
 use crate::args::url::require_same_scheme;
+use clap::builder::BoolishValueParser;
 use clap::{Subcommand, ValueEnum};
 use gatehouse::node::RestoredMemberConfig;
 use std::path::PathBuf;
@@ -12,6 +13,8 @@ use std::path::PathBuf;
 pub(crate) enum SnapshotCommand {
     /// Makes a backup from a stopped member's data, even if its cluster has lost its quorum.
     Save(SnapshotSaveArgs),
+    /// The same as `gatehouse restore`.
+    Restore(Box<RestoreArgs>),
     /// Checks a backup or an etcd snapshot, and shows its hash, revision, number of keys and size.
     Status {
         /// Path of the backup file.
@@ -46,16 +49,48 @@ pub(crate) enum SnapshotStatusFormat {
 /// Arguments of `gatehouse restore`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// Path of the backup file to restore.
+    /// Backup file, etcd snapshot, or data directory of a stopped etcd member.
     file: PathBuf,
     #[command(flatten)]
     cluster: ClusterArgs,
+    /// Raise the revision by this amount, so that it does not fall below one that clients have seen; requires
+    /// --mark-compacted.
+    #[arg(long, value_name = "AMOUNT", default_value_t = 0)]
+    bump_revision: u64,
+    /// Compact the history at the raised revision, so that clients drop their watches and caches; requires
+    /// --bump-revision.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
+          default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
+    mark_compacted: bool,
+    /// Do not verify the checksum at the end of the snapshot.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
+          default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
+    skip_hash_check: bool,
+    /// With the data directory of one of several etcd members: also apply the log entries that it has not seen
+    /// committed.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value_t = false,
+          default_missing_value = "true", action = clap::ArgAction::Set, value_parser = BoolishValueParser::new())]
+    apply_uncommitted: bool,
+    /// With etcd's data directory: the directory of its write-ahead log [default: member/wal in it]. No effect with a
+    /// file.
+    #[arg(long, env = "ETCD_WAL_DIR", value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
+    /// No effect: the store is not mapped into memory.
+    #[arg(long, value_name = "BYTES")]
+    initial_memory_map_size: Option<u64>,
 }
 
 /// Validated settings of `gatehouse restore`.
 pub(crate) struct RestoreSettings {
-    /// Path of the backup file to restore.
+    /// Path of the backup file or of etcd's data directory.
     pub(crate) file: PathBuf,
+    /// Value of `--wal-dir`.
+    pub(crate) wal_dir: Option<PathBuf>,
+    /// Amount by which the revision is raised, or 0.
+    pub(crate) bump_revision: u64,
+    pub(crate) skip_hash_check: bool,
+    /// Whether etcd's log entries of unknown fate are applied.
+    pub(crate) apply_uncommitted: bool,
     /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,
     /// Identity of the restored member: its cluster id, its member id, and the list of members in its new cluster.
@@ -69,12 +104,33 @@ impl RestoreArgs {
     /// Returns an [`ArgsError`] that names the first invalid flag.
     pub(crate) fn settings(self) -> Result<RestoreSettings, ArgsError> {
         self.cluster.name()?;
+        match (self.bump_revision, self.mark_compacted) {
+            (0, true) => {
+                return Err(ArgsError::new(
+                    "mark-compacted",
+                    true,
+                    "requires a --bump-revision above 0",
+                ));
+            }
+            (amount @ 1.., false) => {
+                return Err(ArgsError::new(
+                    "bump-revision",
+                    amount,
+                    "requires --mark-compacted",
+                ));
+            }
+            _ => {}
+        }
         let members = self.cluster.members()?;
         let peers: Vec<_> = self.cluster.peer_urls().cloned().collect();
         let secured = require_same_scheme("initial-advertise-peer-urls", &peers)?;
         let (cluster_id, member_id) = self.cluster.ids(&members);
         Ok(RestoreSettings {
             file: self.file,
+            wal_dir: self.wal_dir,
+            bump_revision: self.bump_revision,
+            skip_hash_check: self.skip_hash_check,
+            apply_uncommitted: self.apply_uncommitted,
             data_dir: self.cluster.data_dir(),
             member: RestoredMemberConfig {
                 cluster_id,

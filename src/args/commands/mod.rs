@@ -10,10 +10,10 @@ use mirror::MirrorArgs;
 /// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CliSubcommand {
-    /// Creates a member's data directory from a backup or an etcd snapshot. All members of the new cluster must be
-    /// restored from the same file.
-    Restore(RestoreArgs),
-    /// Verifies a backup, or creates one from the data of a stopped member.
+    /// Creates a member's data directory from a backup, an etcd snapshot or etcd's data directory. All members of the
+    /// new cluster must be restored from the same source.
+    Restore(Box<RestoreArgs>),
+    /// Verifies or restores a backup, or creates one from the data of a stopped member.
     Snapshot {
         #[command(subcommand)]
         command: SnapshotCommand,

@@ -10,7 +10,7 @@ const DISCOVERY_REASON: &str = "discovery is not supported; list the members in 
 pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("name", ALL, Text),
     supported("data-dir", ALL, Text),
-    ignored("wal-dir", ALL, Text, &[""], "the write-ahead log is always in --data-dir, next to the database file"),
+    supported("wal-dir", ALL, Text),
     supported("config-file", ALL, Text),
     supported("version", ALL, Bool),
     supported("listen-client-urls", ALL, Urls),

@@ -4,8 +4,8 @@ use crate::config::Member;
 use crate::node::failure::MemberError;
 use crate::node::open_store::{initial_members, open_as};
 use crate::platform::{Disk, blocking};
-use crate::state::Version;
-use crate::storage::BackupFile;
+use crate::state::{MemberRecord, Version};
+use crate::storage::{BackupFile, EtcdMembership};
 use std::io::{Read, Seek};
 
 /// Identity and initial cluster of a member that is restored from a backup.
@@ -33,12 +33,39 @@ pub async fn restore(
 ) -> Result<(), MemberError> {
     let members = initial_members(&new.members, new.secured);
     let ids = (new.cluster_id, new.member_id);
-    let opened = open_as(ids, (&members, Version::OLDEST), true, disk).await;
+    restore_as(ids, &members, disk, backup).await
+}
+
+/// Restores the data of an etcd member onto `disk`, like [`restore`]. The cluster keeps its id, and the members keep
+/// their ids and peer URLs. The only member of a cluster takes `name`, because etcd also accepts any `--name` for it.
+///
+/// # Errors
+/// Returns the errors of [`restore`].
+pub async fn restore_etcd_member(
+    name: &str,
+    etcd: &EtcdMembership,
+    disk: &Disk,
+    backup: BackupFile<impl Read + Seek + Send>,
+) -> Result<(), MemberError> {
+    let mut members: Vec<_> = etcd.members.clone().into_iter().collect();
+    if let [(_, only)] = &mut members[..] {
+        name.clone_into(&mut only.name);
+    }
+    restore_as((etcd.cluster_id, etcd.member_id), &members, disk, backup).await
+}
+
+async fn restore_as(
+    ids: (u64, u64),
+    members: &[(u64, MemberRecord)],
+    disk: &Disk,
+    backup: BackupFile<impl Read + Seek + Send>,
+) -> Result<(), MemberError> {
+    let opened = open_as(ids, (members, Version::OLDEST), true, disk).await;
     let (storage, loaded, _) = opened?;
     assert!(
         loaded.created,
         "the caller must ensure that the disk is empty before a restore"
     );
-    blocking(|| storage.restore(backup, &members))?;
+    blocking(|| storage.restore(backup, members))?;
     disk.barrier().await.map_err(MemberError::Disk)
 }

@@ -21,12 +21,15 @@ pub enum BackupError {
     },
     /// The snapshot was written by an unsupported version of etcd.
     #[error(
-        "the snapshot was written by etcd {found}, but this version reads snapshots of etcd 3.4, 3.5 and 3.6"
+        "the snapshot was written by etcd {found}, but this version reads snapshots of etcd 3.4 to 3.7"
     )]
     Etcd {
         /// The etcd version recorded in the snapshot.
         found: String,
     },
+    /// The revision of the backup cannot be raised. The text gives the reason.
+    #[error("--bump-revision cannot be used with this backup: {0}")]
+    RevisionBump(&'static str),
     /// The file is corrupt. The text describes the damage.
     #[error("the file is damaged: {0}")]
     Damaged(&'static str),

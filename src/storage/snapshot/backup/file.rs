@@ -20,15 +20,52 @@ impl<F: Read + Seek> BackupFile<F> {
     ///
     /// # Errors
     /// Returns a [`BackupError`] if the file is unreadable, damaged or in an unsupported format.
-    pub fn open(mut file: F) -> Result<BackupFile<F>, BackupError> {
+    pub fn open(file: F) -> Result<BackupFile<F>, BackupError> {
+        BackupFile::open_with(file, true)
+    }
+
+    /// Opens `file` like [`BackupFile::open`], but verifies the checksum of an etcd snapshot only if `verify` is true.
+    ///
+    /// # Errors
+    /// Fails in the same cases as [`BackupFile::open`].
+    pub fn open_with(mut file: F, verify: bool) -> Result<BackupFile<F>, BackupError> {
         let length = file.seek(SeekFrom::End(0))?;
         file.rewind()?;
         let kind = if legacy::has_magic(&mut file)? {
             BackupReaderByFormat::Legacy(LegacyBackupFile::open(file, length)?)
         } else {
-            BackupReaderByFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length)?))
+            BackupReaderByFormat::Etcd(Box::new(EtcdSnapshotFile::open(file, length, verify)?))
         };
         Ok(BackupFile(kind))
+    }
+
+    pub(super) fn from_etcd(file: EtcdSnapshotFile<F>) -> BackupFile<F> {
+        BackupFile(BackupReaderByFormat::Etcd(Box::new(file)))
+    }
+
+    /// Returns whether the file ends with a checksum. A database that was copied from etcd's data directory has none.
+    pub fn has_checksum(&self) -> bool {
+        match &self.0 {
+            BackupReaderByFormat::Legacy(_) => true,
+            BackupReaderByFormat::Etcd(file) => file.has_checksum,
+        }
+    }
+
+    /// Makes the restore raise the revision by `amount` and compact the history at the new revision. Call this before
+    /// [`BackupFile::remarks`].
+    ///
+    /// # Errors
+    /// Returns [`BackupError::RevisionBump`] for a backup in the legacy format.
+    pub fn bump_revision(&mut self, amount: u64) -> Result<(), BackupError> {
+        match &mut self.0 {
+            BackupReaderByFormat::Legacy(_) => Err(BackupError::RevisionBump(
+                "it has the legacy format; restore it without the flag, and save a new backup from the result",
+            )),
+            BackupReaderByFormat::Etcd(file) => {
+                file.revision_bump = amount;
+                Ok(())
+            }
+        }
     }
 
     /// Returns warnings for the operator who restores the backup, one sentence each. They mainly list data that is not

@@ -4,11 +4,15 @@
 mod checksum;
 mod error;
 mod etcd;
+mod etcd_dir;
 mod file;
 mod legacy;
 mod status;
 
 pub use error::BackupError;
 pub use etcd::BackupStream;
+pub use etcd_dir::{
+    EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, EtcdMembership, WalReplayOptions,
+};
 pub use file::BackupFile;
 pub use status::BackupStatus;

@@ -3,7 +3,8 @@
 use super::super::checksum::{BLOCK_BYTES, CHECKSUM_BYTES, matches};
 use super::super::error::BackupError;
 use super::super::status::BackupStatus;
-use super::metadata::{EtcdSnapshotMetadata, KEY_BUCKET};
+use super::buckets::{EtcdBuckets, KEY_BUCKET, KeyBucketCursor};
+use super::metadata::EtcdSnapshotMetadata;
 use super::version::EtcdKeyBucketRow;
 use crate::bolt::{BoltDatabase, BoltValue, BucketCursor};
 use crate::storage::record::encode_kv;
@@ -18,24 +19,29 @@ const ROWS_BYTES_SOFT_MAX: usize = 8 << 20;
 
 /// Reader for a backup file in etcd's snapshot format.
 pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
-    database: BoltDatabase<F>,
-    /// Whether the file ends with a checksum, which `open` has verified.
-    has_checksum: bool,
+    pub(in crate::storage::snapshot::backup) database: BoltDatabase<F>,
+    /// Whether the file ends with a checksum.
+    pub(in crate::storage::snapshot::backup) has_checksum: bool,
+    /// Buckets that are restored instead of those in the file, because etcd's write-ahead log has been applied to them.
+    pub(in crate::storage::snapshot::backup) replayed: Option<EtcdBuckets>,
+    /// Amount by which the restore raises the revision.
+    pub(in crate::storage::snapshot::backup) revision_bump: u64,
     /// Everything in the etcd snapshot except the key versions, such as users, roles and leases. It is `None` until it
     /// is first needed.
     metadata: Option<EtcdSnapshotMetadata>,
     /// Cursor into etcd's `key` bucket. It points just after the last key version that this reader has returned.
-    versions: Option<BucketCursor>,
+    versions: Option<KeyBucketCursor>,
 }
 
 impl<F: Read + Seek> EtcdSnapshotFile<F> {
-    /// Opens `file`, which is `length` bytes long, and verifies its checksum if it has one.
+    /// Opens `file`, which is `length` bytes long, and verifies its checksum if it has one and `verify` is true.
     ///
     /// # Errors
     /// Returns a [`BackupError`] if the file is unreadable, damaged or not a bbolt database.
     pub(in crate::storage::snapshot::backup) fn open(
         mut file: F,
         length: u64,
+        verify: bool,
     ) -> Result<EtcdSnapshotFile<F>, BackupError> {
         let remainder = length % BLOCK_BYTES;
         let has_checksum = remainder == CHECKSUM_BYTES;
@@ -45,7 +51,7 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
         if !has_checksum && remainder != 0 {
             return Err(BackupError::Damaged("the end of the backup is missing"));
         }
-        if has_checksum && !matches(&mut file, length)? {
+        if verify && has_checksum && !matches(&mut file, length)? {
             return Err(BackupError::Damaged(
                 "the backup does not match its checksum",
             ));
@@ -53,6 +59,8 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
         Ok(EtcdSnapshotFile {
             database: BoltDatabase::open(file, content)?,
             has_checksum,
+            replayed: None,
+            revision_bump: 0,
             metadata: None,
             versions: None,
         })
@@ -61,7 +69,13 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
     fn metadata(&mut self) -> Result<&EtcdSnapshotMetadata, BackupError> {
         let metadata = match self.metadata.take() {
             Some(known) => known,
-            None => EtcdSnapshotMetadata::read(&mut self.database)?,
+            None => {
+                let buckets = match self.replayed.take() {
+                    Some(replayed) => replayed,
+                    None => EtcdBuckets::read(&mut self.database)?,
+                };
+                EtcdSnapshotMetadata::read(&mut self.database, buckets, self.revision_bump)?
+            }
         };
         Ok(self.metadata.insert(metadata))
     }
@@ -72,7 +86,7 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
     ) -> Result<Vec<String>, BackupError> {
         let mut remarks = self.metadata()?.remarks.clone();
         if !self.has_checksum {
-            let what = "the file has no trailing checksum, so damaged values cannot be detected";
+            let what = "the database has no checksum, so damaged values cannot be detected";
             remarks.push(what.to_owned());
         }
         Ok(remarks)
@@ -87,8 +101,8 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
     ) -> Result<Option<Vec<EncodedSnapshotRow>>, BackupError> {
         let Some(versions) = &mut self.versions else {
             let metadata = self.metadata()?;
-            let (rows, bucket) = (metadata.rows.clone(), metadata.versions.clone());
-            self.versions = Some(BucketCursor::new(bucket));
+            let (rows, cursor) = (metadata.rows.clone(), metadata.versions.cursor());
+            self.versions = Some(cursor);
             return Ok(Some(rows));
         };
         let metadata = self

@@ -2,8 +2,10 @@
 //! etcd removes them in the background.
 
 use super::super::error::BackupError;
+use super::buckets::KeyBucket;
+use super::rows::NUMBER_MAX;
 use super::version::{EtcdKeyBucketRow, EtcdRevisionKey};
-use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
+use crate::bolt::{BoltDatabase, BoltValue};
 use crate::state::KvRevision;
 use crate::storage::revision_gaps::RevisionGapChecker;
 use bytes::Bytes;
@@ -27,21 +29,22 @@ pub(super) struct EtcdRevisionHistory {
 }
 
 impl EtcdRevisionHistory {
-    /// Scans all key versions in etcd's `key` bucket, which is at the location `versions`, and returns a summary of
-    /// them. `compacted` is the revision of etcd's latest compaction, even if that compaction was only scheduled and
-    /// has not finished.
+    /// Scans all key versions in etcd's `key` bucket, `versions`, and returns a summary of them. `compacted` is the
+    /// revision of etcd's latest compaction, even if that compaction was only scheduled and has not finished. A `bump`
+    /// above 0 raises the newest revision by that amount, and compacts the history at the result.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
-        versions: BucketLocation,
+        versions: &KeyBucket,
         mut compacted: i64,
+        bump: u64,
     ) -> Result<EtcdRevisionHistory, BackupError> {
         let mut revisions = RevisionGapChecker::after(compacted);
         let (mut last, mut newer) = (BTreeMap::new(), BTreeMap::new());
         let mut digest = Xxh3::new();
-        let mut cursor = BucketCursor::new(versions);
+        let mut cursor = versions.cursor();
         while let Some(row) = cursor.next(database)? {
             if let BoltValue::Bytes(value) = &row.value {
                 digest.update(&row.key);
@@ -67,6 +70,14 @@ impl EtcdRevisionHistory {
                 }
                 EtcdKeyBucketRow::RevisionBump(_) => {}
             }
+        }
+        if bump > 0 {
+            let bumped = revisions.newest().checked_add_unsigned(bump);
+            let bumped = bumped.filter(|revision| *revision <= NUMBER_MAX);
+            compacted =
+                bumped.ok_or(BackupError::RevisionBump("the revision would exceed 2^62"))?;
+            revisions = RevisionGapChecker::after(compacted);
+            last.append(&mut newer);
         }
         Ok(EtcdRevisionHistory {
             newest: revisions.newest(),

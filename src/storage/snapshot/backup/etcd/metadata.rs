@@ -2,43 +2,34 @@
 //! it in memory too.
 
 use super::super::error::BackupError;
-use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
+use super::buckets::{EtcdBuckets, KeyBucket};
 use super::history::EtcdRevisionHistory;
 use super::maintenance_roles;
-use super::rows::InMemoryBoltBucket;
-use crate::bolt::{BoltDatabase, BucketLocation};
+use super::rows::decode_row;
+use crate::bolt::BoltDatabase;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
-    LeaseRecord, PasswordHash, Permission, RoleName, StateMeta, UserRecord, role_row,
+    LeaseRecord, PasswordHash, Permission, PermissionKind, RoleName, StateMeta, UserRecord,
+    role_row,
 };
 use crate::storage::record::{encode_lease, encode_meta, encode_role, encode_user};
 use crate::storage::row_checksum::append_checksum;
 use crate::storage::snapshot::part::checksum;
 use crate::storage::snapshot::{EncodedSnapshotRow, SnapshotRowKey as _, SnapshotRowTable};
-use crate::storage::tables::{BACKUP_FORMAT, LEASES, META, ROLES, STATE_KEY, USERS};
+use crate::storage::tables::{LEASES, META, ROLES, STATE_KEY, USERS};
 use crate::wire::permission_from_pb;
 use bytes::Bytes;
-use prost::Message;
+use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
-
-/// Name of the bbolt bucket in which etcd stores every version of every key.
-pub(super) const KEY_BUCKET: &str = "key";
-
-/// Names of the etcd buckets that list the members of the cluster from which the snapshot was taken. A restore ignores
-/// these buckets, because the restored cluster has its own members.
-const IGNORED_BUCKETS: [&str; 2] = ["members", "members_removed"];
-
-/// Major and minor version of the newest etcd release whose snapshots are supported.
-const NEWEST_ETCD_VERSION: [u32; 2] = [3, 6];
 
 /// The contents of an etcd snapshot other than its key versions. This includes the users, roles and leases.
 pub(super) struct EtcdSnapshotMetadata {
     /// The snapshot's users, roles and leases, converted to rows of Gatehouse's store. One more row holds the state
     /// machine's metadata, such as the applied index.
     pub(super) rows: Vec<EncodedSnapshotRow>,
-    /// Location of etcd's `key` bucket in the snapshot file. That bucket holds the key versions.
-    pub(super) versions: BucketLocation,
+    /// etcd's `key` bucket, which holds the key versions.
+    pub(super) versions: KeyBucket,
     /// Summary of the snapshot's revisions, including how far etcd has compacted them. It determines which key versions
     /// are restored.
     pub(super) history: EtcdRevisionHistory,
@@ -47,41 +38,32 @@ pub(super) struct EtcdSnapshotMetadata {
 }
 
 impl EtcdSnapshotMetadata {
-    /// Reads an etcd snapshot's buckets, and converts their contents to Gatehouse's format. The `key` bucket, which
-    /// holds the key versions, is not converted here. It is only scanned to build a `EtcdRevisionHistory`.
+    /// Converts the `buckets` of `database` to Gatehouse's format. The `key` bucket, which holds the key versions, is
+    /// not converted here. It is only scanned to build a `EtcdRevisionHistory`. A `revision_bump` above 0 raises the
+    /// revision by that amount and compacts the history.
     ///
     /// # Errors
-    /// Returns [`BackupError::Etcd`] if the snapshot was written by an etcd release that is too new. Returns
-    /// [`BackupError::Damaged`] if its contents are invalid.
+    /// Returns [`BackupError::Damaged`] if the contents are invalid.
     pub(super) fn read<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
+        buckets: EtcdBuckets,
+        revision_bump: u64,
     ) -> Result<EtcdSnapshotMetadata, BackupError> {
-        let mut buckets: BTreeMap<Bytes, BucketLocation> =
-            database.buckets()?.into_iter().collect();
-        let mut take = |name: &str| match buckets.remove(name.as_bytes()) {
-            Some(bucket) => InMemoryBoltBucket::read(database, bucket),
-            None => Ok(InMemoryBoltBucket::default()),
-        };
-        let (meta, auth) = (take("meta")?, take("auth")?);
-        let own = take(GATEHOUSE_BUCKET)?;
-        check_format(&own)?;
-        // etcd 3.6 has no v2 API, and is the first release to write `storageVersion`.
-        let may_have_v2 = meta.get("storageVersion").is_none() && own.0.is_empty();
-        for version in [
-            meta.get("storageVersion"),
-            take("cluster")?.get("clusterVersion"),
-        ] {
-            version.map_or(Ok(()), |version| check_etcd_version(version))?;
-        }
-        let [users, roles, leases] = [take("authUsers")?, take("authRoles")?, take("lease")?];
-        let alarms = take("alarm")?;
-        let versions = buckets.remove(KEY_BUCKET.as_bytes());
-        let versions = versions.ok_or(BackupError::Damaged("the `key` bucket is missing"))?;
-        let compacted = meta
-            .number("scheduledCompactRev")?
-            .max(meta.number("finishedCompactRev")?);
-        let history =
-            EtcdRevisionHistory::read(database, versions.clone(), compacted.unwrap_or(-1))?;
+        let (compacted, auth_enabled) = (buckets.compacted()?, buckets.auth_enabled());
+        let EtcdBuckets {
+            meta,
+            own,
+            auth,
+            users,
+            roles,
+            leases,
+            alarms,
+            versions,
+            may_have_v2,
+            unknown,
+            ..
+        } = buckets;
+        let history = EtcdRevisionHistory::read(database, &versions, compacted, revision_bump)?;
         let auth_revision = auth.positive_number("authRevision")?;
         let meta = StateMeta {
             applied_index: meta.positive_number("consistent_index")?,
@@ -89,7 +71,7 @@ impl EtcdSnapshotMetadata {
             applied_term: meta.positive_number("term")?,
             kv_revision: history.newest,
             compact_revision: history.compacted,
-            auth_enabled: auth.get("authEnabled").is_some_and(|on| *on == [1][..]),
+            auth_enabled,
             auth_revision,
             maintenance_roles: maintenance_roles::active(&own, auth_revision),
             ..StateMeta::default()
@@ -107,9 +89,7 @@ impl EtcdSnapshotMetadata {
         // Members compare their digests, which must differ if they were restored from different files.
         let digest = checksum(history.digest, &rows);
         rows[0] = state_row(&StateMeta { digest, ..meta });
-        let others = buckets.into_keys();
-        let others = others.filter(|name| !IGNORED_BUCKETS.iter().any(|known| name == *known));
-        let others = others.map(|name| {
+        let others = unknown.into_iter().map(|name| {
             let name = name.escape_ascii();
             format!("bucket `{name}` is unknown and is not restored")
         });
@@ -127,29 +107,6 @@ impl EtcdSnapshotMetadata {
             remarks,
         })
     }
-}
-
-fn check_etcd_version(version: &[u8]) -> Result<(), BackupError> {
-    let text = version.escape_ascii().to_string();
-    let mut numbers = text.split('.').map(str::parse);
-    match [numbers.next(), numbers.next()] {
-        [Some(Ok(major)), Some(Ok(minor))] if [major, minor] <= NEWEST_ETCD_VERSION => Ok(()),
-        _ => Err(BackupError::Etcd { found: text }),
-    }
-}
-
-fn check_format(own: &InMemoryBoltBucket) -> Result<(), BackupError> {
-    let format = own.get(FORMAT_ROW).and_then(|row| row.first_chunk());
-    match format.map(|bytes| u32::from_be_bytes(*bytes)) {
-        Some(found) if found > BACKUP_FORMAT => Err(BackupError::Format { found }),
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// Decodes the protobuf message of a user, role or lease.
-fn decode<M: Message + Default>(row: &Bytes) -> Result<M, BackupError> {
-    let message = M::decode(row.clone());
-    message.map_err(|_| BackupError::Damaged("a user, role or lease cannot be read"))
 }
 
 fn text(name: &Bytes) -> Result<&str, BackupError> {
@@ -171,7 +128,7 @@ fn user_row(
     auth_revision: u64,
 ) -> Result<EncodedSnapshotRow, BackupError> {
     let name = text(name)?;
-    let user: authpb::User = decode(row)?;
+    let user: authpb::User = decode_row(row)?;
     let user = UserRecord {
         password: PasswordHash(user.password),
         no_password: user.options.is_some_and(|options| options.no_password),
@@ -188,9 +145,9 @@ fn user_row(
 
 fn role_row_of(name: &Bytes, row: &Bytes) -> Result<EncodedSnapshotRow, BackupError> {
     let name = role_row(&text(name)?.into());
-    let role: authpb::Role = decode(row)?;
+    let role: authpb::Role = decode_row(row)?;
     let permissions = role.key_permission.into_iter().map(permission_from_pb);
-    let permissions: Vec<Permission> = permissions.collect();
+    let permissions = merge_repeated_ranges(permissions.collect());
     Ok(EncodedSnapshotRow {
         table: SnapshotRowTable::Roles,
         key: <&str>::pack(&name.as_str()),
@@ -198,12 +155,30 @@ fn role_row_of(name: &Bytes, row: &Bytes) -> Result<EncodedSnapshotRow, BackupEr
     })
 }
 
+/// Gives each permission the access of all permissions with the same range. etcd can list a range twice and then allows
+/// what either entry allows, whereas a role in Gatehouse keeps one entry for each range.
+fn merge_repeated_ranges(mut permissions: Vec<Permission>) -> Vec<Permission> {
+    let mut kinds = BTreeMap::new();
+    for Permission { kind, range } in &permissions {
+        let merged = kinds.entry(range.clone()).or_insert(*kind);
+        *merged = match (*merged, *kind) {
+            (PermissionKind::Unknown(_), known) | (known, PermissionKind::Unknown(_)) => known,
+            (one, other) if one == other => one,
+            _ => PermissionKind::ReadWrite,
+        };
+    }
+    for permission in &mut permissions {
+        permission.kind = kinds[&permission.range];
+    }
+    permissions
+}
+
 fn lease_row(
     id: &Bytes,
     row: &Bytes,
     applied_index: u64,
 ) -> Result<EncodedSnapshotRow, BackupError> {
-    let lease: leasepb::Lease = decode(row)?;
+    let lease: leasepb::Lease = decode_row(row)?;
     if *id != lease.id.to_be_bytes()[..] {
         return Err(BackupError::Damaged(
             "a lease is stored under the id of another lease",
@@ -230,4 +205,22 @@ fn alarm_warning(row: Bytes) -> String {
     format!(
         "alarm {kind} of member {member:x} is not restored: the new members raise their own alarms"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::RawRange;
+
+    #[test]
+    fn range_that_etcd_lists_twice_keeps_the_access_of_both_entries() {
+        use PermissionKind::{Read, ReadWrite, Write};
+        let listed = [(Read, "a"), (Write, "b"), (Read, "b")].map(|(kind, key)| Permission {
+            kind,
+            range: RawRange::single(&key.into()),
+        });
+        let merged = merge_repeated_ranges(listed.into());
+        let kinds: Vec<_> = merged.iter().map(|permission| permission.kind).collect();
+        assert_eq!(kinds, [Read, ReadWrite, ReadWrite]);
+    }
 }

@@ -3,6 +3,7 @@
 use super::super::error::BackupError;
 use crate::bolt::{BoltDatabase, BoltValue, BucketCursor, BucketLocation};
 use bytes::Bytes;
+use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
@@ -12,7 +13,9 @@ pub(super) const NUMBER_MAX: i64 = 1 << 62;
 
 /// The rows of a small bbolt bucket, loaded into memory.
 #[derive(Default)]
-pub(super) struct InMemoryBoltBucket(pub(super) BTreeMap<Bytes, Bytes>);
+pub(in crate::storage::snapshot::backup) struct InMemoryBoltBucket(
+    pub(in crate::storage::snapshot::backup) BTreeMap<Bytes, Bytes>,
+);
 
 impl InMemoryBoltBucket {
     pub(super) fn read<F: Read + Seek>(
@@ -34,13 +37,21 @@ impl InMemoryBoltBucket {
     }
 
     /// Returns the value stored under `name`.
-    pub(super) fn get(&self, name: &str) -> Option<&Bytes> {
+    pub(in crate::storage::snapshot::backup) fn get(&self, name: &str) -> Option<&Bytes> {
         self.0.get(name.as_bytes())
+    }
+
+    /// Stores `value` under `name`, in memory only.
+    pub(in crate::storage::snapshot::backup) fn set(&mut self, name: &'static str, value: &[u8]) {
+        self.0.insert(name.into(), Bytes::copy_from_slice(value));
     }
 
     /// Reads the row whose key is `name`, and returns the big-endian number in the first 8 bytes of its value. Returns
     /// `None` if there is no such row.
-    pub(super) fn number(&self, name: &str) -> Result<Option<i64>, BackupError> {
+    pub(in crate::storage::snapshot::backup) fn number(
+        &self,
+        name: &str,
+    ) -> Result<Option<i64>, BackupError> {
         let Some(value) = self.get(name) else {
             return Ok(None);
         };
@@ -55,8 +66,19 @@ impl InMemoryBoltBucket {
 
     /// Returns the number stored under `name`, but at least 1. A missing row or a stored 0 gives 1. Use this for
     /// counters that start at 1, such as the raft term.
-    pub(super) fn positive_number(&self, name: &str) -> Result<u64, BackupError> {
+    pub(in crate::storage::snapshot::backup) fn positive_number(
+        &self,
+        name: &str,
+    ) -> Result<u64, BackupError> {
         let number = self.number(name)?.unwrap_or(1);
         Ok(number.unsigned_abs().max(1))
     }
+}
+
+/// Decodes the protobuf message of a user, role or lease.
+pub(in crate::storage::snapshot::backup) fn decode_row<M: Message + Default>(
+    row: &Bytes,
+) -> Result<M, BackupError> {
+    let message = M::decode(row.clone());
+    message.map_err(|_| BackupError::Damaged("a user, role or lease cannot be read"))
 }

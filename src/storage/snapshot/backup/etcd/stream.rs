@@ -2,8 +2,8 @@
 //! a time, without a temporary file.
 
 use super::super::checksum::CHECKSUM_BYTES;
+use super::buckets::KEY_BUCKET;
 use super::contents::{BucketContents, buckets};
-use super::metadata::KEY_BUCKET;
 use super::version::encode_row;
 use crate::bolt::{PageWriter, TreeBuilder};
 use crate::state::KvRevision;

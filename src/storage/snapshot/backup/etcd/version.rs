@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 /// A decoded row of etcd's `key` bucket.
-pub(super) enum EtcdKeyBucketRow {
+pub(in crate::storage::snapshot::backup) enum EtcdKeyBucketRow {
     /// One version of a key. The fields are the row's decoded key, which holds the revision, and the row's decoded
     /// value.
     Version(EtcdRevisionKey, KvRecord),
@@ -24,7 +24,9 @@ impl EtcdKeyBucketRow {
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] for a row that etcd would never write.
-    pub(super) fn read(row: BoltRow) -> Result<EtcdKeyBucketRow, BackupError> {
+    pub(in crate::storage::snapshot::backup) fn read(
+        row: BoltRow,
+    ) -> Result<EtcdKeyBucketRow, BackupError> {
         const INVALID_VERSION: BackupError =
             BackupError::Damaged("a key version cannot be decoded");
         let version_key = EtcdRevisionKey::parse(&row.key).ok_or(INVALID_VERSION)?;
@@ -40,7 +42,10 @@ impl EtcdKeyBucketRow {
 }
 
 /// Encodes a key version as the key and value of a row in the `key` bucket.
-pub(super) fn encode_row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>) {
+pub(in crate::storage::snapshot::backup) fn encode_row(
+    at: KvRevision,
+    version: KvRecord,
+) -> (Vec<u8>, Vec<u8>) {
     let mut version_key = encode_revision(at);
     let mut row = mvccpb::KeyValue {
         key: version.key,
@@ -62,15 +67,17 @@ pub(super) fn encode_row(at: KvRevision, version: KvRecord) -> (Vec<u8>, Vec<u8>
 }
 
 /// Encodes a revision in etcd's format.
-pub(super) fn encode_revision(KvRevision { main, sub }: KvRevision) -> Vec<u8> {
+pub(in crate::storage::snapshot::backup) fn encode_revision(
+    KvRevision { main, sub }: KvRevision,
+) -> Vec<u8> {
     [&main.to_be_bytes()[..], b"_", &sub.to_be_bytes()].concat()
 }
 
 /// The decoded key of a row in etcd's `key` bucket. It consists of a revision, and of a flag that is set if the row
 /// records a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct EtcdRevisionKey {
-    pub(super) at: KvRevision,
+pub(in crate::storage::snapshot::backup) struct EtcdRevisionKey {
+    pub(in crate::storage::snapshot::backup) at: KvRevision,
     /// Whether this row of etcd's `key` bucket records that a client's key was deleted.
     pub(super) tombstone: bool,
 }

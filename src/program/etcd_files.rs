@@ -1,0 +1,101 @@
+//! Finds and locks the files of a stopped etcd member.
+
+use super::error::ProgramError;
+use gatehouse::storage::{EtcdMember, EtcdMemberPaths, WalReplayOptions};
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Subdirectory of etcd's data directory that holds all its data.
+pub(super) const MEMBER_DIR: &str = "member";
+
+/// The files of an etcd member. etcd cannot start on them while this value exists.
+pub(super) struct EtcdFiles {
+    paths: EtcdMemberPaths,
+    /// etcd's database, on which a running etcd holds an exclusive lock.
+    _locked: File,
+}
+
+impl EtcdFiles {
+    /// Lists the files in `member_dir` and `wal_dir`, and locks the database with `try_lock`.
+    ///
+    /// # Errors
+    /// Returns an error if the database or the write-ahead log is missing, or if etcd is running.
+    pub(super) fn lock(
+        member_dir: &Path,
+        wal_dir: Option<&Path>,
+        try_lock: fn(&File) -> Result<(), TryLockError>,
+    ) -> Result<EtcdFiles, ProgramError> {
+        let refuse = |reason: String| ProgramError::data_dir(member_dir, io::Error::other(reason));
+        let snap_dir = member_dir.join("snap");
+        let database = snap_dir.join("db");
+        let locked = File::open(&database).map_err(|error| {
+            refuse(format!(
+                "it should hold the data of an etcd member, but {} cannot be opened: {error}",
+                database.display()
+            ))
+        })?;
+        // A file system without locks, such as a read-only backup medium, is no reason to fail.
+        if matches!(try_lock(&locked), Err(TryLockError::WouldBlock)) {
+            let reason = "another process is using it; stop etcd first, or restore a file from `etcdctl snapshot save`";
+            return Err(refuse(reason.to_owned()));
+        }
+        let wal_dir = wal_dir.map_or_else(|| member_dir.join("wal"), Path::to_owned);
+        let wal_files = list_wal(&wal_dir).map_err(|error| {
+            refuse(format!(
+                "cannot read etcd's write-ahead log in {}: {error}. If etcd ran with --wal-dir, give the same flag. \
+                 If the log is lost, `gatehouse restore {}` restores the database alone, without the latest writes",
+                wal_dir.display(),
+                database.display()
+            ))
+        })?;
+        Ok(EtcdFiles {
+            paths: EtcdMemberPaths {
+                snap_dir,
+                wal_files,
+            },
+            _locked: locked,
+        })
+    }
+
+    /// Reads the database and applies the write-ahead log to it in memory.
+    pub(super) fn read(&self, options: WalReplayOptions) -> Result<EtcdMember<File>, ProgramError> {
+        Ok(EtcdMember::read(
+            &self.paths,
+            |path: &Path| File::open(path),
+            options,
+        )?)
+    }
+}
+
+/// Returns etcd's `member` directory, given that directory itself or the data directory.
+pub(super) fn member_dir_in(directory: &Path) -> PathBuf {
+    match directory.join("snap").is_dir() {
+        true => directory.to_owned(),
+        false => directory.join(MEMBER_DIR),
+    }
+}
+
+/// Returns etcd's `member` directory if `file` is the database in it and the write-ahead log is there too.
+pub(super) fn member_dir_of_database(file: &Path) -> Option<PathBuf> {
+    let file = file
+        .canonicalize()
+        .ok()
+        .filter(|file| file.ends_with("snap/db"))?;
+    let member_dir = file.parent()?.parent()?;
+    list_wal(&member_dir.join("wal"))
+        .is_ok()
+        .then(|| member_dir.to_owned())
+}
+
+fn list_wal(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let files = wal_dir.read_dir()?.map(|entry| Ok(entry?.path()));
+    let files = files.collect::<io::Result<Vec<_>>>()?;
+    if !files
+        .iter()
+        .any(|file| file.extension().is_some_and(|extension| extension == "wal"))
+    {
+        return Err(io::Error::other("it contains no .wal file"));
+    }
+    Ok(files)
+}

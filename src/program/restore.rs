@@ -1,0 +1,149 @@
+//! `gatehouse restore`: creates a member's data directory from a backup, an etcd snapshot or etcd's data directory.
+
+use super::background_sync::with_background_sync;
+use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably, temp_path};
+use super::error::ProgramError;
+use super::etcd_files::{self, EtcdFiles};
+use super::output::print_line;
+use super::runtime::run_to_completion;
+use crate::args::commands::backup::{RestoreArgs, RestoreSettings};
+use crate::args::usage::usage_error;
+use gatehouse::node;
+use gatehouse::platform::Disk;
+use gatehouse::storage::{BackupError, BackupFile, WalReplayOptions};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Subdirectory of an existing data directory in which the store is built.
+const STAGING_DIR: &str = "restoring";
+
+/// etcd's default of `--bcrypt-cost`.
+const BCRYPT_COST: u32 = 10;
+
+/// Runs `gatehouse restore`.
+pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
+    let restore = args
+        .settings()
+        .unwrap_or_else(|error| usage_error(error).exit());
+    // Without a trailing slash, a suffix gives the name of a sibling.
+    let data_dir: PathBuf = restore.data_dir.components().collect();
+    let unusable = |error| ProgramError::data_dir(&data_dir, error);
+    // An existing directory may be a mount point, which a rename cannot replace.
+    let exists = exists_empty(&data_dir).map_err(unusable)?;
+    let staging = match exists {
+        true => data_dir.join(STAGING_DIR),
+        false => temp_path(&data_dir, ".restoring")?,
+    };
+    let (mut backup, _locked) = open_source(&restore)?;
+    let invalid = |error| ProgramError::backup(&restore.file, error);
+    if restore.bump_revision > 0 {
+        backup
+            .bump_revision(restore.bump_revision)
+            .map_err(invalid)?;
+    }
+    for remark in backup.remarks().map_err(invalid)? {
+        eprintln!("note: {remark}");
+    }
+    build_store(&staging, async |disk| {
+        node::restore(&restore.member, disk, backup).await
+    })?;
+    match exists {
+        true => move_store_files(&staging, &data_dir).map_err(unusable)?,
+        false => rename_durably(&staging, &data_dir).map_err(unusable)?,
+    }
+    print_line(format_args!("restored to {}", restore.data_dir.display()))
+}
+
+/// Creates the directory `staging`, and lets `fill` write a store into it. No member can start from a partial store,
+/// because the caller moves it into place afterwards.
+pub(super) fn build_store(
+    staging: &Path,
+    fill: impl AsyncFnOnce(&Disk) -> Result<(), node::MemberError>,
+) -> Result<(), ProgramError> {
+    create_private(staging).map_err(|error| ProgramError::data_dir(staging, error))?;
+    let disk = Disk::file(staging.join(STORE_FILE));
+    let built = with_background_sync(staging, || {
+        run_to_completion(async { Ok(fill(&disk).await?) })
+    });
+    if built.is_err() {
+        // The partial directory is useless. If it cannot be removed, the next attempt deals with it.
+        let _ = fs::remove_dir_all(staging);
+    }
+    built
+}
+
+/// Rejects a data directory into which a restore has not finished. The member would otherwise start without data.
+pub(super) fn reject_unfinished(data_dir: &Path) -> io::Result<()> {
+    if data_dir.join(STAGING_DIR).is_dir() && !data_dir.join(STORE_FILE).exists() {
+        let reason = "a restore into it has not finished; empty the directory and run `gatehouse restore` again";
+        return Err(io::Error::other(reason));
+    }
+    Ok(())
+}
+
+/// Opens a backup file, and verifies its checksum if `verify` is true.
+pub(super) fn open_backup(file: &Path, verify: bool) -> Result<BackupFile<File>, ProgramError> {
+    let opened = File::open(file).map_err(BackupError::Failed);
+    let backup = opened.and_then(|opened| BackupFile::open_with(opened, verify));
+    backup.map_err(|error| ProgramError::backup(file, error))
+}
+
+/// Returns whether `data_dir` exists, and an error if it is anything but an empty directory or a new file system.
+fn exists_empty(data_dir: &Path) -> io::Result<bool> {
+    let entries = match data_dir.read_dir() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory && data_dir.exists() => {
+            return Err(io::Error::other("it exists already and is not a directory"));
+        }
+        entries => entries?,
+    };
+    for entry in entries {
+        let name = entry?.file_name();
+        if name != "lost+found" {
+            let name = name.display();
+            return Err(io::Error::other(format!(
+                "it exists already and is not empty: it contains `{name}`"
+            )));
+        }
+    }
+    Ok(true)
+}
+
+/// Opens what is to be restored. etcd's files stay locked for as long as the second result exists.
+fn open_source(
+    restore: &RestoreSettings,
+) -> Result<(BackupFile<File>, Option<EtcdFiles>), ProgramError> {
+    let source = &restore.file;
+    let files = if source.is_dir() {
+        EtcdFiles::lock(
+            &etcd_files::member_dir_in(source),
+            restore.wal_dir.as_deref(),
+            File::try_lock_shared,
+        )?
+    } else if let Some(member_dir) = etcd_files::member_dir_of_database(source) {
+        EtcdFiles::lock(&member_dir, None, File::try_lock_shared)?
+    } else {
+        let backup = open_backup(source, !restore.skip_hash_check)?;
+        if !backup.has_checksum() {
+            eprintln!(
+                "warning: {} looks like a copy of etcd's member/snap/db. Unless etcd was stopped cleanly, that file \
+                 lacks the latest acknowledged writes, which are only in the write-ahead log (WAL). To keep them, \
+                 restore etcd's whole data directory: `gatehouse restore DIR`",
+                source.display()
+            );
+        }
+        return Ok((backup, None));
+    };
+    let member = files.read(WalReplayOptions {
+        apply_uncommitted: restore.apply_uncommitted,
+        bcrypt_cost: BCRYPT_COST,
+    })?;
+    for note in &member.notes {
+        eprintln!("note: {note}");
+    }
+    for warning in &member.warnings {
+        eprintln!("warning: {warning}");
+    }
+    Ok((member.backup, Some(files)))
+}

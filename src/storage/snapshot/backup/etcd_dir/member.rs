@@ -1,0 +1,310 @@
+//! Combines an etcd member's database, write-ahead log and snapshot files. Decides which log entries are applied, and
+//! describes the result for the operator.
+
+use super::super::error::BackupError;
+use super::super::etcd::{EtcdBuckets, EtcdRelease, EtcdSnapshotFile};
+use super::super::file::BackupFile;
+use super::error::EtcdDirError;
+use super::membership::{EtcdClusterKind, EtcdMembership};
+use super::messages::{ConfState, Entry, Request, RequestOutline};
+use super::replay::replay;
+use super::snap_file::SnapFile;
+use super::wal::Wal;
+use prost::Message as _;
+use std::collections::BTreeMap;
+use std::io::{self, Read, Seek, SeekFrom};
+use std::path::{Path, PathBuf};
+
+/// Locations of an etcd member's files.
+#[derive(Clone, Debug)]
+pub struct EtcdMemberPaths {
+    /// The directory `member/snap`.
+    pub snap_dir: PathBuf,
+    /// All files in the directory of the write-ahead log.
+    pub wal_files: Vec<PathBuf>,
+}
+
+/// Settings for applying etcd's write-ahead log.
+#[derive(Clone, Copy, Debug)]
+pub struct WalReplayOptions {
+    /// Whether entries of unknown fate are applied: those that a member of a larger cluster has not seen committed.
+    pub apply_uncommitted: bool,
+    /// bcrypt cost for the passwords that etcd 3.4 logs in the clear.
+    pub bcrypt_cost: u32,
+}
+
+/// The data of a stopped etcd member.
+#[non_exhaustive]
+pub struct EtcdMember<F> {
+    /// The database, with the write-ahead log applied.
+    pub backup: BackupFile<F>,
+    /// The member's cluster.
+    pub membership: EtcdMembership,
+    /// Whether the member has keys or users of the v2 API, which `backup` lacks.
+    pub has_v2_data: bool,
+    /// Descriptions of what was applied.
+    pub notes: Vec<String>,
+    /// Descriptions of what may be missing, such as entries of unknown fate.
+    pub warnings: Vec<String>,
+}
+
+/// An open database file of etcd.
+struct Database<F> {
+    path: PathBuf,
+    file: EtcdSnapshotFile<F>,
+    buckets: EtcdBuckets,
+    /// etcd's consistent index.
+    applied: u64,
+}
+
+impl<F: Read + Seek> Database<F> {
+    fn open(path: PathBuf, open: &impl Fn(&Path) -> io::Result<F>) -> Result<Self, EtcdDirError> {
+        let read = || -> Result<_, BackupError> {
+            let mut file = open(&path)?;
+            let length = file.seek(SeekFrom::End(0))?;
+            let mut file = EtcdSnapshotFile::open(file, length, true)?;
+            let buckets = EtcdBuckets::read(&mut file.database)?;
+            Ok((file, buckets.consistent_index()?, buckets))
+        };
+        let (file, applied, buckets) = read().map_err(EtcdDirError::in_file(&path))?;
+        Ok(Database {
+            path,
+            file,
+            buckets,
+            applied,
+        })
+    }
+
+    /// Applies `requests`, and records `index` and `term` as the position in the log. Returns the backup and the
+    /// indexes of the entries whose outcome depends on etcd's patch release.
+    fn into_backup(
+        mut self,
+        wal: &Wal,
+        requests: Vec<(u64, Request)>,
+        index: u64,
+        bcrypt_cost: u32,
+    ) -> Result<(BackupFile<F>, Vec<u64>), EtcdDirError> {
+        let in_file = EtcdDirError::in_file::<BackupError>(&self.path);
+        if let Some(version) = &wal.cluster_version {
+            self.buckets.release = Some(EtcdRelease::parse(version).map_err(&in_file)?);
+        }
+        let ambiguous = replay(
+            &mut self.file.database,
+            &mut self.buckets,
+            requests,
+            bcrypt_cost,
+        );
+        let ambiguous = ambiguous.map_err(&in_file)?;
+        self.buckets
+            .meta
+            .set("consistent_index", &index.to_be_bytes());
+        // Some clients take a falling term for a sign of a stale member.
+        self.buckets
+            .meta
+            .set("term", &wal.hard_state.term.to_be_bytes());
+        // The caller knows for certain.
+        self.buckets.may_have_v2 = false;
+        self.file.replayed = Some(self.buckets);
+        Ok((BackupFile::from_etcd(self.file), ambiguous))
+    }
+}
+
+impl<F: Read + Seek> EtcdMember<F> {
+    /// Reads the files at `paths`, each of which is opened with `open`.
+    ///
+    /// # Errors
+    /// Returns an [`EtcdDirError`] if a file is unreadable or damaged, or if entries that the database lacks are
+    /// missing from the log.
+    pub fn read(
+        paths: &EtcdMemberPaths,
+        open: impl Fn(&Path) -> io::Result<F>,
+        options: WalReplayOptions,
+    ) -> Result<EtcdMember<F>, EtcdDirError> {
+        let mut database = Database::open(paths.snap_dir.join("db"), &open)?;
+        let wal = Wal::read(&paths.wal_files, &open, database.applied)?;
+        if let Some(newest) = wal
+            .snapshots
+            .last()
+            .filter(|newest| newest.index > database.applied)
+        {
+            // etcd stopped before it had replaced its database with one from the leader.
+            let received = paths
+                .snap_dir
+                .join(format!("{:016x}.snap.db", newest.index));
+            match Database::open(received, &open) {
+                Err(error) if error.is_not_found() => {}
+                opened => database = opened?,
+            }
+        }
+        let applied = database.applied;
+        let pending = pending_entries(&wal, applied)?;
+        let (base_index, base) = newest_snapshot(&wal, &paths.snap_dir, &open)?;
+        let commit = wal.hard_state.commit.max(applied);
+        let (membership, is_sole_voter) = EtcdMembership::read(
+            &wal,
+            (base_index, &base.conf_state),
+            commit,
+            &database.buckets.members,
+        );
+        // etcd syncs an entry before it answers, but not the commit index. A sole voter commits its whole log when it
+        // starts again.
+        let applies_all = is_sole_voter || options.apply_uncommitted;
+        let end = if applies_all {
+            wal.last_index.max(commit)
+        } else {
+            commit
+        };
+        let mut requests = decode_requests(pending)?;
+        let mut notes = Vec::new();
+        let mut warnings = log_warnings(&wal, applied, &membership, is_sole_voter);
+        if end > applied {
+            let first = applied + 1;
+            let entries = format!("entries {first} to {end}");
+            notes.push(format!(
+                "applied {entries} of etcd's write-ahead log, which its database lacked"
+            ));
+        }
+        if let Some(entries) = describe_after(commit, &requests) {
+            match (is_sole_voter, applies_all) {
+                (true, _) => notes.push(format!(
+                    "{entries} were not marked as committed. They are applied, as etcd would do at its next start, \
+                     because they may have been acknowledged"
+                )),
+                (false, true) => warnings.push(format!("{entries} are applied, but may never have been committed")),
+                (false, false) => warnings.push(format!(
+                    "the fate of {entries} is unknown: this member has not seen them committed, but they may have \
+                     been acknowledged. They are not applied; --apply-uncommitted applies them"
+                )),
+            }
+        }
+        requests.retain(|(index, _)| *index <= end);
+        let (backup, ambiguous) = database.into_backup(&wal, requests, end, options.bcrypt_cost)?;
+        warnings.extend(ambiguous.into_iter().map(|index| {
+            format!(
+                "the fate of entry {index} is unknown: early patch releases of etcd check that request differently. \
+                 It is treated as the current ones treat it"
+            )
+        }));
+        let has_v2_data = base.has_v2_data || wal.last_v2_write > base_index;
+        if has_v2_data {
+            warnings.push(
+                "keys and users of etcd's v2 API are not restored; copy them with a v2 client"
+                    .to_owned(),
+            );
+        }
+        Ok(EtcdMember {
+            backup,
+            membership,
+            has_v2_data,
+            notes,
+            warnings,
+        })
+    }
+}
+
+/// Returns the entries after index `applied`.
+fn pending_entries(wal: &Wal, applied: u64) -> Result<&[Entry], EtcdDirError> {
+    let pending = &wal.entries[wal.entries.partition_point(|entry| entry.index <= applied)..];
+    let last_missing = pending
+        .first()
+        .map_or(wal.last_index, |entry| entry.index - 1);
+    if last_missing > applied {
+        return Err(EtcdDirError::Incomplete(format!(
+            "the database ends at entry {applied}, and the log lacks the entries from there to {last_missing}"
+        )));
+    }
+    Ok(pending)
+}
+
+/// Returns the index and the contents of the newest snapshot whose members are known.
+fn newest_snapshot<F: Read>(
+    wal: &Wal,
+    snap_dir: &Path,
+    open: &impl Fn(&Path) -> io::Result<F>,
+) -> Result<(u64, SnapFile), EtcdDirError> {
+    let found = wal.snapshots.iter().rev().find_map(|marker| {
+        let without_file = || {
+            let conf_state = marker
+                .conf_state
+                .clone()
+                .or((marker.index == 0).then(ConfState::default))?;
+            Some(SnapFile {
+                conf_state,
+                has_v2_data: false,
+            })
+        };
+        Some((
+            marker.index,
+            SnapFile::read(snap_dir, marker, open).or_else(without_file)?,
+        ))
+    });
+    found.ok_or_else(|| {
+        let directory = snap_dir.display();
+        EtcdDirError::Incomplete(format!("it refers to no intact .snap file in {directory}"))
+    })
+}
+
+/// Decodes the entries that can change restored data, and returns them with their indexes.
+fn decode_requests(entries: &[Entry]) -> Result<Vec<(u64, Request)>, EtcdDirError> {
+    let mut requests = Vec::new();
+    for entry in entries.iter().filter(|entry| entry.kind == Entry::NORMAL) {
+        if RequestOutline::of(&entry.data).is_some_and(|outline| !outline.v2_method.is_empty()) {
+            continue;
+        }
+        let request =
+            Request::decode(entry.data.clone()).map_err(|_| EtcdDirError::Request(entry.index))?;
+        if request.change.is_some() {
+            requests.push((entry.index, request));
+        }
+    }
+    Ok(requests)
+}
+
+/// Describes the requests after index `commit`, as in `entries 8 to 10 (2 Put, 1 Txn)`.
+fn describe_after(commit: u64, requests: &[(u64, Request)]) -> Option<String> {
+    let requests = &requests[requests.partition_point(|(index, _)| *index <= commit)..];
+    let (first, last) = (requests.first()?.0, requests.last()?.0);
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for change in requests
+        .iter()
+        .filter_map(|(_, request)| request.change.as_ref())
+    {
+        *counts.entry(change.name()).or_default() += 1;
+    }
+    let counts: Vec<String> = counts
+        .iter()
+        .map(|(name, count)| format!("{count} {name}"))
+        .collect();
+    Some(format!("entries {first} to {last} ({})", counts.join(", ")))
+}
+
+/// Returns warnings about writes that the log may lack.
+fn log_warnings(
+    wal: &Wal,
+    applied: u64,
+    membership: &EtcdMembership,
+    is_sole_voter: bool,
+) -> Vec<String> {
+    let (last, term) = (wal.last_index, wal.last_term);
+    let mut warnings = Vec::new();
+    if let Some((path, offset)) = &wal.torn {
+        warnings.push(format!(
+            "the last record of etcd's write-ahead log, in {} at offset {offset}, is incomplete and is ignored. That \
+             is normal after a crash; if the file is a copy, check that it is complete",
+            path.display()
+        ));
+    }
+    if applied > last {
+        warnings.push(format!(
+            "etcd's write-ahead log ends at entry {last}, before its database (entry {applied}). If the log is an \
+             older copy or lacks its last segment, later writes are missing"
+        ));
+    }
+    if membership.kind == EtcdClusterKind::Replicated && !is_sole_voter {
+        warnings.push(format!(
+            "this member's log ends in term {term} at entry {last}, and other members may have later writes. Use the \
+             directory with the highest term, and among those the highest entry, for all new members"
+        ));
+    }
+    warnings
+}

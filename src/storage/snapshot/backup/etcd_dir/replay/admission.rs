@@ -1,0 +1,102 @@
+//! The checks that etcd makes before it executes a logged request: alarms and permissions. Some of them have changed
+//! within a minor version, and etcd's files do not record the patch release.
+
+use super::super::messages::{Caller, Change};
+use super::auth::AuthTables;
+use super::keys::KeySpace;
+use super::range::{Interval, both_branches};
+use crate::pb::authpb::permission::Type as Access;
+use crate::pb::etcdserverpb as pb;
+use bytes::Bytes;
+use pb::request_op::Request as TxnOp;
+
+/// The checks for one request.
+#[derive(Clone, Copy)]
+pub(super) struct Admission<'a> {
+    pub(super) auth: &'a AuthTables,
+    pub(super) keys: &'a KeySpace,
+    pub(super) alarms: &'a [pb::AlarmMember],
+    pub(super) caller: &'a Caller,
+    /// Whether to check as the early patch releases of etcd 3.4 to 3.6 do, instead of the current ones.
+    pub(super) early_release: bool,
+}
+
+impl Admission<'_> {
+    /// Whether etcd goes on to execute `change`.
+    pub(super) fn admits(&self, change: &Change) -> bool {
+        let has_alarm =
+            |kind: pb::AlarmType| self.alarms.iter().any(|alarm| alarm.alarm == kind as i32);
+        let is_intact = !has_alarm(pb::AlarmType::Corrupt);
+        let may_grow = is_intact && !has_alarm(pb::AlarmType::Nospace);
+        match change {
+            Change::Put(put) => may_grow && self.permits_put(put),
+            Change::DeleteRange(delete) => is_intact && self.permits_delete(delete),
+            Change::Txn(txn) => {
+                is_intact && (may_grow || !self.needs_space(txn)) && self.permits_txn(txn)
+            }
+            Change::LeaseGrant(_) => may_grow,
+            Change::LeaseRevoke(revoke) => is_intact && self.permits_lease(revoke.id),
+            // etcd checks the callers of these before it logs them.
+            Change::Compact(_) => is_intact,
+            Change::Alarm(_) | Change::LeaseCheckpoint(_) => true,
+            Change::RoleGrantPermission(grant) => {
+                let has_keys = grant.perm.as_ref().is_some_and(|grant| {
+                    !grant.key.is_empty()
+                        && Interval::new(&grant.key, &grant.range_end).contains(&grant.key)
+                });
+                self.auth.is_admin(self.caller)
+                    && (has_keys || self.early_release && grant.perm.is_some())
+            }
+            _ => self.auth.is_admin(self.caller),
+        }
+    }
+
+    fn needs_space(&self, txn: &pb::TxnRequest) -> bool {
+        both_branches(txn).any(|op| match op {
+            TxnOp::RequestPut(_) => true,
+            TxnOp::RequestTxn(nested) => !self.early_release && self.needs_space(nested),
+            TxnOp::RequestRange(_) | TxnOp::RequestDeleteRange(_) => false,
+        })
+    }
+
+    fn permits(&self, access: Access, key: &Bytes, range_end: &[u8]) -> bool {
+        self.auth
+            .permits(self.caller, access, &Interval::new(key, range_end))
+    }
+
+    fn permits_put(&self, put: &pb::PutRequest) -> bool {
+        self.permits(Access::Write, &put.key, &[])
+            && self.permits_lease(put.lease)
+            && (!put.prev_kv || self.permits(Access::Read, &put.key, &[]))
+    }
+
+    fn permits_delete(&self, delete: &pb::DeleteRangeRequest) -> bool {
+        self.permits(Access::Write, &delete.key, &delete.range_end)
+            && (!delete.prev_kv || self.permits(Access::Read, &delete.key, &delete.range_end))
+    }
+
+    /// Whether the caller may write all keys of `lease`.
+    fn permits_lease(&self, lease: i64) -> bool {
+        (!self.early_release && self.auth.is_admin(self.caller))
+            || self
+                .keys
+                .attached(lease)
+                .all(|key| self.permits(Access::Write, key, &[]))
+    }
+
+    fn permits_txn(&self, txn: &pb::TxnRequest) -> bool {
+        let mut compares = txn.compare.iter();
+        compares.all(|compare| self.permits(Access::Read, &compare.key, &compare.range_end))
+            && both_branches(txn).all(|op| match op {
+                TxnOp::RequestRange(range) => {
+                    self.permits(Access::Read, &range.key, &range.range_end)
+                }
+                TxnOp::RequestPut(put) if self.early_release => {
+                    self.permits(Access::Write, &put.key, &[])
+                }
+                TxnOp::RequestPut(put) => self.permits_put(put),
+                TxnOp::RequestDeleteRange(delete) => self.permits_delete(delete),
+                TxnOp::RequestTxn(nested) => self.early_release || self.permits_txn(nested),
+            })
+    }
+}

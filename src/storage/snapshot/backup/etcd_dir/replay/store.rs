@@ -1,0 +1,174 @@
+//! Runs a replay: loads etcd's state from its buckets, executes the requests, and writes the state back to the buckets.
+
+use super::super::super::error::BackupError;
+use super::super::super::etcd::{EtcdBuckets, EtcdRelease, decode_row, encode_revision};
+use super::super::messages::{Caller, Change, Request};
+use super::admission::Admission;
+use super::auth::AuthTables;
+use super::keys::{KeySpace, NeededValues};
+use crate::bolt::BoltDatabase;
+use crate::pb::{etcdserverpb as pb, leasepb};
+use crate::state::KvRevision;
+use bytes::Bytes;
+use pb::alarm_request::AlarmAction;
+use prost::Message as _;
+use std::collections::BTreeMap;
+use std::io::{Read, Seek};
+
+/// Shortest time to live of a lease with etcd's default election timeout, in seconds. etcd extends shorter ones.
+const LEASE_TTL_MIN: i64 = 2;
+
+/// Longest time to live of a lease that etcd accepts, in seconds.
+const LEASE_TTL_MAX: i64 = 9_000_000_000;
+
+/// Applies `requests`, each paired with its log index, to `buckets`. Returns the indexes of the requests that early
+/// patch releases of etcd decide differently.
+///
+/// # Errors
+/// Returns a [`BackupError`] if the database is unreadable or damaged.
+pub(in super::super) fn replay<F: Read + Seek>(
+    database: &mut BoltDatabase<F>,
+    buckets: &mut EtcdBuckets,
+    requests: Vec<(u64, Request)>,
+    bcrypt_cost: u32,
+) -> Result<Vec<u64>, BackupError> {
+    let mut ambiguous = Vec::new();
+    if requests.is_empty() {
+        return Ok(ambiguous);
+    }
+    let mut needed = NeededValues::default();
+    for change in requests
+        .iter()
+        .filter_map(|(_, request)| request.change.as_ref())
+    {
+        needed.add(change);
+    }
+    let leases = buckets.leases.0.values().map(decode_row::<leasepb::Lease>);
+    let leases = leases.map(|lease| lease.map(|lease| (lease.id, lease)));
+    let alarms = buckets
+        .alarms
+        .0
+        .keys()
+        .filter_map(|row| pb::AlarmMember::decode(row.clone()).ok());
+    let mut store = EtcdStore {
+        keys: KeySpace::load(database, &buckets.versions, buckets.compacted()?, &needed)?,
+        auth: AuthTables::load(buckets, bcrypt_cost)?,
+        leases: leases.collect::<Result<_, _>>()?,
+        alarms: alarms.collect(),
+    };
+    let may_be_early = buckets.release < Some(EtcdRelease(3, 7));
+    for (index, Request { caller, change }) in requests {
+        let (caller, Some(change)) = (caller.unwrap_or_default(), change) else {
+            continue;
+        };
+        let is_admitted = store.admits(&caller, &change, false);
+        if may_be_early && store.admits(&caller, &change, true) != is_admitted {
+            ambiguous.push(index);
+        }
+        if is_admitted {
+            store.execute(&caller, change);
+        }
+    }
+    store.save(buckets);
+    Ok(ambiguous)
+}
+
+/// The state of an etcd member.
+struct EtcdStore {
+    keys: KeySpace,
+    auth: AuthTables,
+    leases: BTreeMap<i64, leasepb::Lease>,
+    alarms: Vec<pb::AlarmMember>,
+}
+
+impl EtcdStore {
+    fn admits(&self, caller: &Caller, change: &Change, early_release: bool) -> bool {
+        let EtcdStore {
+            keys, auth, alarms, ..
+        } = self;
+        Admission {
+            auth,
+            keys,
+            alarms,
+            caller,
+            early_release,
+        }
+        .admits(change)
+    }
+
+    /// Executes `change`. The quota plays no part: etcd applies the write that exceeds it, and then logs an alarm.
+    fn execute(&mut self, caller: &Caller, change: Change) {
+        let leases = &mut self.leases;
+        match change {
+            Change::Put(put) => self.keys.put(&put, &|id| leases.contains_key(&id)),
+            Change::DeleteRange(delete) => self.keys.delete_range(&delete),
+            Change::Txn(txn) => self.keys.txn(&txn, &|id| leases.contains_key(&id)),
+            Change::Compact(compact) => self.keys.compact(compact.revision),
+            Change::LeaseGrant(pb::LeaseGrantRequest { id, ttl }) => {
+                if id != 0 && ttl <= LEASE_TTL_MAX {
+                    let ttl = ttl.max(LEASE_TTL_MIN);
+                    leases.entry(id).or_insert(leasepb::Lease {
+                        id,
+                        ttl,
+                        remaining_ttl: 0,
+                    });
+                }
+            }
+            Change::LeaseRevoke(revoke) => {
+                if leases.remove(&revoke.id).is_some() {
+                    self.keys.delete_attached(revoke.id);
+                }
+            }
+            Change::LeaseCheckpoint(request) => {
+                for checkpoint in request.checkpoints {
+                    if let Some(lease) = leases.get_mut(&checkpoint.id) {
+                        lease.remaining_ttl = checkpoint.remaining_ttl;
+                    }
+                }
+            }
+            Change::Alarm(pb::AlarmRequest {
+                action,
+                member_id,
+                alarm,
+            }) => {
+                let named = pb::AlarmMember { member_id, alarm };
+                if action == AlarmAction::Deactivate as i32 {
+                    self.alarms.retain(|active| *active != named);
+                } else if action == AlarmAction::Activate as i32
+                    && alarm != 0
+                    && !self.alarms.contains(&named)
+                {
+                    self.alarms.push(named);
+                }
+            }
+            other => self.auth.apply(caller, other),
+        }
+    }
+
+    fn save(self, buckets: &mut EtcdBuckets) {
+        self.auth.save(buckets);
+        let leases = self.leases.into_iter();
+        let leases = leases.map(|(id, lease)| {
+            (
+                id.to_be_bytes().to_vec().into(),
+                lease.encode_to_vec().into(),
+            )
+        });
+        buckets.leases.0 = leases.collect();
+        let alarms = self
+            .alarms
+            .iter()
+            .map(|alarm| (alarm.encode_to_vec().into(), Bytes::new()));
+        buckets.alarms.0 = alarms.collect();
+        if self.keys.compacted >= 0 {
+            let revision = KvRevision {
+                main: self.keys.compacted,
+                sub: 0,
+            };
+            buckets
+                .meta
+                .set("scheduledCompactRev", &encode_revision(revision));
+        }
+        buckets.versions.appended = self.keys.rows;
+    }
+}

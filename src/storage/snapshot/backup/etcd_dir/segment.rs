@@ -1,0 +1,174 @@
+//! Reads the records of one segment file of etcd's write-ahead log, and tells an interrupted last write from damage.
+//!
+//! A record is preceded by 8 little-endian bytes. The lower 7 hold its length. The highest is 0, or 0x80 plus the
+//! number of zero bytes that pad the record to a multiple of 8. etcd preallocates the file, so zeros follow the last
+//! record.
+
+use super::error::EtcdDirError;
+use super::messages::Record;
+use bytes::Bytes;
+use crc32c::crc32c_append;
+use prost::Message as _;
+use std::io::{self, BufRead as _, BufReader, Read};
+use std::path::Path;
+
+/// Size in bytes of the length field, and the alignment of records.
+const FRAME_BYTES: u64 = 8;
+
+/// Size in bytes of the smallest unit that a disk writes completely or not at all.
+const SECTOR_BYTES: usize = 512;
+
+/// Upper bound on the size in bytes of the fields that precede a record's data.
+const RECORD_HEAD_BYTES_MAX: usize = 16;
+
+static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+
+/// The next item of a segment.
+pub(super) enum SegmentItem {
+    /// An intact record.
+    Record(Record),
+    /// A record whose write was interrupted. It was never synced, and nothing follows it.
+    Torn,
+    /// The end of the records.
+    End,
+}
+
+/// Reader for one segment file.
+pub(super) struct SegmentReader<'a, F> {
+    path: &'a Path,
+    file: BufReader<F>,
+    /// Offset of the item that was returned last.
+    pub(super) offset: u64,
+    next_offset: u64,
+    /// CRC of all data so far, or `None` before the first record of the oldest segment.
+    pub(super) crc: Option<u32>,
+}
+
+impl<'a, F: Read> SegmentReader<'a, F> {
+    /// Creates a reader for `file`. `crc` is the last CRC of the previous segment, if there is one.
+    pub(super) fn new(path: &'a Path, file: F, crc: Option<u32>) -> Self {
+        SegmentReader {
+            path,
+            file: BufReader::with_capacity(ZEROS.len(), file),
+            offset: 0,
+            next_offset: 0,
+            crc,
+        }
+    }
+
+    /// Returns the error for damage in the item that was returned last.
+    pub(super) fn damaged(&self, reason: &'static str) -> EtcdDirError {
+        EtcdDirError::Damaged {
+            path: self.path.to_owned(),
+            offset: self.offset,
+            reason,
+        }
+    }
+
+    /// Reads the next item.
+    ///
+    /// # Errors
+    /// Returns [`EtcdDirError::Damaged`] for an invalid record that an interrupted write does not explain.
+    pub(super) fn next(&mut self) -> Result<SegmentItem, EtcdDirError> {
+        self.offset = self.next_offset;
+        let frame = self.read_up_to(FRAME_BYTES)?;
+        if is_zero(&frame) {
+            return match (self.offset, self.rest_is_zero()?) {
+                (0, true) => Err(self.damaged("the file is empty")),
+                (_, true) => Ok(SegmentItem::End),
+                (_, false) => Err(self.damaged("a record is blank, but more data follows")),
+            };
+        }
+        let Some(frame) = frame.first_chunk::<8>() else {
+            return Err(self.damaged("the file ends within the length of a record"));
+        };
+        let length = u64::from_le_bytes(*frame) & (u64::MAX >> 8);
+        let padding = length.wrapping_neg() % FRAME_BYTES;
+        if u64::from(frame[7]) != if padding == 0 { 0 } else { 0x80 | padding } {
+            return Err(self.damaged("a record has an invalid length"));
+        }
+        let body = self.read_up_to(length + padding)?;
+        let is_complete = body.len() as u64 == length + padding;
+        self.next_offset += FRAME_BYTES + length + padding;
+        let encoded = usize::try_from(length).ok().filter(|_| is_complete);
+        let record = encoded.and_then(|length| Record::decode(body.slice(..length)).ok());
+        if let Some(record) = record
+            && self.extend_crc(&record)?
+        {
+            return Ok(SegmentItem::Record(record));
+        }
+        // etcd drops everything from the first record with a blank sector on. That would lose acknowledged writes
+        // without notice if the record is in the middle of the log, so only the very last record counts as torn.
+        let is_unfinished = !is_complete || self.has_blank_sector(&body);
+        if self.offset > 0
+            && is_unfinished
+            && confirms_length(&body, length)
+            && self.rest_is_zero()?
+        {
+            return Ok(SegmentItem::Torn);
+        }
+        Err(self.damaged("a record does not match its length or checksum"))
+    }
+
+    /// Adds `record` to the running CRC if the record's own CRC agrees, and returns whether it does.
+    fn extend_crc(&mut self, record: &Record) -> Result<bool, EtcdDirError> {
+        let expected = match (self.offset, record.kind) {
+            (0, Record::CRC) if self.crc.is_none_or(|crc| crc == record.crc) => record.crc,
+            (0, _) => return Err(self.damaged("the file does not continue the previous segment")),
+            (_, 0) => return Ok(false),
+            _ => crc32c_append(self.crc.unwrap_or(0), &record.data),
+        };
+        self.crc = Some(expected).filter(|crc| *crc == record.crc).or(self.crc);
+        Ok(expected == record.crc)
+    }
+
+    /// Whether the part of the current record's `body` in some sector of the file holds only zeros.
+    fn has_blank_sector(&self, body: &[u8]) -> bool {
+        let to_boundary = (self.offset + FRAME_BYTES).wrapping_neg() % SECTOR_BYTES as u64;
+        let to_boundary =
+            usize::try_from(to_boundary).expect("a remainder of the sector size fits in usize");
+        // The first part shares its sector with the length, which has been written.
+        let rest = body.get(to_boundary..).unwrap_or_default();
+        rest.chunks(SECTOR_BYTES).any(is_zero)
+    }
+
+    fn read_up_to(&mut self, length: u64) -> Result<Bytes, EtcdDirError> {
+        let mut bytes = Vec::new();
+        let read = (&mut self.file).take(length).read_to_end(&mut bytes);
+        read.map_err(EtcdDirError::in_file::<io::Error>(self.path))?;
+        Ok(bytes.into())
+    }
+
+    fn rest_is_zero(&mut self) -> Result<bool, EtcdDirError> {
+        loop {
+            let bytes = self
+                .file
+                .fill_buf()
+                .map_err(EtcdDirError::in_file(self.path))?;
+            let length = bytes.len();
+            if length == 0 || !is_zero(bytes) {
+                return Ok(length == 0);
+            }
+            self.file.consume(length);
+        }
+    }
+}
+
+fn is_zero(bytes: &[u8]) -> bool {
+    bytes
+        .chunks(ZEROS.len())
+        .all(|chunk| *chunk == ZEROS[..chunk.len()])
+}
+
+/// Whether the start of a record's `body` agrees with its `length`. Without this check, a damaged length that reaches
+/// past all later records would look like a torn write.
+fn confirms_length(body: &[u8], length: u64) -> bool {
+    if is_zero(body.get(RECORD_HEAD_BYTES_MAX..).unwrap_or_default()) {
+        return true;
+    }
+    // The head is six varints: the keys and values of `kind` and `crc`, and the key and length of `data`.
+    let mut rest = body;
+    let data_length = (0..6).try_fold(0, |_, _| prost::decode_length_delimiter(&mut rest));
+    let head_length = body.len() - rest.len();
+    data_length.is_ok_and(|data_length| head_length.saturating_add(data_length) as u64 == length)
+}

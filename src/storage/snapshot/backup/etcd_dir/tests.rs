@@ -1,0 +1,534 @@
+//! Tests with handmade logs, for the cases that a real etcd produces rarely or only in a larger cluster.
+//! `tests/it/etcd_takeover/` compares the replay with real etcd.
+
+use super::messages::{
+    Caller, Change, ConfChange, ConfState, Entry, HardState, Metadata, Record, Request,
+    RequestOutline, SnapshotMarker,
+};
+use super::{EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, WalReplayOptions};
+use crate::bolt::{PageWriter, TreeBuilder};
+use crate::pb::{authpb, etcdserverpb as pb};
+use crate::storage::record::decode_kv;
+use crate::storage::row_checksum::verify_checksum;
+use crate::storage::snapshot::{SnapshotRowKey as _, SnapshotRowTable};
+use crate::storage::tables::KV;
+use pb::request_op::Request as TxnOp;
+use prost::Message;
+use std::collections::BTreeMap;
+use std::io::{self, Cursor};
+use std::path::{Path, PathBuf};
+
+const OWNER: Metadata = Metadata {
+    member_id: 1,
+    cluster_id: 9,
+};
+
+/// The files of an etcd member.
+#[derive(Clone)]
+struct Directory {
+    files: BTreeMap<PathBuf, Vec<u8>>,
+    segments: u64,
+    crc: u32,
+    term: u64,
+    last_index: u64,
+    /// Offsets of the records in the last segment.
+    offsets: Vec<usize>,
+}
+
+/// Returns a database without keys that has applied the entries up to `applied`.
+fn database(applied: u64) -> Vec<u8> {
+    let mut pages = PageWriter::new(4096);
+    let keys = TreeBuilder::default().finish(&mut pages);
+    let mut meta = TreeBuilder::default();
+    meta.row(b"consistent_index", &applied.to_be_bytes(), &mut pages);
+    let meta = meta.finish(&mut pages);
+    let mut names = TreeBuilder::default();
+    names.bucket(b"key", keys, &mut pages);
+    names.bucket(b"meta", meta, &mut pages);
+    let root = names.finish(&mut pages);
+    [
+        PageWriter::first_two(4096, root, pages.count()),
+        pages.take(),
+    ]
+    .concat()
+}
+
+fn segment_path(number: u64) -> PathBuf {
+    format!("wal/{number:016x}-0000000000000000.wal").into()
+}
+
+fn put_request(key: &str) -> pb::PutRequest {
+    pb::PutRequest {
+        key: key.to_owned().into(),
+        ..pb::PutRequest::default()
+    }
+}
+
+fn txn(ops: Vec<TxnOp>) -> pb::TxnRequest {
+    let success = ops
+        .into_iter()
+        .map(|op| pb::RequestOp { request: Some(op) });
+    pb::TxnRequest {
+        success: success.collect(),
+        ..pb::TxnRequest::default()
+    }
+}
+
+impl Directory {
+    /// Returns the directory of the first member of a new cluster with `size` members.
+    fn new(size: u64) -> Directory {
+        let files = BTreeMap::from([("snap/db".into(), database(0))]);
+        let mut directory = Directory {
+            files,
+            segments: 0,
+            crc: 0,
+            term: 1,
+            last_index: 0,
+            offsets: Vec::new(),
+        };
+        directory.start_segment();
+        directory.record(Record::SNAPSHOT, &SnapshotMarker::default());
+        for id in 1..=size {
+            directory.change_member(0, id, id);
+        }
+        directory.commit();
+        directory.term = 2;
+        directory
+    }
+
+    fn tail(&mut self) -> &mut Vec<u8> {
+        self.files.entry(segment_path(self.segments)).or_default()
+    }
+
+    fn start_segment(&mut self) {
+        self.segments += 1;
+        self.offsets.clear();
+        self.record(Record::CRC, &());
+        self.record(Record::METADATA, &OWNER);
+    }
+
+    fn record(&mut self, kind: i64, message: &impl Message) {
+        let data = message.encode_to_vec();
+        self.crc = crc32c::crc32c_append(self.crc, &data);
+        let mut body = Record {
+            kind,
+            crc: self.crc,
+            data: data.into(),
+        }
+        .encode_to_vec();
+        let mut frame = (body.len() as u64).to_le_bytes();
+        let padding = body.len().wrapping_neg() % 8;
+        frame[7] = if padding == 0 {
+            0
+        } else {
+            0x80 | u8::try_from(padding).unwrap()
+        };
+        body.resize(body.len() + padding, 0);
+        let offset = self.tail().len();
+        self.offsets.push(offset);
+        self.tail().extend(frame.into_iter().chain(body));
+    }
+
+    fn entry(&mut self, kind: i32, message: &impl Message) {
+        self.last_index += 1;
+        let (term, index, data) = (self.term, self.last_index, message.encode_to_vec().into());
+        self.record(
+            Record::ENTRY,
+            &Entry {
+                kind,
+                term,
+                index,
+                data,
+            },
+        );
+    }
+
+    fn change_member(&mut self, kind: i32, member_id: u64, host: u64) {
+        let context =
+            format!(r#"{{"name":"m{member_id}","peerURLs":["http://h{host}:2380"]}}"#).into();
+        self.entry(
+            Entry::CONF_CHANGE,
+            &ConfChange {
+                kind,
+                member_id,
+                context,
+            },
+        );
+    }
+
+    fn request(&mut self, (user, auth_revision): (&'static str, u64), change: Change) {
+        let caller = Some(Caller {
+            request_id: 1,
+            user: user.into(),
+            auth_revision,
+        });
+        self.entry(
+            Entry::NORMAL,
+            &Request {
+                caller,
+                change: Some(change),
+            },
+        );
+    }
+
+    fn put(&mut self, key: &str) {
+        self.request(("", 0), Change::Put(put_request(key)));
+    }
+
+    fn commit(&mut self) {
+        self.record(
+            Record::HARD_STATE,
+            &HardState {
+                term: self.term,
+                commit: self.last_index,
+            },
+        );
+    }
+
+    fn read(&self, apply_uncommitted: bool) -> Result<EtcdMember<Cursor<Vec<u8>>>, EtcdDirError> {
+        let paths = EtcdMemberPaths {
+            snap_dir: "snap".into(),
+            wal_files: self.files.keys().cloned().collect(),
+        };
+        let open = |path: &Path| {
+            let file = self.files.get(path).cloned().map(Cursor::new);
+            file.ok_or(io::Error::from(io::ErrorKind::NotFound))
+        };
+        EtcdMember::read(
+            &paths,
+            open,
+            WalReplayOptions {
+                apply_uncommitted,
+                bcrypt_cost: 4,
+            },
+        )
+    }
+
+    /// Returns the keys of all restored versions, and the warnings.
+    fn outcome(&self, apply_uncommitted: bool) -> Result<(String, String), EtcdDirError> {
+        let mut member = self.read(apply_uncommitted)?;
+        let mut keys = Vec::new();
+        while let Some(rows) = member.backup.rows().unwrap() {
+            for row in rows.iter().filter(|row| row.table == SnapshotRowTable::Kv) {
+                let at = <(i64, i64)>::unpack(&row.key).unwrap();
+                let version = decode_kv(verify_checksum(KV, &at, &row.value).unwrap()).unwrap();
+                keys.push(version.key.escape_ascii().to_string());
+            }
+        }
+        Ok((keys.join(" "), member.warnings.join("\n")))
+    }
+
+    fn keys(&self) -> String {
+        self.outcome(false).unwrap().0
+    }
+
+    fn error(&self) -> String {
+        self.outcome(false).unwrap_err().to_string()
+    }
+}
+
+#[test]
+fn uncommitted_entries_are_applied_only_for_a_sole_voter_and_otherwise_reported() {
+    for (size, expected) in [(1, "a b c"), (3, "a")] {
+        let mut directory = Directory::new(size);
+        directory.put("a");
+        directory.commit();
+        directory.put("b");
+        directory.put("c");
+        let (keys, warnings) = directory.outcome(false).unwrap();
+        assert_eq!(keys, expected);
+        assert_eq!(
+            warnings.contains("the fate of entries 5 to 6 (2 Put) is unknown"),
+            size == 3,
+            "{warnings}"
+        );
+        assert_eq!(directory.outcome(true).unwrap().0, "a b c");
+    }
+}
+
+#[test]
+fn entries_that_a_new_leader_overwrote_are_not_applied() {
+    let mut directory = Directory::new(3);
+    for key in ["a", "lost", "lost too"] {
+        directory.put(key);
+    }
+    directory.start_segment();
+    (directory.term, directory.last_index) = (3, 4);
+    directory.put("b");
+    directory.commit();
+    assert_eq!(directory.outcome(true).unwrap().0, "a b");
+}
+
+#[test]
+fn entries_that_the_database_has_are_not_applied_again() {
+    let mut directory = Directory::new(1);
+    directory.put("a");
+    directory.put("b");
+    directory.files.insert("snap/db".into(), database(2));
+    assert_eq!(directory.keys(), "b");
+    directory.files.insert("snap/db".into(), database(7));
+    assert!(
+        directory
+            .outcome(false)
+            .unwrap()
+            .1
+            .contains("ends at entry 3, before its database")
+    );
+}
+
+#[test]
+fn database_from_the_leader_is_used_if_etcd_had_not_installed_it() {
+    let mut directory = Directory::new(3);
+    directory.put("replaced");
+    let conf_state = Some(ConfState {
+        voters: vec![1, 2, 3],
+        learners: Vec::new(),
+    });
+    directory.record(
+        Record::SNAPSHOT,
+        &SnapshotMarker {
+            index: 50,
+            term: 3,
+            conf_state,
+        },
+    );
+    (directory.term, directory.last_index) = (3, 50);
+    directory.put("a");
+    directory.commit();
+    assert!(
+        directory.error().contains(
+            "the database ends at entry 0, and the log lacks the entries from there to 50"
+        )
+    );
+    directory
+        .files
+        .insert("snap/0000000000000032.snap.db".into(), database(50));
+    assert_eq!(directory.keys(), "a");
+}
+
+#[test]
+fn membership_changes_decide_whether_the_member_is_alone() {
+    let (add, remove, add_learner) = (0, ConfChange::REMOVE, ConfChange::ADD_LEARNER);
+    let (single, replicated) = (EtcdClusterKind::Single, EtcdClusterKind::Replicated);
+    for (size, changes, expected) in [
+        (1, vec![(add, 2, 2)], replicated),
+        (1, vec![(add_learner, 2, 2)], replicated),
+        (1, vec![(add, 2, 2), (remove, 2, 2)], single),
+        // etcd rejects a member whose URL is taken.
+        (1, vec![(add, 2, 1)], single),
+        (3, vec![(remove, 2, 2), (remove, 3, 3)], single),
+        (2, vec![(remove, 1, 1)], replicated),
+    ] {
+        let mut directory = Directory::new(size);
+        for (kind, id, host) in &changes {
+            directory.change_member(*kind, *id, *host);
+        }
+        directory.commit();
+        assert_eq!(
+            directory.read(false).unwrap().membership.kind,
+            expected,
+            "{changes:?}"
+        );
+    }
+    let mut uncommitted = Directory::new(2);
+    uncommitted.change_member(remove, 2, 2);
+    assert_eq!(uncommitted.read(false).unwrap().membership.kind, replicated);
+}
+
+/// Returns a log whose second put and last put have values that fill several sectors with `filler`.
+fn log_with_large_values(filler: u8) -> Directory {
+    let mut directory = Directory::new(1);
+    for (key, length) in [("a", 0), ("b", 1100), ("c", 0), ("d", 1100)] {
+        directory.commit();
+        let value = vec![filler; length].into();
+        directory.request(
+            ("", 0),
+            Change::Put(pb::PutRequest {
+                value,
+                ..put_request(key)
+            }),
+        );
+    }
+    directory
+}
+
+#[test]
+fn interrupted_last_write_is_ignored_with_a_warning() {
+    let mut intact = log_with_large_values(b'v');
+    let (start, end) = (*intact.offsets.last().unwrap(), intact.tail().len());
+    for written in (start + 8..end).filter(|offset| offset % 512 == 0) {
+        for file_length in [written, 100_000] {
+            let mut torn = intact.clone();
+            torn.tail().truncate(written);
+            torn.tail().resize(file_length, 0);
+            let (keys, warnings) = torn.outcome(false).unwrap();
+            assert_eq!(keys, "a b c");
+            assert!(
+                warnings.contains(&format!("at offset {start}, is incomplete")),
+                "{warnings}"
+            );
+            torn.start_segment();
+            assert!(torn.error().contains("another segment follows"));
+        }
+    }
+}
+
+/// A value of zeros looks like the sectors of an interrupted write, and etcd itself drops the log from there on.
+#[test]
+fn changed_bit_before_the_last_record_never_loses_an_entry_unnoticed() {
+    let mut intact = log_with_large_values(0);
+    intact.tail().resize(5000, 0);
+    let mut rejected = 0;
+    for at in 0..*intact.offsets.last().unwrap() {
+        for bit in [0x08, 0x80] {
+            let mut damaged = intact.clone();
+            damaged.tail()[at] ^= bit;
+            match damaged.outcome(false) {
+                // Padding has no checksum.
+                Ok((keys, _)) => assert_eq!(keys, "a b c d", "byte {at}"),
+                Err(EtcdDirError::Damaged { offset, .. }) => {
+                    let record = intact.offsets.iter().rfind(|start| **start <= at).unwrap();
+                    assert_eq!(offset, *record as u64, "byte {at}");
+                    rejected += 1;
+                }
+                Err(other) => panic!("byte {at}: {other}"),
+            }
+        }
+    }
+    assert!(rejected > 2000, "{rejected}");
+}
+
+#[test]
+fn blank_sector_in_the_middle_of_the_log_is_damage() {
+    let mut directory = log_with_large_values(b'v');
+    let mut blank_record = directory.clone();
+    directory.tail()[512..1024].fill(0);
+    assert!(
+        directory
+            .error()
+            .contains("is damaged in wal/0000000000000001-0000000000000000.wal at offset")
+    );
+    let start = blank_record.offsets[6];
+    blank_record.tail()[start..start + 512].fill(0);
+    assert!(
+        blank_record
+            .error()
+            .contains(&format!("at offset {start}: a record is blank"))
+    );
+}
+
+#[test]
+fn missing_or_shortened_segment_is_rejected() {
+    let mut intact = Directory::new(1);
+    for key in ["a", "b", "c"] {
+        intact.start_segment();
+        intact.put(key);
+    }
+    assert_eq!(intact.keys(), "a b c");
+    let mut missing = intact.clone();
+    missing.files.remove(&segment_path(3));
+    assert!(missing.error().contains("is not the segment that follows"));
+    let mut shortened = intact.clone();
+    shortened
+        .files
+        .get_mut(&segment_path(3))
+        .unwrap()
+        .truncate(intact.offsets[2]);
+    assert!(
+        shortened
+            .error()
+            .contains("4-0000000000000000.wal at offset 0: the file does not continue")
+    );
+    intact.files.remove(&segment_path(1));
+    assert!(
+        intact
+            .error()
+            .contains("the log lacks the entries from there to 1")
+    );
+}
+
+#[test]
+fn transaction_that_reads_a_future_revision_stays_rejected() {
+    let mut directory = Directory::new(1);
+    for (key, revision) in [("rejected", 9), ("accepted", 1)] {
+        let read = pb::RangeRequest {
+            revision,
+            ..pb::RangeRequest::default()
+        };
+        let ops = vec![
+            TxnOp::RequestPut(put_request(key)),
+            TxnOp::RequestRange(read),
+        ];
+        directory.request(("", 0), Change::Txn(txn(ops)));
+    }
+    assert_eq!(directory.keys(), "accepted");
+}
+
+#[test]
+fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() {
+    let mut directory = Directory::new(1);
+    let perm = Some(authpb::Permission {
+        perm_type: 1,
+        key: "a".into(),
+        range_end: "c".into(),
+    });
+    directory.request(
+        ("", 0),
+        Change::RoleAdd(pb::AuthRoleAddRequest {
+            name: "writer".into(),
+        }),
+    );
+    directory.request(
+        ("", 0),
+        Change::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest {
+            name: "writer".into(),
+            perm,
+        }),
+    );
+    for (name, role) in [("root", "root"), ("alice", "writer")] {
+        let add = pb::AuthUserAddRequest {
+            name: name.into(),
+            ..pb::AuthUserAddRequest::default()
+        };
+        directory.request(("", 0), Change::UserAdd(add));
+        let grant = pb::AuthUserGrantRoleRequest {
+            user: name.into(),
+            role: role.into(),
+        };
+        directory.request(("", 0), Change::UserGrantRole(grant));
+    }
+    directory.request(("", 0), Change::AuthEnable(pb::AuthEnableRequest {}));
+    for (caller, key) in [
+        (("", 0), "anonymous"),
+        (("root", 6), "old"),
+        (("alice", 7), "b"),
+        (("alice", 7), "c"),
+    ] {
+        directory.request(caller, Change::Put(put_request(key)));
+    }
+    let nested = txn(vec![TxnOp::RequestPut(put_request("nested"))]);
+    directory.request(
+        ("alice", 7),
+        Change::Txn(txn(vec![TxnOp::RequestTxn(nested)])),
+    );
+    let (keys, warnings) = directory.outcome(false).unwrap();
+    assert_eq!(keys, "b");
+    assert!(
+        warnings.starts_with("the fate of entry 13 is unknown: early patch releases"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn only_clients_writes_count_as_v2_data() {
+    let mut directory = Directory::new(1);
+    for (path, expected) in [("/0/members/1/attributes", false), ("/1/key", true)] {
+        let request = RequestOutline {
+            v2_method: "PUT".into(),
+            v2_path: path.into(),
+            ..RequestOutline::default()
+        };
+        directory.entry(Entry::NORMAL, &request);
+        assert_eq!(directory.read(false).unwrap().has_v2_data, expected);
+    }
+}

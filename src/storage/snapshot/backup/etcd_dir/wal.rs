@@ -1,0 +1,178 @@
+//! Reads all segments of etcd's write-ahead log into the raft log that they describe. A later entry replaces the
+//! entries from its index on, as when a new leader overwrites a follower's log.
+
+use super::error::EtcdDirError;
+use super::messages::{
+    ConfChange, Entry, HardState, Metadata, Record, RequestOutline, SnapshotMarker,
+};
+use super::segment::{SegmentItem, SegmentReader};
+use bytes::Bytes;
+use prost::Message;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+/// The contents of a write-ahead log.
+#[derive(Default)]
+pub(super) struct Wal {
+    pub(super) owner: Metadata,
+    pub(super) hard_state: HardState,
+    /// Index of the last entry or snapshot.
+    pub(super) last_index: u64,
+    /// Term of the last entry or snapshot.
+    pub(super) last_term: u64,
+    /// The last consecutive entries, without those that the database has.
+    pub(super) entries: Vec<Entry>,
+    /// All membership changes with their indexes.
+    pub(super) conf_changes: Vec<(u64, ConfChange)>,
+    /// The committed snapshots, oldest first. A log that starts at entry 1 has one with index 0.
+    pub(super) snapshots: Vec<SnapshotMarker>,
+    /// Index of the last entry that writes a key, user or role of the v2 API, or 0.
+    pub(super) last_v2_write: u64,
+    /// The cluster version that was set last.
+    pub(super) cluster_version: Option<Bytes>,
+    /// File and offset of an interrupted last write.
+    pub(super) torn: Option<(PathBuf, u64)>,
+}
+
+impl Wal {
+    /// Reads the segments among `files`, and keeps the entries after index `applied`.
+    ///
+    /// # Errors
+    /// Returns an error if a segment is unreadable, damaged or missing.
+    pub(super) fn read<F: Read>(
+        files: &[PathBuf],
+        open: &impl Fn(&Path) -> io::Result<F>,
+        applied: u64,
+    ) -> Result<Wal, EtcdDirError> {
+        let segments = segments(files)?;
+        let (mut wal, mut crc) = (Wal::default(), None);
+        for (number, path) in (1..).zip(&segments) {
+            let file = open(path).map_err(EtcdDirError::in_file(path))?;
+            let mut reader = SegmentReader::new(path, file, crc);
+            loop {
+                match reader.next()? {
+                    SegmentItem::Record(record) => {
+                        wal.add(record, applied)
+                            .map_err(|reason| reader.damaged(reason))?;
+                    }
+                    SegmentItem::Torn if number < segments.len() => {
+                        return Err(
+                            reader.damaged("a record is incomplete, but another segment follows")
+                        );
+                    }
+                    SegmentItem::Torn => {
+                        wal.torn = Some((path.to_path_buf(), reader.offset));
+                        break;
+                    }
+                    SegmentItem::End => break,
+                }
+            }
+            crc = reader.crc;
+        }
+        wal.apply_snapshots();
+        let (commit, last) = (wal.hard_state.commit, wal.last_index);
+        if commit > last {
+            let what = format!("it ends at entry {last}, but entry {commit} is committed");
+            return Err(EtcdDirError::Incomplete(what));
+        }
+        Ok(wal)
+    }
+
+    fn add(&mut self, record: Record, applied: u64) -> Result<(), &'static str> {
+        match record.kind {
+            Record::METADATA => {
+                let owner = decode(record.data)?;
+                if self.owner != Metadata::default() && self.owner != owner {
+                    return Err("the segment belongs to another member");
+                }
+                self.owner = owner;
+            }
+            Record::ENTRY => self.add_entry(decode(record.data)?, applied)?,
+            Record::HARD_STATE => self.hard_state = decode(record.data)?,
+            Record::SNAPSHOT => self.snapshots.push(decode(record.data)?),
+            Record::CRC => {}
+            _ => return Err("a record has an unknown type"),
+        }
+        Ok(())
+    }
+
+    fn add_entry(&mut self, entry: Entry, applied: u64) -> Result<(), &'static str> {
+        let index = entry.index;
+        self.entries
+            .truncate(self.entries.partition_point(|kept| kept.index < index));
+        self.conf_changes
+            .truncate(self.conf_changes.partition_point(|(at, _)| *at < index));
+        // A snapshot from the leader leaves a gap.
+        if self
+            .entries
+            .last()
+            .is_some_and(|last| last.index + 1 != index)
+        {
+            self.entries.clear();
+        }
+        match entry.kind {
+            Entry::NORMAL => {
+                self.inspect(index, RequestOutline::of(&entry.data).unwrap_or_default())
+            }
+            Entry::CONF_CHANGE => self.conf_changes.push((index, decode(entry.data.clone())?)),
+            _ => return Err("an entry has an unknown type"),
+        }
+        (self.last_index, self.last_term) = (index, entry.term);
+        if index > applied {
+            self.entries.push(entry);
+        }
+        Ok(())
+    }
+
+    /// Notes the cluster version and writes of the v2 API. In the v2 store, `/0` holds the cluster's own data, `/1` the
+    /// keys, and `/2` the users and roles.
+    fn inspect(&mut self, index: u64, request: RequestOutline) {
+        if let Some(set) = request.cluster_version {
+            self.cluster_version = Some(set.version);
+        } else if request.v2_method == "PUT" || request.v2_method == "POST" {
+            if request.v2_path == "/0/version" {
+                self.cluster_version = Some(request.v2_value);
+            } else if !request.v2_path.starts_with(b"/0/") {
+                self.last_v2_write = index;
+            }
+        }
+    }
+
+    /// Drops the snapshots that etcd did not finish installing, and the entries that the newest snapshot has replaced.
+    fn apply_snapshots(&mut self) {
+        let commit = self.hard_state.commit;
+        self.snapshots.retain(|snapshot| snapshot.index <= commit);
+        self.snapshots.sort_by_key(|snapshot| snapshot.index);
+        let Some(newest) = self.snapshots.last() else {
+            return;
+        };
+        if self.last_index < newest.index || self.last_term < newest.term {
+            (self.last_index, self.last_term) = (newest.index, newest.term);
+            self.entries.clear();
+            self.conf_changes.retain(|(at, _)| *at <= newest.index);
+        }
+    }
+}
+
+fn decode<M: Message + Default>(data: Bytes) -> Result<M, &'static str> {
+    M::decode(data).map_err(|_| "a record cannot be decoded")
+}
+
+/// Returns the segments among `files` in their order. Their names are `SEQUENCE-INDEX.wal`, in hexadecimal digits.
+fn segments(files: &[PathBuf]) -> Result<Vec<&Path>, EtcdDirError> {
+    let sequence = |path: &Path| {
+        let name = path.file_name()?.to_str()?.strip_suffix(".wal")?;
+        u64::from_str_radix(name.split_once('-')?.0, 16).ok()
+    };
+    let numbered = files
+        .iter()
+        .filter_map(|path| Some((sequence(path)?, path.as_path())));
+    let mut numbered: Vec<_> = numbered.collect();
+    numbered.sort_unstable();
+    if let Some(pair) = numbered.windows(2).find(|pair| pair[1].0 - pair[0].0 != 1) {
+        let (before, after) = (pair[0].1.display(), pair[1].1.display());
+        let what = format!("{after} is not the segment that follows {before}");
+        return Err(EtcdDirError::Incomplete(what));
+    }
+    Ok(numbered.into_iter().map(|(_, path)| path).collect())
+}

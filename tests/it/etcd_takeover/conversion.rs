@@ -1,0 +1,216 @@
+//! Tests of which etcd data directories are converted or refused, and of what is left in them.
+
+use super::node::{
+    copy_directory, etcd_command, prepare, start_etcd, start_gatehouse, wait_until_serving,
+};
+use crate::backup::{assert_failed, restore_command};
+use crate::client::{GrpcTestClient, block_on};
+use crate::etcd::EtcdVersion;
+use crate::etcd_migration::{offline_tool, testdata_path};
+use crate::etcdctl::EtcdctlRunner;
+use crate::harness::{GatehouseMember, gatehouse, run_to_exit};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::process::Command;
+
+/// Starts etcd, writes the key `k`, and kills etcd before its database has the key.
+fn kill_etcd_after_a_put(member: &mut GatehouseMember) {
+    start_etcd(member, &["--backend-batch-interval=1h"]);
+    block_on(GrpcTestClient::anonymous(&member.address()).set("k", "acknowledged")).unwrap();
+    member.kill();
+}
+
+/// Starts Gatehouse, returns its value of the key `k`, and stops it.
+fn served_value(member: &mut GatehouseMember) -> Option<String> {
+    start_gatehouse(member);
+    let value = block_on(GrpcTestClient::anonymous(&member.address()).get("k")).unwrap();
+    member.kill();
+    value
+}
+
+fn names_in(directory: &Path) -> Vec<String> {
+    let names = fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<_> = names.collect();
+    names.sort();
+    names
+}
+
+/// The test undoes the steps of a finished conversion one by one, which gives the state after a crash at each point.
+#[test]
+fn conversion_survives_a_crash_at_each_step_and_locks_etcd_out() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(1, &[]);
+    let member = &mut cluster.members[0];
+    kill_etcd_after_a_put(member);
+    assert_eq!(served_value(member).as_deref(), Some("acknowledged"));
+    let (state, converted) = (member.data_dir.clone(), names_in(&member.data_dir));
+    fs::create_dir(state.join("converting")).unwrap();
+    let undo_steps = [
+        ("member.redb", "member.redb"),
+        ("member.redb", "converting/member.redb"),
+        ("member.journal", "converting/member.journal"),
+        ("member", "proxy"),
+        ("etcd-backup/member", "member"),
+    ];
+    for (number, (from, to)) in undo_steps.into_iter().enumerate() {
+        fs::rename(state.join(from), state.join(to)).unwrap();
+        member.data_dir = state.with_extension(number.to_string());
+        copy_directory(&state, &member.data_dir);
+        assert!(!run_to_exit(etcd_command(member)).status.success(), "{to}");
+        assert_eq!(
+            served_value(member).as_deref(),
+            Some("acknowledged"),
+            "{to}"
+        );
+        assert_eq!(names_in(&member.data_dir), converted, "{to}");
+    }
+
+    // Before the guard file exists, etcd can run, and its later writes must not be lost to the unfinished store.
+    fs::remove_file(state.join("proxy")).unwrap();
+    member.data_dir.clone_from(&state);
+    start_etcd(member, &[]);
+    block_on(GrpcTestClient::anonymous(&member.address()).set("k", "later")).unwrap();
+    assert_failed(&run_to_exit(member.command()), "stop etcd first");
+    member.kill();
+    assert_eq!(served_value(member).as_deref(), Some("later"));
+
+    fs::rename(state.join("member.redb"), state.join("away")).unwrap();
+    assert_failed(&run_to_exit(member.command()), "member.redb is missing");
+    fs::rename(state.join("away"), state.join("member.redb")).unwrap();
+    fs::remove_file(state.join("member")).unwrap();
+    fs::rename(state.join("etcd-backup/member"), state.join("member")).unwrap();
+    assert_failed(
+        &run_to_exit(member.command()),
+        "holds etcd's `member` directory again",
+    );
+}
+
+#[test]
+fn restore_applies_the_wal_or_warns_and_refuses_a_damaged_one() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(1, &[]);
+    let directory = cluster.directory().to_owned();
+    let member = &mut cluster.members[0];
+    kill_etcd_after_a_put(member);
+    let old = member.data_dir.clone();
+    let (database, copy) = (old.join("member/snap/db"), directory.join("copy.db"));
+    fs::copy(&database, &copy).unwrap();
+    for (number, (source, value, message)) in [
+        (&old, Some("acknowledged"), "note: applied entries"),
+        (&database, Some("acknowledged"), "note: applied entries"),
+        (&copy, None, "only in the write-ahead log"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        member.data_dir = directory.join(number.to_string());
+        let output = run_to_exit(restore_command(member, source));
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains(message),
+            "{output:?}"
+        );
+        assert_eq!(served_value(member).as_deref(), value);
+    }
+
+    let wal_dir = directory.join("wal");
+    fs::rename(old.join("member/wal"), &wal_dir).unwrap();
+    member.data_dir.clone_from(&old);
+    assert_failed(
+        &run_to_exit(member.command()),
+        "If etcd ran with --wal-dir, give the same flag",
+    );
+    member
+        .flags
+        .push(format!("--wal-dir={}", wal_dir.display()));
+    let segment = wal_dir.join("0000000000000000-0000000000000000.wal");
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .open(&segment)
+        .unwrap();
+    // The second record starts at offset 16, and holds the member's id from offset 35 on.
+    let mut intact = [0];
+    file.read_exact_at(&mut intact, 38).unwrap();
+    file.write_all_at(&[intact[0] ^ 1], 38).unwrap();
+    assert_failed(
+        &run_to_exit(member.command()),
+        &format!("is damaged in {} at offset 16", segment.display()),
+    );
+    assert_eq!(names_in(&old), ["member"]);
+    file.write_all_at(&intact, 38).unwrap();
+    assert_eq!(served_value(member).as_deref(), Some("acknowledged"));
+}
+
+#[test]
+fn member_of_a_larger_cluster_is_refused_with_steps_that_work() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    let mut cluster = prepare(2, &[]);
+    for member in &mut cluster.members {
+        let mut etcd = etcd_command(member);
+        etcd.arg("--snapshot-count=2");
+        member.start_with(etcd);
+    }
+    cluster.members.iter().for_each(wait_until_serving);
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    etcdctl.run("put k v").assert_stdout("OK\n");
+    let directory = cluster.directory().to_owned();
+    assert_eq!(
+        etcdctl
+            .run(&format!("snapshot save {}/etcd.db", directory.display()))
+            .code,
+        0
+    );
+    cluster.members.iter_mut().for_each(GatehouseMember::kill);
+    for member in &mut cluster.members {
+        let refusal = run_to_exit(member.command());
+        assert_failed(&refusal, "all members must move together");
+        assert_eq!(names_in(&member.data_dir), ["member"]);
+        let steps = String::from_utf8(refusal.stderr).unwrap();
+        let command = steps
+            .split('`')
+            .find_map(|quoted| quoted.strip_prefix("gatehouse "))
+            .unwrap();
+        let mut restore = gatehouse();
+        restore.args(command.split(' ')).current_dir(&directory);
+        assert!(run_to_exit(restore).status.success(), "{command}");
+        member.data_dir = steps.split_whitespace().last().unwrap().into();
+        member.start();
+    }
+    cluster.members.iter().for_each(wait_until_serving);
+    etcdctl.run("get k").assert_stdout("k\nv\n");
+}
+
+#[test]
+fn directories_that_etcds_own_tool_has_restored_are_converted() {
+    if EtcdVersion::installed().is_none() {
+        return;
+    }
+    for size in [1, 2] {
+        let mut cluster = prepare(size, &[]);
+        for member in &mut cluster.members {
+            let snapshot = testdata_path("etcd/3.4.db");
+            let mut restore = Command::new(offline_tool());
+            // The single member is restored with `--data-dir` alone.
+            let ours = restore_command(member, &snapshot);
+            restore
+                .arg("snapshot")
+                .args(ours.get_args().take(if size == 1 { 4 } else { usize::MAX }));
+            let output = run_to_exit(restore);
+            assert!(output.status.success(), "{output:?}");
+            member.start();
+        }
+        cluster.members.iter().for_each(wait_until_serving);
+        let root = EtcdctlRunner::user(&cluster.addresses(), "root:rootpw");
+        root.run("get gone").assert_stdout("gone\n4\n");
+        assert_eq!(root.run("member list").stdout.lines().count(), size);
+    }
+}

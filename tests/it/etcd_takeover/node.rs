@@ -1,0 +1,58 @@
+//! Runs etcd and Gatehouse in turn, with the same flags and the same data directory.
+
+use crate::client::{GrpcTestClient, block_on, grpc_error};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
+use std::path::Path;
+use std::process::Command;
+
+/// Configures `size` members that elect a leader quickly.
+pub(super) fn prepare(size: usize, flags: &[&str]) -> GatehouseCluster {
+    let quick = [
+        "--bcrypt-cost=4",
+        "--heartbeat-interval=20",
+        "--election-timeout=200",
+    ];
+    GatehouseCluster::prepare(size, &[&quick, flags].concat())
+}
+
+/// Returns the command that runs etcd with the flags of `member`.
+pub(super) fn etcd_command(member: &GatehouseMember) -> Command {
+    let mut etcd = Command::new("etcd");
+    etcd.args(member.command().get_args());
+    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ETCD")) {
+        etcd.env_remove(name);
+    }
+    etcd
+}
+
+/// Starts etcd with the flags of `member` and `extra`, and waits until it serves.
+pub(super) fn start_etcd(member: &mut GatehouseMember, extra: &[&str]) {
+    let mut etcd = etcd_command(member);
+    etcd.args(extra);
+    member.start_with(etcd);
+    wait_until_serving(member);
+}
+
+/// Starts Gatehouse and waits until it serves.
+pub(super) fn start_gatehouse(member: &mut GatehouseMember) {
+    member.start();
+    wait_until_serving(member);
+}
+
+/// Waits for an answer to a linearizable read. The log cannot tell, because both servers write to it.
+pub(super) fn wait_until_serving(member: &GatehouseMember) {
+    eventually("the member to serve requests", || {
+        let answer = block_on(GrpcTestClient::anonymous(&member.address()).get("any"));
+        // Code 3 means that authentication is on.
+        grpc_error(answer)
+            .is_none_or(|(code, _)| code == 3)
+            .then_some(())
+    });
+}
+
+/// Copies a directory without filling the space that etcd preallocates.
+pub(super) fn copy_directory(from: &Path, to: &Path) {
+    let mut copy = Command::new("cp");
+    copy.args(["--archive", "--sparse=always"]).args([from, to]);
+    assert!(copy.status().unwrap().success());
+}

@@ -1,0 +1,156 @@
+//! Tests that `gatehouse snapshot restore` takes the commands that operators have written for `etcdutl`.
+
+use crate::backup::assert_failed;
+use crate::client::{GrpcTestClient, block_on};
+use crate::etcd_migration::testdata_path;
+use crate::etcdctl::EtcdctlRunner;
+use crate::harness::{GatehouseCluster, gatehouse, run_to_exit};
+use gatehouse::pb::etcdserverpb as pb;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::process::Output;
+
+fn restore(snapshot: &Path, data_dir: &Path, flags: &[&str]) -> Output {
+    let mut command = gatehouse();
+    command.args(["snapshot", "restore"]).arg(snapshot);
+    command.arg("--data-dir").arg(data_dir).args(flags);
+    run_to_exit(command)
+}
+
+#[test]
+fn restore_into_an_empty_volume_with_only_data_dir_serves_under_the_old_flags() {
+    let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
+    let member = &mut cluster.members[0];
+    let snapshot = testdata_path("etcd/3.6.db");
+    fs::create_dir_all(member.data_dir.join("lost+found")).unwrap();
+    let volume = fs::metadata(&member.data_dir).unwrap().ino();
+
+    let unfinished = member.data_dir.join("restoring");
+    fs::create_dir(&unfinished).unwrap();
+    assert_failed(
+        &run_to_exit(member.command()),
+        "a restore into it has not finished",
+    );
+    assert_failed(
+        &restore(&snapshot, &member.data_dir, &[]),
+        "is not empty: it contains `restoring`",
+    );
+    fs::remove_dir(unfinished).unwrap();
+
+    let output = restore(&snapshot, &member.data_dir, &[]);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(fs::metadata(&member.data_dir).unwrap().ino(), volume);
+    for starts in 1..=2 {
+        member.start();
+        member.wait_until_ready(starts);
+        let root = EtcdctlRunner::user(&member.address(), "root:rootpw");
+        root.run("get gone").assert_stdout("gone\n4\n");
+        root.run("member list").assert_contains(", m0, ");
+        member.kill();
+    }
+}
+
+#[test]
+fn bump_revision_raises_and_compacts_the_revision() {
+    let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
+    let member = &mut cluster.members[0];
+    let snapshot = testdata_path("etcd/3.6.db");
+    for alone in ["--bump-revision=5", "--mark-compacted"] {
+        assert_eq!(
+            restore(&snapshot, &member.data_dir, &[alone]).status.code(),
+            Some(2)
+        );
+    }
+    let too_far = ["--bump-revision=18446744073709551615", "--mark-compacted"];
+    assert_failed(
+        &restore(&snapshot, &member.data_dir, &too_far),
+        "the revision would exceed",
+    );
+    let mut status = gatehouse();
+    status
+        .args(["snapshot", "status", "-w", "json"])
+        .arg(&snapshot);
+    let status: serde_json::Value = serde_json::from_slice(&run_to_exit(status).stdout).unwrap();
+    let bumped = status["revision"].as_i64().unwrap() + 1_000_000_000;
+
+    let flags = [
+        "--bump-revision",
+        "1000000000",
+        "--mark-compacted",
+        "--wal-dir=unused",
+        "--initial-memory-map-size=1",
+    ];
+    assert!(
+        restore(&snapshot, &member.data_dir, &flags)
+            .status
+            .success()
+    );
+    member.start();
+    member.wait_until_ready(1);
+    let root = EtcdctlRunner::user(&member.address(), "root:rootpw");
+    root.run(&format!("get gone --rev {bumped}"))
+        .assert_stdout("gone\n4\n");
+    root.run(&format!("get gone --rev {}", bumped - 1))
+        .assert_error(1, "etcdserver: mvcc: required revision has been compacted");
+    block_on(async {
+        let root = GrpcTestClient::anonymous(&member.address())
+            .logged_in("root", "rootpw")
+            .await;
+        assert_eq!(
+            root.set("k", "v").await.unwrap().header.unwrap().revision,
+            bumped + 1
+        );
+        let watch = pb::WatchCreateRequest {
+            key: "gone".into(),
+            start_revision: 3,
+            ..Default::default()
+        };
+        let create = pb::watch_request::RequestUnion::CreateRequest(watch);
+        assert_eq!(
+            root.watch_responses(vec![create], 2).await.unwrap()[1].compact_revision,
+            bumped
+        );
+    });
+}
+
+#[test]
+fn skip_hash_check_accepts_a_wrong_checksum() {
+    let cluster = GatehouseCluster::prepare(1, &[]);
+    let (snapshot, data_dir) = (
+        cluster.directory().join("etcd.db"),
+        &cluster.members[0].data_dir,
+    );
+    let mut bytes = fs::read(testdata_path("etcd/3.6.db")).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&snapshot, bytes).unwrap();
+    assert_failed(
+        &restore(&snapshot, data_dir, &["--skip-hash-check=false"]),
+        "does not match its checksum",
+    );
+    assert!(
+        restore(&snapshot, data_dir, &["--skip-hash-check"])
+            .status
+            .success()
+    );
+}
+
+#[test]
+fn backup_records_etcds_storage_version() {
+    let cluster = GatehouseCluster::start(1, &[]);
+    let backup = cluster.directory().join("backup.db");
+    let save = format!("snapshot save {}", backup.display());
+    assert_eq!(
+        EtcdctlRunner::anonymous(&cluster.addresses())
+            .run(&save)
+            .code,
+        0
+    );
+    let row = b"storageVersion3.6.0";
+    assert!(
+        fs::read(backup)
+            .unwrap()
+            .windows(row.len())
+            .any(|bytes| bytes == row)
+    );
+}
