@@ -105,6 +105,7 @@ fn meta(image: &StateImage) -> BucketContents {
             "consistent_index",
             meta.applied_index.to_be_bytes().to_vec(),
         ),
+        ("storageVersion", meta.version.etcd().as_bytes().to_vec()),
         ("term", meta.applied_term.to_be_bytes().to_vec()),
     ]);
     if meta.compact_revision > 0 {
