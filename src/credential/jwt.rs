@@ -1,6 +1,8 @@
 //! JSON Web Tokens (JWTs) in the format of etcd's `server/auth/jwt.go`: user name, auth revision and expiry time. The
 //! server stores nothing about issued JWTs. The `state` module decides whether a JWT is still valid for its user.
 
+#[doc(hidden)]
+pub use super::jwt_crypto::install_crypto_provider;
 pub use super::jwt_keys::JwtError;
 
 use super::es512::Es512Keys;
@@ -55,6 +57,7 @@ impl Jwt {
         public: Option<&[u8]>,
         ttl: Duration,
     ) -> Result<Jwt, JwtError> {
+        install_crypto_provider();
         let method = if method == "ES512" {
             JwtSigningMethod::Es512(Es512Keys::read(private, public)?)
         } else {

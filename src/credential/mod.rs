@@ -6,6 +6,7 @@
 mod bcrypt_cache;
 mod es512;
 pub mod jwt;
+mod jwt_crypto;
 mod jwt_keys;
 pub(crate) mod login;
 pub(crate) mod passwords;

@@ -1,0 +1,157 @@
+//! Crypto provider for the `jsonwebtoken` crate, on top of `ring`, which TLS uses too.
+//!
+//! The crate's own providers do not fit: `aws-lc-rs` keeps random state for the whole process, so simulations would not
+//! repeat, and the `rsa` crate does not sign in constant time (RUSTSEC-2023-0071).
+
+use jsonwebtoken::crypto::{CryptoProvider, JwkUtils, JwtSigner, JwtVerifier};
+use jsonwebtoken::errors::ErrorKind;
+use jsonwebtoken::signature::{Error, Signer, Verifier};
+use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind, EncodingKey};
+use ring::error::Unspecified;
+use ring::hmac;
+use ring::rand::SystemRandom;
+use ring::signature::{
+    self as ring_signature, EcdsaKeyPair, EcdsaSigningAlgorithm, Ed25519KeyPair, RsaEncoding,
+    RsaKeyPair, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
+
+static PROVIDER: CryptoProvider = CryptoProvider {
+    signer_factory: |algorithm, key| {
+        check_family(*algorithm, key.family())?;
+        Ok(Box::new(RingKey(*algorithm, key.clone())))
+    },
+    verifier_factory: |algorithm, key| {
+        check_family(*algorithm, key.family())?;
+        Ok(Box::new(RingKey(*algorithm, key.clone())))
+    },
+    jwk_utils: JwkUtils::new_unimplemented(),
+};
+
+/// Makes `ring` the crypto provider of the `jsonwebtoken` crate for this process, unless the process already has one.
+#[doc(hidden)]
+pub fn install_crypto_provider() {
+    // Any provider computes the same signatures, so one that was installed earlier may stay.
+    let _ = PROVIDER.install_default();
+}
+
+/// Rejects a key of another family than `algorithm`, so that a public key is never used as an HMAC secret.
+fn check_family(algorithm: Algorithm, family: AlgorithmFamily) -> Result<(), ErrorKind> {
+    match family.algorithms().contains(&algorithm) {
+        true => Ok(()),
+        false => Err(ErrorKind::InvalidAlgorithm),
+    }
+}
+
+/// The parameters with which `ring` implements one signing method.
+enum Scheme {
+    Hmac(hmac::Algorithm),
+    Rsa(&'static dyn RsaEncoding, &'static RsaParameters),
+    Ecdsa(
+        &'static EcdsaSigningAlgorithm,
+        &'static dyn VerificationAlgorithm,
+    ),
+    Ed25519,
+}
+
+impl Scheme {
+    fn of(algorithm: Algorithm) -> Scheme {
+        use ring_signature as s;
+        match algorithm {
+            Algorithm::HS256 => Scheme::Hmac(hmac::HMAC_SHA256),
+            Algorithm::HS384 => Scheme::Hmac(hmac::HMAC_SHA384),
+            Algorithm::HS512 => Scheme::Hmac(hmac::HMAC_SHA512),
+            Algorithm::RS256 => Scheme::Rsa(&s::RSA_PKCS1_SHA256, &s::RSA_PKCS1_2048_8192_SHA256),
+            Algorithm::RS384 => Scheme::Rsa(&s::RSA_PKCS1_SHA384, &s::RSA_PKCS1_2048_8192_SHA384),
+            Algorithm::RS512 => Scheme::Rsa(&s::RSA_PKCS1_SHA512, &s::RSA_PKCS1_2048_8192_SHA512),
+            Algorithm::PS256 => Scheme::Rsa(&s::RSA_PSS_SHA256, &s::RSA_PSS_2048_8192_SHA256),
+            Algorithm::PS384 => Scheme::Rsa(&s::RSA_PSS_SHA384, &s::RSA_PSS_2048_8192_SHA384),
+            Algorithm::PS512 => Scheme::Rsa(&s::RSA_PSS_SHA512, &s::RSA_PSS_2048_8192_SHA512),
+            Algorithm::ES256 => Scheme::Ecdsa(
+                &s::ECDSA_P256_SHA256_FIXED_SIGNING,
+                &s::ECDSA_P256_SHA256_FIXED,
+            ),
+            Algorithm::ES384 => Scheme::Ecdsa(
+                &s::ECDSA_P384_SHA384_FIXED_SIGNING,
+                &s::ECDSA_P384_SHA384_FIXED,
+            ),
+            Algorithm::EdDSA => Scheme::Ed25519,
+        }
+    }
+
+    fn sign(self, key: &[u8], message: &[u8]) -> Result<Vec<u8>, Unspecified> {
+        let random = SystemRandom::new();
+        Ok(match self {
+            Scheme::Hmac(hash) => {
+                let tag = hmac::sign(&hmac::Key::new(hash, key), message);
+                tag.as_ref().to_vec()
+            }
+            Scheme::Rsa(padding, _) => {
+                let pair = RsaKeyPair::from_der(key)?;
+                let mut signature = vec![0; pair.public().modulus_len()];
+                pair.sign(padding, &random, message, &mut signature)?;
+                signature
+            }
+            Scheme::Ecdsa(curve, _) => {
+                let pair = EcdsaKeyPair::from_pkcs8(curve, key, &random)?;
+                pair.sign(&random, message)?.as_ref().to_vec()
+            }
+            Scheme::Ed25519 => {
+                let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(key)?;
+                pair.sign(message).as_ref().to_vec()
+            }
+        })
+    }
+
+    fn verify(
+        self,
+        key: &DecodingKeyKind,
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), Unspecified> {
+        let key = match (key, &self) {
+            (DecodingKeyKind::SecretOrDer(key), _) => key,
+            (DecodingKeyKind::RsaModulusExponent { n, e }, Scheme::Rsa(_, parameters)) => {
+                return RsaPublicKeyComponents { n, e }.verify(parameters, message, signature);
+            }
+            (DecodingKeyKind::RsaModulusExponent { .. }, _) => return Err(Unspecified),
+        };
+        let algorithm: &'static dyn VerificationAlgorithm = match self {
+            Scheme::Hmac(hash) => {
+                return hmac::verify(&hmac::Key::new(hash, key), message, signature);
+            }
+            Scheme::Rsa(_, parameters) => parameters,
+            Scheme::Ecdsa(_, curve) => curve,
+            Scheme::Ed25519 => &ring_signature::ED25519,
+        };
+        UnparsedPublicKey::new(algorithm, key).verify(message, signature)
+    }
+}
+
+/// A key together with the signing method for which it is used.
+struct RingKey<K>(Algorithm, K);
+
+impl Signer<Vec<u8>> for RingKey<EncodingKey> {
+    fn try_sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
+        let signed = Scheme::of(self.0).sign(self.1.inner(), message);
+        signed.map_err(|Unspecified| Error::new())
+    }
+}
+
+impl JwtSigner for RingKey<EncodingKey> {
+    fn algorithm(&self) -> Algorithm {
+        self.0
+    }
+}
+
+impl Verifier<Vec<u8>> for RingKey<DecodingKey> {
+    fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), Error> {
+        let verified = Scheme::of(self.0).verify(self.1.kind(), message, signature);
+        verified.map_err(|Unspecified| Error::new())
+    }
+}
+
+impl JwtVerifier for RingKey<DecodingKey> {
+    fn algorithm(&self) -> Algorithm {
+        self.0
+    }
+}
