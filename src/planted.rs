@@ -68,6 +68,26 @@ pub enum Bug {
     /// A lagging member that has not yet seen auth being enabled ignores a caller's JWT. The call is later authorised
     /// as anonymous, although auth is enabled by then. Detected by property P8 (caller identity).
     ClaimIgnoredWhileOff,
+    /// A member that reloads its JWT keys adds the new ones but keeps the removed ones. Detected by properties P6 (token
+    /// invalidation) and P13 (watch permissions).
+    KeyRotationA,
+    /// A member trusts only the first key of a file with several JWT keys. Detected by property P7 (valid tokens).
+    KeyRotationB,
+    /// A member that reloads its JWT keys goes on signing with its earlier private key. Detected by property P7 (valid
+    /// tokens).
+    KeyRotationC,
+    /// A member that reads a half-written key file stops trusting its JWT keys. Detected by property P7 (valid tokens).
+    KeyRotationD,
+    /// A watch continues after the key that signed its JWT was removed. Detected by property P13 (watch permissions).
+    KeyRotationE,
+    /// A token that an identity provider issued for another audience is accepted. Detected by property P6 (token
+    /// invalidation).
+    ProviderTokenA,
+    /// A token from an identity provider may name the user `root`. Detected by property P6 (token invalidation).
+    ProviderTokenB,
+    /// A token from an identity provider still authenticates after its user was deleted. Detected by property P6 (token
+    /// invalidation).
+    ProviderTokenC,
     /// The state machine rejects a key-value request if any auth change was applied between the lookup of the request's
     /// token and the request itself. It does so even if the change concerns another user. etcd behaves this way.
     /// Detected by property P18 (unrelated auth changes).
@@ -315,7 +335,7 @@ pub enum Bug {
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 94] = [
+    pub const ALL: [Bug; 102] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -373,6 +393,14 @@ impl Bug {
         Bug::AuthRevisionIgnoredB,
         Bug::ClaimExpiryIgnored,
         Bug::ClaimIgnoredWhileOff,
+        Bug::KeyRotationA,
+        Bug::KeyRotationB,
+        Bug::KeyRotationC,
+        Bug::KeyRotationD,
+        Bug::KeyRotationE,
+        Bug::ProviderTokenA,
+        Bug::ProviderTokenB,
+        Bug::ProviderTokenC,
         Bug::MaintenanceUnguardedA,
         Bug::MaintenanceUnguardedB,
         Bug::MaintenanceUnguardedC,
@@ -435,6 +463,14 @@ impl Bug {
             Bug::AuthRevisionIgnoredB => "auth-revision-ignored/b",
             Bug::ClaimExpiryIgnored => "claim-expiry-ignored",
             Bug::ClaimIgnoredWhileOff => "claim-ignored-while-off",
+            Bug::KeyRotationA => "key-rotation/a",
+            Bug::KeyRotationB => "key-rotation/b",
+            Bug::KeyRotationC => "key-rotation/c",
+            Bug::KeyRotationD => "key-rotation/d",
+            Bug::KeyRotationE => "key-rotation/e",
+            Bug::ProviderTokenA => "provider-token/a",
+            Bug::ProviderTokenB => "provider-token/b",
+            Bug::ProviderTokenC => "provider-token/c",
             Bug::StaleStampRefused => "stale-stamp-refused",
             Bug::SerializableNoRecheckA => "serializable-no-recheck/a",
             Bug::SerializableNoRecheckB => "serializable-no-recheck/b",
@@ -540,6 +576,10 @@ impl Bug {
             Bug::AuthRevisionIgnoredB => &["P1", "P4"],
             Bug::ClaimExpiryIgnored => &["P17"],
             Bug::ClaimIgnoredWhileOff => &["P8"],
+            Bug::KeyRotationA => &["P6", "P13"],
+            Bug::ProviderTokenA | Bug::ProviderTokenB | Bug::ProviderTokenC => &["P6"],
+            Bug::KeyRotationB | Bug::KeyRotationC | Bug::KeyRotationD => &["P7"],
+            Bug::KeyRotationE => &["P13"],
             Bug::StaleStampRefused => &["P18"],
             Bug::SerializableNoRecheckA
             | Bug::SerializableNoRecheckB

@@ -1,13 +1,13 @@
-//! Parses `--auth-token`: `simple`, or `jwt` with the same options as in etcd (`server/auth/options.go`).
+//! Parses `--auth-token`: `simple`, or `jwt` with etcd's options (`server/auth/options.go`) and those for key sets and
+//! identity providers (`docs/jwt.md`).
 
 use super::duration::duration;
-use gatehouse::credential::jwt::{Jwt, JwtError};
+use gatehouse::credential::jwt::{ClaimRules, Jwt, JwtSettings, KeyFileReader};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
-
-/// Default lifetime of a JWT.
-const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
+use std::{fs, io};
 
 /// Value of the `--auth-token` flag. It selects the kind of token that a login returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,14 +18,9 @@ pub(crate) enum AuthTokenFlagValue {
     Jwt(JwtOptions),
 }
 
-/// Options of `--auth-token=jwt,…`: key files, signing method and token lifetime.
+/// Options of `--auth-token=jwt,…`: key files, signing method, token lifetime and rules for claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct JwtOptions {
-    public: Option<PathBuf>,
-    private: Option<PathBuf>,
-    method: String,
-    ttl: Option<Duration>,
-}
+pub(crate) struct JwtOptions(Box<JwtSettings>);
 
 impl FromStr for AuthTokenFlagValue {
     type Err = String;
@@ -43,14 +38,16 @@ impl FromStr for AuthTokenFlagValue {
 }
 
 fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, String> {
-    let mut options = JwtOptions::default();
+    let mut options = JwtSettings::default();
+    let mut requires_revision = None;
     for part in parts {
         let (name, value) = part
             .split_once('=')
             .filter(|(_, value)| !value.is_empty() && !value.contains('='))
             .ok_or_else(|| format!("'{part}' must have the form option=value"))?;
+        let claims = &mut options.claims;
         let is_duplicate = match name {
-            "pub-key" => options.public.replace(value.into()).is_some(),
+            "pub-key" => add(&mut options.public, value.into()),
             "priv-key" => options.private.replace(value.into()).is_some(),
             "sign-method" => !std::mem::replace(&mut options.method, value.into()).is_empty(),
             "ttl" => {
@@ -60,16 +57,58 @@ fn options<'t>(parts: impl Iterator<Item = &'t str>) -> Result<JwtOptions, Strin
                 }
                 options.ttl.replace(ttl).is_some()
             }
+            "jwks" => options.jwks.replace(value.into()).is_some(),
+            "iss" => add(&mut claims.issuers, value.into()),
+            "aud" => add(&mut claims.audiences, value.into()),
+            "user-claim" => claims.user_claim.replace(value.into()).is_some(),
+            "user-prefix" => claims.user_prefix.replace(value.into()).is_some(),
+            "require-revision" => {
+                let required = value.parse::<bool>();
+                let required = required.map_err(|_| "require-revision: must be true or false")?;
+                requires_revision.replace(required).is_some()
+            }
             _ => return Err(format!("unknown option '{name}'")),
         };
         if is_duplicate {
             return Err(format!("'{name}' is given twice"));
         }
     }
-    if options.method.is_empty() {
-        return Err("sign-method is missing".to_owned());
+    options.claims.revision_optional = requires_revision == Some(false);
+    check_combination(&options)?;
+    Ok(JwtOptions(Box::new(options)))
+}
+
+/// Adds `value` to the values of an option that may be repeated. Returns whether the list had that value already.
+fn add<T: PartialEq>(values: &mut Vec<T>, value: T) -> bool {
+    let is_duplicate = values.contains(&value);
+    values.push(value);
+    is_duplicate
+}
+
+/// Rejects options that would have no effect, or would accept more tokens than they seem to.
+fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
+    let has_only_jwks =
+        options.jwks.is_some() && options.private.is_none() && options.public.is_empty();
+    let claims = &options.claims;
+    if options.method.is_empty() && !has_only_jwks {
+        return Err("sign-method is missing");
     }
-    Ok(options)
+    if !options.method.is_empty() && has_only_jwks {
+        return Err(
+            "sign-method applies to priv-key and pub-key, not to jwks, whose keys state their own method; remove it",
+        );
+    }
+    if options.jwks.is_none() && *claims != ClaimRules::default() {
+        return Err(
+            "iss, aud, user-claim, user-prefix and require-revision apply to the keys of jwks=FILE, which is missing",
+        );
+    }
+    if claims.revision_optional && (claims.issuers.is_empty() || claims.audiences.is_empty()) {
+        return Err(
+            "require-revision=false needs iss and aud, or a token for any other service would be accepted",
+        );
+    }
+    Ok(())
 }
 
 impl JwtOptions {
@@ -78,14 +117,28 @@ impl JwtOptions {
     /// # Errors
     /// Returns a message that names the invalid file or option. The message never includes key material.
     pub(crate) fn load(&self) -> Result<Jwt, String> {
-        let read = |path: &Path| {
-            std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))
-        };
-        let private = self.private.as_deref().map(read).transpose()?;
-        let public = self.public.as_deref().map(read).transpose()?;
-        let ttl = self.ttl.unwrap_or(DEFAULT_JWT_TTL);
-        Jwt::new(&self.method, private.as_deref(), public.as_deref(), ttl)
-            .map_err(|error: JwtError| error.to_string())
+        Jwt::load(&self.0, DiskKeyFiles::default())
+    }
+}
+
+/// Reads key files from the file system.
+#[derive(Default)]
+struct DiskKeyFiles {
+    /// Contents of the files that are not regular files. A pipe, such as `/dev/stdin`, can be read only once.
+    pipes: BTreeMap<PathBuf, Vec<u8>>,
+}
+
+impl KeyFileReader for DiskKeyFiles {
+    fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
+        if let Some(contents) = self.pipes.get(path) {
+            return Ok(contents.clone());
+        }
+        let is_regular = fs::metadata(path)?.is_file();
+        let contents = fs::read(path)?;
+        if !is_regular {
+            self.pipes.insert(path.to_owned(), contents.clone());
+        }
+        Ok(contents)
     }
 }
 
@@ -96,12 +149,12 @@ mod tests {
     #[test]
     fn auth_token_flag_accepts_the_same_syntax_as_etcd() {
         let all = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1h30m";
-        let expected = JwtOptions {
-            public: Some("a.pub".into()),
-            private: Some("a.key".into()),
-            method: "RS256".to_owned(),
-            ttl: Some(Duration::from_secs(5400)),
-        };
+        let mut expected = JwtSettings::default();
+        expected.public = vec!["a.pub".into()];
+        expected.private = Some("a.key".into());
+        expected.method = "RS256".to_owned();
+        expected.ttl = Some(Duration::from_secs(5400));
+        let expected = JwtOptions(Box::new(expected));
         assert_eq!(all.parse(), Ok(AuthTokenFlagValue::Jwt(expected)));
         assert_eq!("simple".parse(), Ok(AuthTokenFlagValue::Simple));
     }
@@ -134,6 +187,25 @@ mod tests {
                 "ttl: must be at least one second",
             ),
             ("jwt,sign-method=RS256,kid=7", "unknown option 'kid'"),
+            ("jwt,jwks=a,priv-key=b", "sign-method is missing"),
+            ("jwt,jwks=a,jwks=b", "'jwks' is given twice"),
+            ("jwt,jwks=a,sign-method=RS256", "sign-method applies to"),
+            (
+                "jwt,sign-method=RS256,pub-key=a,aud=b",
+                "iss, aud, user-claim",
+            ),
+            (
+                "jwt,jwks=a,require-revision=no",
+                "require-revision: must be",
+            ),
+            (
+                "jwt,jwks=a,require-revision=false,iss=b",
+                "require-revision=false needs",
+            ),
+            (
+                "jwt,jwks=a,require-revision=false,aud=b",
+                "require-revision=false needs",
+            ),
         ] {
             let error = text.parse::<AuthTokenFlagValue>().unwrap_err();
             assert!(error.starts_with(expected), "{text}: {error}");

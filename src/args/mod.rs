@@ -105,7 +105,9 @@ pub(crate) struct Args {
     strict_reconfig_check: bool,
 
     /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
-    /// JWTs. A member without the private key verifies tokens but issues none.
+    /// JWTs. A member without the private key verifies tokens but issues none. The options `jwks=FILE`, `iss`,
+    /// `aud`, `user-claim`, `user-prefix` and `require-revision=false` accept the tokens of an identity provider. Key
+    /// files are reloaded when they change.
     #[arg(
         long,
         env = "ETCD_AUTH_TOKEN",

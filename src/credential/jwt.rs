@@ -1,43 +1,72 @@
-//! JSON Web Tokens (JWTs) in the format of etcd's `server/auth/jwt.go`: user name, auth revision and expiry time. The
-//! server stores nothing about issued JWTs. The `state` module decides whether a JWT is still valid for its user.
+//! JSON Web Tokens (JWTs). Logins return tokens in the format of etcd's `server/auth/jwt.go`: user name, auth revision
+//! and expiry time. A member can also accept the tokens of an identity provider. The server stores nothing about JWTs.
+//! The `state` module decides whether a JWT is still valid for its user.
 
+#[doc(hidden)]
+pub use super::claims::ClaimRules;
 #[doc(hidden)]
 pub use super::jwt_crypto::install_crypto_provider;
 pub use super::jwt_keys::JwtError;
+#[doc(hidden)]
+pub use super::key_reload::{JwtSettings, KeyFileReader};
 
-use super::es512::Es512Keys;
-use crate::planted::{Bug, planted};
+pub(crate) use super::claims::JwtClaims;
+
+use super::key_reload::{KeyReloader, LoadedKeys, POLL_INTERVAL, log_keys};
+use super::key_set::{KeyFile, KeyFileContents, KeySet, TrustedKey};
+use crate::platform::{WatchedValue, blocking, watched};
 use crate::state::UserName;
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+
+/// Default lifetime of a JWT.
+const DEFAULT_TTL: Duration = Duration::from_secs(300);
 
 /// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
 /// output does not contain the keys.
 pub struct Jwt {
-    method: JwtSigningMethod,
+    current: WatchedValue<LoadedKeys>,
+    /// Source of new keys, if the keys came from files.
+    reloader: Option<Arc<Mutex<KeyReloader>>>,
     ttl: Duration,
 }
 
-/// A JWT signing algorithm together with the keys for it. A member that only verifies tokens has no signing key.
-enum JwtSigningMethod {
-    Es512(Es512Keys),
-    /// Any signing method other than ES512. These methods are implemented by the `jsonwebtoken` crate.
-    Other {
-        algorithm: Algorithm,
-        signing: Option<EncodingKey>,
-        verifying: DecodingKey,
-        validation: Validation,
-    },
+/// The state of a member's JWT keys, for its metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct JwtKeyStatus {
+    /// Number of keys whose tokens the member accepts.
+    pub(crate) trusted: usize,
+    /// Number of times that changed key files were loaded.
+    pub(crate) reloads: u64,
+    /// Whether the key files are unreadable or invalid, so that the member uses earlier keys.
+    pub(crate) is_outdated: bool,
 }
 
-/// Claims of a verified JWT.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct JwtClaims {
-    pub(crate) user: UserName,
-    /// Auth revision at which the JWT was issued.
-    pub(crate) revision: u64,
+/// Tells a long-running call when the member stops trusting the key that signed the call's JWT. The default value
+/// stands for a call without such a key, and never reports a removal.
+#[derive(Clone, Default)]
+pub(crate) struct KeyRemoval(Option<(WatchedValue<LoadedKeys>, Arc<TrustedKey>)>);
+
+impl KeyRemoval {
+    /// Whether the key has been removed.
+    pub(crate) fn has_happened(&self) -> bool {
+        let is_removed = |(current, key): &(WatchedValue<LoadedKeys>, Arc<TrustedKey>)| {
+            !current.get().keys.trusts(key)
+        };
+        self.0.as_ref().is_some_and(is_removed)
+    }
+
+    /// Waits until the key has been removed, which may be never.
+    pub(crate) async fn wait(&self) {
+        if let Some((current, key)) = &self.0
+            && let Some(_) = current.wait_for(|now| !now.keys.trusts(key)).await
+        {
+            return;
+        }
+        std::future::pending().await
+    }
 }
 
 impl Jwt {
@@ -57,30 +86,82 @@ impl Jwt {
         public: Option<&[u8]>,
         ttl: Duration,
     ) -> Result<Jwt, JwtError> {
-        install_crypto_provider();
-        let method = if method == "ES512" {
-            JwtSigningMethod::Es512(Es512Keys::read(private, public)?)
-        } else {
-            JwtSigningMethod::read(method, private, public)?
+        let file = |bytes: &[u8]| KeyFile {
+            error_prefix: String::new(),
+            bytes: bytes.to_vec(),
         };
-        let jwt = Jwt { method, ttl };
-        if jwt.can_sign() && !jwt.keys_match() {
-            return Err(JwtError::Mismatch);
-        }
-        Ok(jwt)
+        let files = KeyFileContents {
+            private: private.map(file),
+            public: public.map(file).into_iter().collect(),
+            jwks: None,
+        };
+        let (_, current) = watched(LoadedKeys {
+            keys: Arc::new(KeySet::parse(method, &files, &ClaimRules::default())?),
+            ..LoadedKeys::default()
+        });
+        Ok(Jwt {
+            current,
+            reloader: None,
+            ttl,
+        })
     }
 
-    fn keys_match(&self) -> bool {
-        let trial = self.sign(&UserName::from("trial"), 1, 0);
-        trial.is_some_and(|token| self.verify(&token, 0).is_some())
+    /// Creates a signer and verifier of JWTs from the key files that `settings` name. A member that is started with it
+    /// reloads the files when they change.
+    ///
+    /// # Errors
+    /// Returns a message that names the invalid file or option. The message never includes key material.
+    #[doc(hidden)]
+    pub fn load(settings: &JwtSettings, reader: impl KeyFileReader) -> Result<Jwt, String> {
+        let reloader = KeyReloader::new(settings.clone(), Box::new(reader))?;
+        Ok(Jwt {
+            current: reloader.keys(),
+            reloader: Some(Arc::new(Mutex::new(reloader))),
+            ttl: settings.ttl.unwrap_or(DEFAULT_TTL),
+        })
+    }
+
+    /// Spawns a task that reloads changed key files, and ends when this value is dropped. Does nothing if the keys did
+    /// not come from files.
+    pub(crate) fn start_reloading(&self) {
+        let Some(reloader) = self.reloader.as_ref().map(Arc::downgrade) else {
+            return;
+        };
+        log_keys("loaded the JWT keys", &self.keys());
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                let Some(reloader) = reloader.upgrade() else {
+                    return;
+                };
+                blocking(|| poll(&reloader));
+            }
+        });
+    }
+
+    /// Reads the key files once, as the task of [`Jwt::start_reloading`] does at each interval.
+    #[cfg(test)]
+    pub(super) fn poll_key_files(&self) {
+        self.reloader.iter().for_each(|reloader| poll(reloader));
+    }
+
+    fn keys(&self) -> Arc<KeySet> {
+        self.current.get().keys
+    }
+
+    /// Returns the state of the keys.
+    pub(crate) fn key_status(&self) -> JwtKeyStatus {
+        let loaded = self.current.get();
+        JwtKeyStatus {
+            trusted: loaded.keys.trusted.len(),
+            reloads: loaded.reloads,
+            is_outdated: loaded.is_outdated,
+        }
     }
 
     /// Whether this member has a key to sign JWTs.
     pub(crate) fn can_sign(&self) -> bool {
-        match &self.method {
-            JwtSigningMethod::Es512(keys) => keys.can_sign(),
-            JwtSigningMethod::Other { signing, .. } => signing.is_some(),
-        }
+        self.keys().signing.is_some()
     }
 
     /// Creates a signed JWT for `user`. `revision` is the auth revision at which the user's password was verified, and
@@ -88,105 +169,36 @@ impl Jwt {
     pub(crate) fn sign(&self, user: &UserName, revision: u64, now: u64) -> Option<String> {
         let exp = now.saturating_add(self.ttl.as_secs());
         let claims = json!({ "username": user.as_str(), "revision": revision, "exp": exp });
-        self.method.sign(&claims)
+        self.keys().sign(&claims)
     }
 
-    /// Verifies the JWT `token` and returns its claims. Returns `None` if the signature is invalid, if a claim has the
-    /// wrong type, or if the token is expired or not yet valid at the Unix time `now`. The time checks allow no
-    /// tolerance for clock skew.
-    pub(crate) fn verify(&self, token: &str, now: u64) -> Option<JwtClaims> {
-        let claims = self.method.verify(token)?;
-        // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
-        // zero.
-        let time_claim = |name: &str| match claims.get(name) {
-            None => Some(0.0),
-            Some(at) => at.as_f64(),
-        };
-        let (expiry, not_before) = (time_claim("exp")?, truncate_to_u64(time_claim("nbf")?));
-        let is_expired =
-            expiry != 0.0 && now >= truncate_to_u64(expiry) && !planted(Bug::ClaimExpiryIgnored);
-        if is_expired || now < not_before {
-            return None;
-        }
-        Some(JwtClaims {
-            user: UserName(claims.get("username")?.as_str()?.to_owned()),
-            revision: truncate_to_u64(claims.get("revision")?.as_f64()?),
-        })
+    /// Verifies the JWT `token` at the Unix time `now`. Returns its claims, and a handle that reports the removal of
+    /// the key that signed it.
+    ///
+    /// # Errors
+    /// Returns the reason why the token is invalid. It quotes nothing from the token.
+    pub(crate) fn verify(
+        &self,
+        token: &str,
+        now: u64,
+    ) -> Result<(JwtClaims, KeyRemoval), &'static str> {
+        let keys = self.keys();
+        let (claims, key) = keys.verify(token, now)?;
+        let watched = |_| (self.current.clone(), Arc::clone(key));
+        Ok((claims, KeyRemoval(self.reloader.as_ref().map(watched))))
     }
 }
 
-impl JwtSigningMethod {
-    fn read(
-        name: &str,
-        private: Option<&[u8]>,
-        public: Option<&[u8]>,
-    ) -> Result<JwtSigningMethod, JwtError> {
-        let algorithm = name.parse();
-        let algorithm = algorithm.map_err(|_| JwtError::Method(name.to_owned()))?;
-        let (signing, verifying) = match algorithm {
-            Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
-                let secret = private.filter(|secret| !secret.is_empty());
-                let secret = secret.ok_or(JwtError::MissingKey("priv-key"))?;
-                let signing = EncodingKey::from_secret(secret);
-                (Some(signing), DecodingKey::from_secret(secret))
-            }
-            _ => super::jwt_keys::read(algorithm, private, public)?,
-        };
-        // `Jwt::verify` checks expiry itself, because the library would read the process clock instead of the member's
-        // clock.
-        let mut validation = Validation::new(algorithm);
-        validation.validate_exp = false;
-        validation.validate_aud = false;
-        validation.required_spec_claims.clear();
-        Ok(JwtSigningMethod::Other {
-            algorithm,
-            signing,
-            verifying,
-            validation,
-        })
-    }
-
-    fn sign(&self, claims: &Value) -> Option<String> {
-        match self {
-            JwtSigningMethod::Es512(keys) => keys.sign(claims),
-            JwtSigningMethod::Other {
-                algorithm, signing, ..
-            } => jsonwebtoken::encode(&Header::new(*algorithm), claims, signing.as_ref()?).ok(),
-        }
-    }
-
-    /// Returns the claims of `token` if its signature is valid.
-    fn verify(&self, token: &str) -> Option<Map<String, Value>> {
-        match self {
-            JwtSigningMethod::Es512(keys) => keys.verify(token),
-            JwtSigningMethod::Other {
-                verifying,
-                validation,
-                ..
-            } => {
-                let verified = jsonwebtoken::decode(token, verifying, validation);
-                Some(verified.ok()?.claims)
-            }
-        }
-    }
-}
-
-/// Converts a number from a JWT claim to an integer by dropping its fractional part, as etcd does.
-#[expect(
-    clippy::cast_possible_truncation,
-    clippy::cast_sign_loss,
-    reason = "`as` saturates, which is the intended behaviour"
-)]
-fn truncate_to_u64(number: f64) -> u64 {
-    number as u64
+fn poll(reloader: &Mutex<KeyReloader>) {
+    let reloader = reloader.lock();
+    reloader.unwrap_or_else(PoisonError::into_inner).poll();
 }
 
 impl fmt::Debug for Jwt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let signs = if self.can_sign() { "signs" } else { "verifies" };
-        match &self.method {
-            JwtSigningMethod::Es512(_) => write!(f, "Jwt({signs} ES512)"),
-            JwtSigningMethod::Other { algorithm, .. } => write!(f, "Jwt({signs} {algorithm:?})"),
+        match &self.keys().signing {
+            Some(key) => write!(f, "Jwt(signs {})", key.method),
+            None => write!(f, "Jwt(verifies)"),
         }
     }
 }
@@ -196,6 +208,8 @@ mod tests {
     use super::*;
     use base64::Engine as _;
     use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+    use jsonwebtoken::{Algorithm, EncodingKey, Header};
+    use serde_json::Value;
 
     const TTL: Duration = Duration::from_secs(60);
 
@@ -205,7 +219,12 @@ mod tests {
 
     fn claims(user: &str, revision: u64) -> Option<JwtClaims> {
         let user = user.into();
+        let revision = Some(revision);
         Some(JwtClaims { user, revision })
+    }
+
+    fn verified(jwt: &Jwt, token: &str, now: u64) -> Option<JwtClaims> {
+        jwt.verify(token, now).ok().map(|(claims, _)| claims)
     }
 
     /// Returns a correctly signed JWT with the given claims.
@@ -218,16 +237,16 @@ mod tests {
     fn jwt_verifies_with_its_original_claims_until_it_expires() {
         let jwt = secret("HS256");
         let token = jwt.sign(&"alice".into(), 7, 100).unwrap();
-        assert_eq!(jwt.verify(&token, 159), claims("alice", 7));
-        assert_eq!(jwt.verify(&token, 160), None);
+        assert_eq!(verified(&jwt, &token, 159), claims("alice", 7));
+        assert_eq!(verified(&jwt, &token, 160), None);
     }
 
     #[test]
     fn jwt_without_a_valid_signature_is_rejected() {
         let token = secret("HS384").sign(&"alice".into(), 7, 0).unwrap();
-        assert_eq!(secret("HS256").verify(&token, 0), None);
+        assert_eq!(verified(&secret("HS256"), &token, 0), None);
         let other = Jwt::new("HS384", Some(b"other"), None, TTL).unwrap();
-        assert_eq!(other.verify(&token, 0), None);
+        assert_eq!(verified(&other, &token, 0), None);
         let body = token.split('.').nth(1).unwrap();
         let none = BASE64.encode(br#"{"alg":"none","typ":"JWT"}"#);
         for text in [
@@ -237,7 +256,7 @@ mod tests {
             "..".to_owned(),
             "a.b.c.d".to_owned(),
         ] {
-            assert_eq!(secret("HS384").verify(&text, 0), None, "{text}");
+            assert_eq!(verified(&secret("HS384"), &text, 0), None, "{text}");
         }
     }
 
@@ -266,7 +285,7 @@ mod tests {
             (json!({"revision": 3}), None),
             (json!([1]), None),
         ] {
-            assert_eq!(jwt.verify(&signed(&body), 50), expected, "{body}");
+            assert_eq!(verified(&jwt, &signed(&body), 50), expected, "{body}");
         }
     }
 

@@ -1,16 +1,21 @@
-//! Parses JWT keys from PEM. A signing key may be PKCS#8, PKCS#1 or SEC1. A verification key may be a public key or a
-//! certificate that contains one.
+//! The key with which a member signs JWTs. In PEM, it may be PKCS#8, PKCS#1 or SEC1.
 
-use super::public_keys::{self, ELLIPTIC, P256, P384};
-use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey};
+use super::public_keys::{ELLIPTIC, KeyKind, P256, P384, VerificationKey};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use jsonwebtoken::{EncodingKey, Header};
+use p521::ecdsa::signature::Signer as _;
+use p521::elliptic_curve::sec1::ToEncodedPoint as _;
 use p521::pkcs8::der::asn1::AnyRef;
-use p521::pkcs8::{AlgorithmIdentifierRef, PrivateKeyInfo};
+use p521::pkcs8::{AlgorithmIdentifierRef, DecodePrivateKey as _, PrivateKeyInfo};
 use pem::Pem;
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair,
-    EcdsaSigningAlgorithm, Ed25519KeyPair, KeyPair as _, RsaKeyPair,
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair,
+    KeyPair as _, RsaKeyPair,
 };
-use x509_cert::der::{Decode as _, Encode as _};
+use serde_json::{Value, json};
+use std::fmt::Display;
+use x509_cert::der::Encode as _;
 
 /// Error for a JWT configuration whose signing method or keys are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,142 +38,130 @@ pub enum JwtError {
     Mismatch,
 }
 
-type JwtKeyPair = (Option<EncodingKey>, DecodingKey);
-
-/// Parses the JWT keys, and returns the signing key and the verification key. The signing key comes from `private`, and
-/// is absent if `private` is `None`. The verification key comes from `public`, or is derived from `private` if `public`
-/// is `None`.
-///
-/// # Errors
-/// Returns a [`JwtError`] if both keys are missing or a key is invalid for `method`.
-pub(super) fn read(
-    method: Algorithm,
-    private: Option<&[u8]>,
-    public: Option<&[u8]>,
-) -> Result<JwtKeyPair, JwtError> {
-    let signing = private.map(|pem| signing_key(method, pem)).transpose()?;
-    // Derive the public key even if one is given, because this detects a private key that cannot sign.
-    let derived = private
-        .map(|pem| derive_public_key(method, pem))
-        .transpose()?;
-    let given = public
-        .map(|pem| verification_key(method, pem))
-        .transpose()?;
-    let verifying = given.or(derived);
-    Ok((signing, verifying.ok_or(JwtError::MissingKey("pub-key"))?))
-}
-
-fn is_rsa(method: Algorithm) -> bool {
-    !matches!(
-        method,
-        Algorithm::ES256 | Algorithm::ES384 | Algorithm::EdDSA
-    )
-}
-
-pub(super) fn invalid_key(name: &'static str) -> impl Fn(&dyn std::fmt::Display) -> JwtError {
-    move |cause| JwtError::Key(name, cause.to_string())
-}
-
 /// Label of the PEM block that holds an elliptic-curve private key in the SEC1 format.
-pub(super) const SEC1: &str = "EC PRIVATE KEY";
+const SEC1: &str = "EC PRIVATE KEY";
+
+/// A key that signs JWTs with one signing method.
+#[derive(Clone)]
+pub(super) struct SigningKey {
+    pub(super) method: String,
+    /// The key that verifies this key's signatures.
+    pub(super) public: VerificationKey,
+    private: PrivateKey,
+}
+
+#[derive(Clone)]
+enum PrivateKey {
+    /// A key for ES512 (RFC 7518, section 3.4), which the `jsonwebtoken` crate does not support.
+    P521(p521::ecdsa::SigningKey),
+    Other(EncodingKey),
+}
+
+impl SigningKey {
+    /// Reads the key for the signing `method`, which needs a key of type `kind`. `text` is a PEM file, or the secret
+    /// itself for an HMAC method.
+    ///
+    /// # Errors
+    /// Returns a message that explains why the key cannot be used. It contains no key material.
+    pub(super) fn read(method: &str, kind: KeyKind, text: &[u8]) -> Result<SigningKey, String> {
+        let (private, public) = match kind {
+            KeyKind::Hmac => (
+                PrivateKey::Other(EncodingKey::from_secret(text)),
+                text.to_vec(),
+            ),
+            KeyKind::Rsa => read_rsa(&private_block(text)?)?,
+            KeyKind::P256 | KeyKind::P384 => read_ecdsa(kind, &private_block(text)?)?,
+            KeyKind::P521 => read_p521(&private_block(text)?)?,
+            KeyKind::Ed25519 => read_ed25519(&private_block(text)?)?,
+        };
+        Ok(SigningKey {
+            method: method.to_owned(),
+            public: VerificationKey::new(kind, &public)?,
+            private,
+        })
+    }
+
+    /// Returns a JWT with `claims`, and with `id` as the `kid` of its header.
+    pub(super) fn sign(&self, id: Option<&str>, claims: &Value) -> Option<String> {
+        match &self.private {
+            PrivateKey::Other(key) => {
+                let mut header = Header::new(self.method.parse().ok()?);
+                header.kid = id.map(ToOwned::to_owned);
+                jsonwebtoken::encode(&header, claims, key).ok()
+            }
+            PrivateKey::P521(key) => {
+                let mut header = json!({ "typ": "JWT", "alg": self.method });
+                if let Some(id) = id {
+                    header["kid"] = id.into();
+                }
+                let message = [&header, claims].map(|part| BASE64.encode(part.to_string()));
+                let message = message.join(".");
+                let signature: p521::ecdsa::Signature = key.try_sign(message.as_bytes()).ok()?;
+                Some(format!("{message}.{}", BASE64.encode(signature.to_bytes())))
+            }
+        }
+    }
+}
+
+fn message(cause: impl Display) -> String {
+    cause.to_string()
+}
 
 /// Returns the block of a PEM file that holds the private key. A block of curve parameters is skipped, because `openssl
 /// ecparam -genkey` writes such a block before the key.
-pub(super) fn private_block(text: &[u8]) -> Result<Pem, JwtError> {
-    let blocks = pem::parse_many(text).map_err(|cause| invalid_key("priv-key")(&cause))?;
-    let mut blocks = blocks.into_iter();
+fn private_block(text: &[u8]) -> Result<Pem, String> {
+    let mut blocks = pem::parse_many(text).map_err(message)?.into_iter();
     let key = blocks.find(|block| block.tag() != "EC PARAMETERS");
-    key.ok_or_else(|| invalid_key("priv-key")(&"the file contains no PEM key"))
+    key.ok_or_else(|| "the file contains no PEM key".to_owned())
 }
 
-/// Reads the private key from a PEM file. The key is returned in the PKCS#8 or PKCS#1 format, because the
-/// `jsonwebtoken` crate accepts only those two.
-fn private_key(method: Algorithm, text: &[u8]) -> Result<Pem, JwtError> {
-    let block = private_block(text)?;
-    let curve = match method {
-        Algorithm::ES256 if block.tag() == SEC1 => P256,
-        Algorithm::ES384 if block.tag() == SEC1 => P384,
-        _ => return Ok(block),
+/// A private key, and the encoding of its public key that [`VerificationKey::new`] takes.
+type KeyPair = (PrivateKey, Vec<u8>);
+
+fn read_rsa(block: &Pem) -> Result<KeyPair, String> {
+    let pair = match block.tag() {
+        "RSA PRIVATE KEY" => RsaKeyPair::from_der(block.contents()),
+        _ => RsaKeyPair::from_pkcs8(block.contents()),
     };
-    let curve = AnyRef::from(&curve);
-    let algorithm = AlgorithmIdentifierRef {
-        oid: ELLIPTIC,
-        parameters: Some(curve),
+    let public = pair.map_err(message)?.public_key().as_ref().to_vec();
+    let key = EncodingKey::from_rsa_pem(pem::encode(block).as_bytes()).map_err(message)?;
+    Ok((PrivateKey::Other(key), public))
+}
+
+fn read_ecdsa(kind: KeyKind, block: &Pem) -> Result<KeyPair, String> {
+    let (curve, signing) = match kind {
+        KeyKind::P256 => (P256, &ECDSA_P256_SHA256_FIXED_SIGNING),
+        _ => (P384, &ECDSA_P384_SHA384_FIXED_SIGNING),
     };
-    let wrapped = PrivateKeyInfo::new(algorithm, block.contents()).to_der();
-    let wrapped = wrapped.map_err(|cause| invalid_key("priv-key")(&cause))?;
-    Ok(Pem::new("PRIVATE KEY", wrapped))
-}
-
-fn signing_key(method: Algorithm, text: &[u8]) -> Result<EncodingKey, JwtError> {
-    let text = pem::encode(&private_key(method, text)?);
-    let text = text.as_bytes();
-    let key = match method {
-        Algorithm::EdDSA => EncodingKey::from_ed_pem(text),
-        Algorithm::ES256 | Algorithm::ES384 => EncodingKey::from_ec_pem(text),
-        _ => EncodingKey::from_rsa_pem(text),
-    };
-    key.map_err(|cause| invalid_key("priv-key")(&cause))
-}
-
-/// Extracts the public key from a PEM file. The file may contain either the public key alone or a certificate that
-/// includes the key.
-pub(super) fn public_key(text: &[u8]) -> Result<Pem, JwtError> {
-    let pem = pem::parse(text).map_err(|cause| invalid_key("pub-key")(&cause))?;
-    match pem.tag() {
-        "CERTIFICATE" => key_of_certificate(pem.contents()),
-        "PUBLIC KEY" | "RSA PUBLIC KEY" => Ok(pem),
-        other => Err(invalid_key("pub-key")(&format!(
-            "{other} is not a public key"
-        ))),
-    }
-}
-
-fn verification_key(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
-    let key = public_key(text)?;
-    public_keys::check(method, &key).map_err(|cause| invalid_key("pub-key")(&cause))?;
-    let text = pem::encode(&key).into_bytes();
-    let key = match method {
-        Algorithm::EdDSA => DecodingKey::from_ed_pem(&text),
-        Algorithm::ES256 | Algorithm::ES384 => DecodingKey::from_ec_pem(&text),
-        _ => DecodingKey::from_rsa_pem(&text),
-    };
-    key.map_err(|cause| invalid_key("pub-key")(&cause))
-}
-
-fn key_of_certificate(der: &[u8]) -> Result<Pem, JwtError> {
-    let certificate = x509_cert::Certificate::from_der(der)
-        .and_then(|certificate| certificate.tbs_certificate.subject_public_key_info.to_der());
-    let key = certificate.map_err(|cause| invalid_key("pub-key")(&cause))?;
-    Ok(Pem::new("PUBLIC KEY", key))
-}
-
-/// Derives the verification key from a private key in PEM format.
-fn derive_public_key(method: Algorithm, text: &[u8]) -> Result<DecodingKey, JwtError> {
-    let pem = private_key(method, text)?;
-    let der = pem.contents();
-    let rejected = |cause: ring::error::KeyRejected| invalid_key("priv-key")(&cause);
-    if is_rsa(method) {
-        let pair = if pem.tag() == "RSA PRIVATE KEY" {
-            RsaKeyPair::from_der(der)
-        } else {
-            RsaKeyPair::from_pkcs8(der)
+    let mut der = block.contents().to_vec();
+    // `ring` reads only PKCS#8.
+    if block.tag() == SEC1 {
+        let algorithm = AlgorithmIdentifierRef {
+            oid: ELLIPTIC,
+            parameters: Some(AnyRef::from(&curve)),
         };
-        let pair = pair.map_err(rejected)?;
-        return Ok(DecodingKey::from_rsa_der(pair.public_key().as_ref()));
+        let wrapped = PrivateKeyInfo::new(algorithm, block.contents());
+        der = wrapped.to_der().map_err(message)?;
     }
-    if method == Algorithm::EdDSA {
-        let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(der).map_err(rejected)?;
-        return Ok(DecodingKey::from_ed_der(pair.public_key().as_ref()));
-    }
-    let curve: &'static EcdsaSigningAlgorithm = if method == Algorithm::ES256 {
-        &ECDSA_P256_SHA256_FIXED_SIGNING
-    } else {
-        &ECDSA_P384_SHA384_FIXED_SIGNING
+    let pair = EcdsaKeyPair::from_pkcs8(signing, &der, &ring::rand::SystemRandom::new());
+    let public = pair.map_err(message)?.public_key().as_ref().to_vec();
+    Ok((PrivateKey::Other(EncodingKey::from_ec_der(&der)), public))
+}
+
+fn read_p521(block: &Pem) -> Result<KeyPair, String> {
+    let secret = match block.tag() {
+        SEC1 => p521::SecretKey::from_sec1_der(block.contents()).map_err(message)?,
+        _ => p521::SecretKey::from_pkcs8_der(block.contents()).map_err(message)?,
     };
-    let pair = EcdsaKeyPair::from_pkcs8(curve, der, &ring::rand::SystemRandom::new());
-    let pair = pair.map_err(rejected)?;
-    Ok(DecodingKey::from_ec_der(pair.public_key().as_ref()))
+    let key = p521::ecdsa::SigningKey::from_bytes(&secret.to_bytes()).map_err(message)?;
+    let public = secret.public_key().to_encoded_point(false);
+    Ok((PrivateKey::P521(key), public.as_bytes().to_vec()))
+}
+
+fn read_ed25519(block: &Pem) -> Result<KeyPair, String> {
+    let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(block.contents()).map_err(message)?;
+    let key = EncodingKey::from_ed_der(block.contents());
+    Ok((PrivateKey::Other(key), pair.public_key().as_ref().to_vec()))
 }
 
 #[cfg(test)]
@@ -189,14 +182,14 @@ mod tests {
         let ttl = Duration::from_secs(60);
         let signer = Jwt::new(method, private, None, ttl).unwrap();
         let token = signer.sign(&"alice".into(), 7, 0).unwrap();
-        assert_eq!(signer.verify(&token, 0).unwrap().revision, 7);
+        assert_eq!(signer.verify(&token, 0).unwrap().0.revision, Some(7));
         for public in public {
             let verifier = Jwt::new(method, None, *public, ttl).unwrap();
             assert!(verifier.sign(&"alice".into(), 7, 0).is_none());
-            assert_eq!(verifier.verify(&token, 0).unwrap().revision, 7);
+            assert_eq!(verifier.verify(&token, 0).unwrap().0.revision, Some(7));
             let mut cut = token.clone();
             cut.pop();
-            assert!(verifier.verify(&cut, 0).is_none());
+            assert!(verifier.verify(&cut, 0).is_err());
             Jwt::new(method, private, *public, ttl).unwrap();
         }
     }
@@ -232,7 +225,7 @@ mod tests {
             (
                 "RS256",
                 key!("rsa1024.pub"),
-                "RS256 needs a key of 2048 to 8192 bits, but this key has 1024",
+                "an RSA key needs 2048 to 8192 bits, but this key has 1024",
             ),
             ("PS512", key!("rsa.key"), "PRIVATE KEY is not a public key"),
             ("ES512", key!("p521.key"), "PRIVATE KEY is not a public key"),

@@ -4,11 +4,17 @@
 
 #[cfg(simulated)]
 mod bcrypt_cache;
-mod es512;
+mod claims;
+mod jwks;
 pub mod jwt;
 mod jwt_crypto;
 mod jwt_keys;
+mod key_reload;
+mod key_set;
 pub(crate) mod login;
 pub(crate) mod passwords;
 mod public_keys;
 pub(crate) mod simple_token;
+
+#[cfg(test)]
+mod tests;

@@ -1,13 +1,20 @@
-//! Checks at startup that a public key suits the JWT signing method. The libraries detect a mismatch only when they
-//! verify a token, and give no reason. Without this check, a member with only an unsuitable public key would start and
-//! then reject every token.
+//! Keys that verify JWTs, and the signing methods that each kind of key supports.
+//!
+//! A key is checked when it is loaded. The libraries detect an unsuitable key only when they verify a token, and give
+//! no reason, so a member would start and then reject every token.
 
-use jsonwebtoken::Algorithm;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use jsonwebtoken::DecodingKey;
+use p521::ecdsa::signature::Verifier as _;
+use p521::ecdsa::{Signature, VerifyingKey};
+use p521::elliptic_curve::sec1::ToEncodedPoint as _;
 use p521::pkcs8::der::asn1::ObjectIdentifier;
 use pem::Pem;
+use sha2::{Digest as _, Sha256};
 use std::ops::RangeInclusive;
-use x509_cert::der::Decode as _;
 use x509_cert::der::asn1::{SequenceOf, UintRef};
+use x509_cert::der::{Decode as _, Encode as _};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 /// ASN.1 object identifier (OID) that marks a key as an RSA key. This OID and the OIDs of the other supported key types
@@ -17,41 +24,148 @@ pub(super) const ELLIPTIC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.
 const ED25519: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.101.112");
 pub(super) const P256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.3.1.7");
 pub(super) const P384: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.34");
+const P521: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.132.0.35");
 
 /// RSA key sizes that the `ring` crate accepts, in bits.
 const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
-/// Checks that the public key `key` can verify JWTs that were signed with `method`. `key` is a PEM block with the label
-/// `PUBLIC KEY` or `RSA PUBLIC KEY`.
-///
-/// # Errors
-/// Returns a message that explains why `method` cannot use the key.
-pub(super) fn check(method: Algorithm, key: &Pem) -> Result<(), String> {
-    if key.tag() == "RSA PUBLIC KEY" {
-        return check_rsa_size(method, key.contents());
+/// The type of a JWT key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeyKind {
+    Hmac,
+    Rsa,
+    P256,
+    P384,
+    P521,
+    Ed25519,
+}
+
+impl KeyKind {
+    /// Returns the type of key that the signing `method` needs, or `None` if the method is unknown.
+    pub(super) fn of_method(method: &str) -> Option<KeyKind> {
+        Some(match method {
+            "HS256" | "HS384" | "HS512" => KeyKind::Hmac,
+            "RS256" | "RS384" | "RS512" | "PS256" | "PS384" | "PS512" => KeyKind::Rsa,
+            "ES256" => KeyKind::P256,
+            "ES384" => KeyKind::P384,
+            "ES512" => KeyKind::P521,
+            "EdDSA" => KeyKind::Ed25519,
+            _ => return None,
+        })
     }
-    let info = SubjectPublicKeyInfoRef::from_der(key.contents());
-    let info = info.map_err(|cause| cause.to_string())?;
-    let kind = info.algorithm.oid;
-    let curve = info.algorithm.parameters_oid().ok();
-    let wanted = match method {
-        Algorithm::EdDSA => (ED25519, None),
-        Algorithm::ES256 => (ELLIPTIC, Some(P256)),
-        Algorithm::ES384 => (ELLIPTIC, Some(P384)),
-        _ => (RSA, None),
-    };
-    if (kind, curve) != wanted {
-        return Err(format!("wrong key type for {method:?}"));
+}
+
+/// A key that verifies JWTs: a public key, or the shared secret of an HMAC method. Equal keys compare equal, whatever
+/// file format they came from. The type does not implement `Debug`, so that a secret cannot be logged by accident.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct VerificationKey {
+    pub(super) kind: KeyKind,
+    /// The secret, the RSA key in PKCS#1 format, the uncompressed curve point, or the Ed25519 key.
+    bytes: Vec<u8>,
+}
+
+impl VerificationKey {
+    /// Creates a key of type `kind` from its secret, its PKCS#1 encoding or its curve point.
+    ///
+    /// # Errors
+    /// Returns a message that explains why the key cannot be used.
+    pub(super) fn new(kind: KeyKind, bytes: &[u8]) -> Result<VerificationKey, String> {
+        let mut bytes = bytes.to_vec();
+        match (kind, bytes.len()) {
+            (KeyKind::Hmac, _) | (KeyKind::P256, 65) | (KeyKind::P384, 97) => {}
+            (KeyKind::Ed25519, 32) => {}
+            (KeyKind::Rsa, _) => check_rsa_size(&bytes)?,
+            (KeyKind::P521, _) => {
+                let point = p521::PublicKey::from_sec1_bytes(&bytes);
+                let point = point.map_err(|_| "the key is not a point on P-521")?;
+                bytes = point.to_encoded_point(false).as_bytes().to_vec();
+            }
+            _ => return Err(format!("the {kind:?} key is compressed or incomplete")),
+        }
+        Ok(VerificationKey { kind, bytes })
     }
-    if kind == RSA {
-        check_rsa_size(method, info.subject_public_key.raw_bytes())?;
+
+    /// Creates an RSA key from its big-endian `modulus` and `exponent`.
+    ///
+    /// # Errors
+    /// Returns a message that explains why the key cannot be used.
+    pub(super) fn rsa(modulus: &[u8], exponent: &[u8]) -> Result<VerificationKey, String> {
+        let encode = || [UintRef::new(modulus)?, UintRef::new(exponent)?].to_der();
+        VerificationKey::new(KeyKind::Rsa, &encode().map_err(|cause| cause.to_string())?)
     }
-    Ok(())
+
+    /// Reads a PEM block that holds a public key or a certificate.
+    ///
+    /// # Errors
+    /// Returns a message that explains why the block holds no usable key.
+    pub(super) fn from_pem(block: &Pem) -> Result<VerificationKey, String> {
+        match block.tag() {
+            "RSA PUBLIC KEY" => VerificationKey::new(KeyKind::Rsa, block.contents()),
+            "PUBLIC KEY" => VerificationKey::from_key_info(block.contents()),
+            "CERTIFICATE" => {
+                let info = x509_cert::Certificate::from_der(block.contents())
+                    .and_then(|parsed| parsed.tbs_certificate.subject_public_key_info.to_der());
+                VerificationKey::from_key_info(&info.map_err(|cause| cause.to_string())?)
+            }
+            other => Err(format!("{other} is not a public key")),
+        }
+    }
+
+    fn from_key_info(der: &[u8]) -> Result<VerificationKey, String> {
+        let info = SubjectPublicKeyInfoRef::from_der(der).map_err(|cause| cause.to_string())?;
+        let kind = match (info.algorithm.oid, info.algorithm.parameters_oid().ok()) {
+            (RSA, _) => KeyKind::Rsa,
+            (ED25519, _) => KeyKind::Ed25519,
+            (ELLIPTIC, Some(P256)) => KeyKind::P256,
+            (ELLIPTIC, Some(P384)) => KeyKind::P384,
+            (ELLIPTIC, Some(P521)) => KeyKind::P521,
+            _ => return Err("the key is not RSA, P-256, P-384, P-521 or Ed25519".to_owned()),
+        };
+        VerificationKey::new(kind, info.subject_public_key.raw_bytes())
+    }
+
+    /// Returns a short name of the key for the log. It is the same on every member and reveals nothing of a secret.
+    pub(super) fn fingerprint(&self) -> String {
+        if self.kind == KeyKind::Hmac {
+            return "secret".to_owned();
+        }
+        let hash = Sha256::digest(&self.bytes);
+        format!(
+            "{:08x}",
+            u32::from_be_bytes([0, 1, 2, 3].map(|at| hash[at]))
+        )
+    }
+
+    /// Whether `signature`, in base64url, is this key's signature of `message` with the signing `method`. A method for
+    /// another type of key never verifies, so a token cannot have a public key used as an HMAC secret.
+    pub(super) fn verifies(&self, method: &str, message: &[u8], signature: &str) -> bool {
+        if KeyKind::of_method(method) != Some(self.kind) {
+            return false;
+        }
+        let key = match self.kind {
+            KeyKind::Hmac => DecodingKey::from_secret(&self.bytes),
+            KeyKind::Rsa => DecodingKey::from_rsa_der(&self.bytes),
+            KeyKind::P256 | KeyKind::P384 => DecodingKey::from_ec_der(&self.bytes),
+            KeyKind::Ed25519 => DecodingKey::from_ed_der(&self.bytes),
+            KeyKind::P521 => return self.verify_es512(message, signature).is_some(),
+        };
+        let verified = method
+            .parse()
+            .and_then(|method| jsonwebtoken::crypto::verify(signature, message, &key, method));
+        verified.unwrap_or(false)
+    }
+
+    /// Verifies an ES512 signature (RFC 7518, section 3.4), which the `jsonwebtoken` crate does not support.
+    fn verify_es512(&self, message: &[u8], signature: &str) -> Option<()> {
+        let signature = Signature::from_slice(&BASE64.decode(signature).ok()?).ok()?;
+        let key = VerifyingKey::from_sec1_bytes(&self.bytes).ok()?;
+        key.verify(message, &signature).ok()
+    }
 }
 
 /// Checks that an RSA public key has a supported number of bits. `der` is the DER encoding of the key's modulus and
 /// exponent.
-fn check_rsa_size(method: Algorithm, der: &[u8]) -> Result<(), String> {
+fn check_rsa_size(der: &[u8]) -> Result<(), String> {
     let numbers = SequenceOf::<UintRef<'_>, 2>::from_der(der);
     let numbers = numbers.map_err(|cause| cause.to_string())?;
     let modulus = numbers.get(0).map_or(&[][..], UintRef::as_bytes);
@@ -64,6 +178,26 @@ fn check_rsa_size(method: Algorithm, der: &[u8]) -> Result<(), String> {
     }
     let (min, max) = RSA_BITS.into_inner();
     Err(format!(
-        "{method:?} needs a key of {min} to {max} bits, but this key has {bits}"
+        "an RSA key needs {min} to {max} bits, but this key has {bits}"
     ))
+}
+
+/// Reads the public keys of a PEM file. A file that starts with a certificate yields that certificate's key alone,
+/// because any further certificates belong to its issuers, which must not be able to sign tokens.
+///
+/// # Errors
+/// Returns a message if the file has no key, ends within a block, or has a key that cannot be used.
+pub(super) fn read_pem_keys(text: &[u8]) -> Result<Vec<VerificationKey>, String> {
+    let blocks = pem::parse_many(text).map_err(|cause| cause.to_string())?;
+    // The parser skips an incomplete block, which would silently drop a key of a half-written file.
+    let is_marker = |line: &&[u8]| line.trim_ascii_start().starts_with(b"-----BEGIN");
+    let last_line = text.trim_ascii_end().rsplit(|byte| *byte == b'\n').next();
+    let is_cut = last_line.is_some_and(|line| !line.is_empty() && b"-----BEGIN".starts_with(line));
+    if is_cut || text.split(|byte| *byte == b'\n').filter(is_marker).count() > blocks.len() {
+        return Err("the file ends in the middle of a PEM block".to_owned());
+    }
+    let (first, rest) = blocks.split_first().ok_or("the file contains no PEM key")?;
+    let is_key = |block: &&Pem| first.tag() != "CERTIFICATE" && block.tag().ends_with("PUBLIC KEY");
+    let keys = std::iter::once(first).chain(rest.iter().filter(is_key));
+    keys.map(VerificationKey::from_pem).collect()
 }

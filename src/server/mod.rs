@@ -10,6 +10,7 @@ use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers
 use crate::config::{
     Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention, VersionConfig,
 };
+use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::node::{MemberError, Node, NodeError, RunningMember};
 use crate::platform::{WatchedValue, watched};
@@ -66,7 +67,7 @@ pub async fn run_with_wait_callback(
     let ports = (peer_listeners, Listeners::open(&config, &extras).await?);
     let credentials = CredentialVerifiers {
         passwords: PasswordHasher::new(config.bcrypt_cost, config.password_workers),
-        jwt: parts.jwt.take(),
+        jwt: parts.jwt.take().inspect(Jwt::start_reloading),
         clock: parts.clock.clone(),
     };
     let (stop_member, member_stopped) = watch::channel(false);

@@ -26,7 +26,7 @@ pub struct Caller {
     /// The identity that the request's credential stands for.
     pub identity: CallerIdentity,
     /// The auth revision that was current on the receiving member when that member looked up the caller's credential.
-    /// It is 0 for an anonymous caller.
+    /// It is 0 for an anonymous caller, and `u64::MAX` for a token from an identity provider.
     pub auth_revision: u64,
 }
 
@@ -43,6 +43,18 @@ impl Caller {
         identity: CallerIdentity::Internal,
         auth_revision: 0,
     };
+
+    /// Returns the caller for a JWT from an identity provider, which names `user` and has no auth revision.
+    ///
+    /// The caller is recorded as a JWT with the highest possible revision, which no real token may claim. It never
+    /// becomes stale and survives a new password, so it is valid exactly while the user exists. Members of every
+    /// release decide such an entry in the same way, so it needs no cluster version.
+    pub(crate) fn with_provider_token(user: UserName) -> Caller {
+        Caller {
+            identity: CallerIdentity::User(user, Credential::Jwt(u64::MAX)),
+            auth_revision: u64::MAX,
+        }
+    }
 }
 
 /// The party on whose behalf a request runs.

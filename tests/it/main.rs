@@ -52,6 +52,10 @@ mod access_table;
 #[cfg(not(simulated))]
 mod jwt;
 
+/// Tests of JWT key rotation and of tokens from an identity provider.
+#[cfg(not(simulated))]
+mod jwt_rotation;
+
 /// Tests of TLS and of client certificate authentication.
 #[cfg(not(simulated))]
 mod certificates;

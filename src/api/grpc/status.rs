@@ -61,6 +61,11 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
         ApiError::Password(PasswordHashingError::TooLong) => {
             Some((Code::Unknown, "bcrypt: password length exceeds 72 bytes"))
         }
+        // Clients resume a watch after `Unavailable`, so a watch that is older than a key rotation loses nothing.
+        ApiError::WatchKeyRemoved => Some((
+            Code::Unavailable,
+            "etcdserver: the key that signed the watch's token was removed; open it again with a new token",
+        )),
         ApiError::WatchInterrupted => Some((
             Code::Unavailable,
             "etcdserver: watch interrupted by a snapshot with auth changes; open it again",

@@ -2,6 +2,7 @@
 //! logged, because some contain passwords.
 
 use super::error::ApiError;
+use crate::credential::jwt::KeyRemoval;
 use crate::platform::CommonName;
 use crate::state::UserName;
 use std::sync::OnceLock;
@@ -45,6 +46,8 @@ pub(in crate::api) struct CallContext {
     deadline: Instant,
     /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
+    /// Reports the removal of the key that signed the call's JWT, once the JWT has been verified.
+    key_removal: OnceLock<KeyRemoval>,
 }
 
 impl CallContext {
@@ -80,6 +83,17 @@ impl CallContext {
             self.rpc,
             "Lock" | "Unlock" | "Campaign" | "Proclaim" | "Resign"
         )
+    }
+
+    /// Remembers the key that signed the call's JWT, so that a long-running call can end when the key is removed.
+    pub(super) fn set_key_removal(&self, removal: KeyRemoval) {
+        // A call that is resolved again has the same token, and thus the same key.
+        let _ = self.key_removal.set(removal);
+    }
+
+    /// Returns a handle that reports the removal of the key that signed the call's JWT, if it has a valid JWT.
+    pub(super) fn key_removal(&self) -> Option<&KeyRemoval> {
+        self.key_removal.get()
     }
 
     /// Returns the time at which the call fails with a timeout.
@@ -125,6 +139,7 @@ impl CallContext {
             needs_leader: metadata.needs_leader,
             deadline: Instant::now() + timeout,
             user: OnceLock::new(),
+            key_removal: OnceLock::new(),
         }
     }
 

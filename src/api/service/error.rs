@@ -106,6 +106,10 @@ pub(crate) enum ApiError {
     /// expected to open the watch again, and its permission is checked at that point.
     #[error("watch interrupted by a snapshot with auth changes; open it again")]
     WatchInterrupted,
+    /// The member no longer trusts the key that signed the JWT of a watch stream. The client is expected to open the
+    /// watch again with a new token.
+    #[error("the key that signed the watch's token was removed; open it again with a new token")]
+    WatchKeyRemoved,
     /// A login reached a member that can verify JWTs but has no key to sign them.
     #[error("token signing attempted with verify-only key")]
     VerifyOnly,

@@ -43,8 +43,14 @@ impl Api {
         };
         if let Some(jwt) = &self.jwt {
             return match jwt.verify(text, self.clock.unix_seconds()) {
-                Some(claims) => self.resolve_claims(call, view, claims).await,
-                None => self.resolve_invalid_token(call, view),
+                Ok((claims, key_removal)) => {
+                    call.set_key_removal(key_removal);
+                    self.resolve_claims(call, view, claims).await
+                }
+                Err(reason) => {
+                    tracing::debug!(request_id = call.id(), reason, "invalid JWT");
+                    self.resolve_invalid_token(call, view)
+                }
             };
         }
         let Some(key) = simple_token::parse(text) else {
@@ -110,9 +116,12 @@ impl Api {
         mut view: Arc<ReadView>,
         claims: JwtClaims,
     ) -> Result<ResolvedCaller, ApiError> {
-        if claims.revision > view.state.auth_revision() {
+        let Some(revision) = claims.revision else {
+            return self.resolve_provider_user(call, view, claims.user).await;
+        };
+        if revision > view.state.auth_revision() {
             view = self.node.barrier(call.deadline()).await?;
-            if claims.revision > view.state.auth_revision() {
+            if revision > view.state.auth_revision() {
                 return self.resolve_invalid_token(call, view);
             }
         }
@@ -122,12 +131,35 @@ impl Api {
         let identity = if planted(Bug::ClaimIgnoredWhileOff) && !view.state.auth_enabled() {
             CallerIdentity::Anonymous
         } else {
-            CallerIdentity::User(claims.user, Credential::Jwt(claims.revision))
+            CallerIdentity::User(claims.user, Credential::Jwt(revision))
         };
         let caller = Caller {
             identity,
             auth_revision: view.state.auth_revision(),
         };
+        Ok(ResolvedCaller { caller, view })
+    }
+
+    /// Identifies the caller of a call whose JWT comes from an identity provider and names `user`.
+    ///
+    /// Such a token is valid while its user exists. It does not tell how far this member lags, so the member catches up
+    /// before it treats a user as unknown.
+    async fn resolve_provider_user(
+        &self,
+        call: &CallContext,
+        mut view: Arc<ReadView>,
+        user: UserName,
+    ) -> Result<ResolvedCaller, ApiError> {
+        if view.state.login_record(&user).is_none() {
+            view = self.node.barrier(call.deadline()).await?;
+        }
+        call.set_user(&user);
+        let mut caller = Caller::with_provider_token(user);
+        if planted(Bug::ProviderTokenC)
+            && let CallerIdentity::User(_, credential) = &mut caller.identity
+        {
+            *credential = Credential::Certificate;
+        }
         Ok(ResolvedCaller { caller, view })
     }
 

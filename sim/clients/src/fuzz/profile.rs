@@ -75,6 +75,15 @@ impl FuzzProfile {
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {
                 FuzzProfile::Jwt
             }
+            // These bugs need JWT keys that rotate, or an identity provider.
+            Bug::KeyRotationA
+            | Bug::KeyRotationB
+            | Bug::KeyRotationC
+            | Bug::KeyRotationD
+            | Bug::KeyRotationE
+            | Bug::ProviderTokenA
+            | Bug::ProviderTokenB
+            | Bug::ProviderTokenC => FuzzProfile::Jwt,
             Bug::V2DecidedByReceiver => FuzzProfile::V2,
             // All other bugs need auth changes that race with other calls.
             _ => FuzzProfile::Auth,

@@ -3,6 +3,7 @@
 
 mod data;
 mod grpc;
+mod jwt;
 mod network;
 #[cfg(not(simulated))]
 mod process;
@@ -18,6 +19,7 @@ impl Api {
         let mut page = MetricsResponse::default();
         self.add_server_metrics(&mut page);
         self.add_health_metrics(&mut page);
+        self.add_jwt_metrics(&mut page);
         self.add_disk_metrics(&mut page);
         self.add_key_metrics(&mut page);
         self.add_watch_and_lease_metrics(&mut page);

@@ -8,7 +8,7 @@ use super::entry::{LockQueueEntry, LockQueuePosition, queue_range};
 use crate::node::NodeError;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, ResponseHeader};
 use crate::planted::{Bug, planted};
-use crate::state::{Caller, Op, RawRange};
+use crate::state::{ApplyError, Caller, Op, RawRange};
 use bytes::Bytes;
 use std::convert::Infallible;
 use std::future::pending;
@@ -84,6 +84,7 @@ impl Api {
     /// - Returns any error of the transaction that adds the client's key to the queue of waiting clients.
     /// - Returns [`LockOrElectionError::SessionExpired`] if that key is deleted during the wait.
     /// - Returns the error of [`crate::state::State::permit_waiting`] if the client loses its permission.
+    /// - Returns [`ApplyError::InvalidAuthToken`] if the key that signed the client's JWT is removed.
     pub(super) async fn acquire(
         self: &Arc<Self>,
         call: &CallContext,
@@ -173,11 +174,13 @@ impl LockAcquisitionTask {
         mut reply: oneshot::Sender<LockAcquisitionReply>,
     ) -> bool {
         let api = &self.api;
+        let key_removal = self.call.key_removal().cloned().unwrap_or_default();
         let waited = match header {
             Some(header) => Ok(header),
             None => tokio::select! {
                 biased;
                 () = reply.closed() => return true,
+                () = key_removal.wait() => Err(ApplyError::InvalidAuthToken.into()),
                 waited = self.wait_until_first(entry) => waited,
                 never = self.renew(granted) => match never {},
                 error = api.interrupted(self.call.needs_leader()) => Err(error.into()),

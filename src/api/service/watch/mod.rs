@@ -8,6 +8,7 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
+use crate::credential::jwt::KeyRemoval;
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
@@ -51,6 +52,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// all watches on the stream.
     progress_wanted: bool,
     next_progress: Instant,
+    /// Reports the removal of the key that signed the stream's JWT, which ends the stream.
+    key_removal: KeyRemoval,
 }
 
 struct ActiveWatch {
@@ -92,6 +95,7 @@ where
             ready: VecDeque::new(),
             progress_wanted: false,
             next_progress,
+            key_removal: KeyRemoval::default(),
         }
     }
 
@@ -100,7 +104,8 @@ where
     ///
     /// # Errors
     /// Returns an error if reading from the store fails. Also returns an error if the member has installed a raft
-    /// snapshot and has thereby skipped over changes to the auth state.
+    /// snapshot and has thereby skipped over changes to the auth state, or no longer trusts the key that signed the
+    /// stream's JWT.
     pub(in crate::api) async fn next(
         &mut self,
     ) -> Result<Option<WatchResponseWithCancelReason>, CallFailure> {
@@ -115,6 +120,9 @@ where
         loop {
             if self.stream.has_missed_auth_changes() {
                 return Err(ApiError::WatchInterrupted);
+            }
+            if self.key_removal.has_happened() {
+                return Err(ApiError::WatchKeyRemoved);
             }
             if let Some(response) = self.ready.pop_front() {
                 return Ok(Some(response));
@@ -143,6 +151,7 @@ where
                         None => return Ok(None),
                     },
                     () = self.stream.wait() => {}
+                    () = self.key_removal.wait() => {}
                     () = sleep(self.next_progress.saturating_duration_since(Instant::now())) => {
                         self.notify_idle_watches();
                     }
@@ -222,6 +231,12 @@ where
             has_sent_events: false,
             pending_cancellation: None,
         };
+        if let Some(removal) = call.key_removal()
+            && self.api.node.config().watch.rechecks
+            && !planted(Bug::KeyRotationE)
+        {
+            self.key_removal = removal.clone();
+        }
         self.watches.insert(id, watch);
         self.ids.insert(number, id);
         Ok(created(self.api.view_header(&view), id, None))

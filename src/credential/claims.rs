@@ -1,0 +1,123 @@
+//! Checks the claims of a JWT whose signature is valid, and finds its user.
+//!
+//! The checks are made here and not by the `jsonwebtoken` crate, which would read the process clock instead of the
+//! member's clock.
+
+use crate::planted::{Bug, planted};
+use crate::state::UserName;
+use serde_json::{Map, Value};
+
+/// Time by which an identity provider's clock may be ahead of the member's, in seconds. Providers set `nbf` to the time
+/// of issue, so without a tolerance a new token would be rejected at first.
+const PROVIDER_CLOCK_SKEW_S: u64 = 60;
+
+/// Requirements for the claims of JWTs. The default accepts etcd's own format: `username` and `revision`.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClaimRules {
+    /// Accepted values of `iss`. If the list is empty, the claim is not checked.
+    pub issuers: Vec<String>,
+    /// Accepted values of `aud`, of which a token must name one. If the list is empty, the claim is not checked.
+    pub audiences: Vec<String>,
+    /// Claim that holds the user name, if it is not `username`.
+    pub user_claim: Option<String>,
+    /// Text that is put before the claimed name to form the user name.
+    pub user_prefix: Option<String>,
+    /// Whether tokens need no `revision` claim. They must then expire, and cannot name `root`.
+    pub revision_optional: bool,
+}
+
+/// Claims of a verified JWT.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct JwtClaims {
+    pub(crate) user: UserName,
+    /// Auth revision at which the JWT was issued. It is `None` for a token from an identity provider.
+    pub(crate) revision: Option<u64>,
+}
+
+impl ClaimRules {
+    /// Checks `claims` at the Unix time `now`.
+    ///
+    /// # Errors
+    /// Returns the reason why the token is invalid. It quotes nothing from the token.
+    pub(super) fn check(
+        &self,
+        claims: &Map<String, Value>,
+        now: u64,
+    ) -> Result<JwtClaims, &'static str> {
+        self.check_times(claims, now)?;
+        let issuer = claims.get("iss").map_or(&[][..], std::slice::from_ref);
+        if !is_accepted(issuer, &self.issuers) {
+            return Err("its iss claim is missing or is not the configured issuer");
+        }
+        let audiences = match claims.get("aud") {
+            Some(Value::Array(list)) => &list[..],
+            one => one.map_or(&[][..], std::slice::from_ref),
+        };
+        if !is_accepted(audiences, &self.audiences) && !planted(Bug::ProviderTokenA) {
+            return Err("its aud claim is missing or does not name the configured audience");
+        }
+        let revision = match claims.get("revision").map(Value::as_f64) {
+            Some(Some(revision)) => Some(truncate_to_u64(revision)),
+            None if self.revision_optional => None,
+            _ => return Err("its revision claim is missing or is not a number"),
+        };
+        let user = self.user(claims)?;
+        Ok(JwtClaims { user, revision })
+    }
+
+    fn check_times(&self, claims: &Map<String, Value>, now: u64) -> Result<(), &'static str> {
+        // Times before 1970 count as past, and times too large for `u64` as future. A missing claim is the same as
+        // zero.
+        let time = |name: &str| {
+            let time = claims.get(name).map_or(Some(0.0), Value::as_f64);
+            time.ok_or("its exp or nbf claim is not a number")
+        };
+        let (expiry, not_before) = (time("exp")?, truncate_to_u64(time("nbf")?));
+        if expiry == 0.0 && self.revision_optional {
+            return Err("it has no exp claim");
+        }
+        if expiry != 0.0 && now >= truncate_to_u64(expiry) && !planted(Bug::ClaimExpiryIgnored) {
+            return Err("it has expired");
+        }
+        let tolerance = u64::from(self.revision_optional) * PROVIDER_CLOCK_SKEW_S;
+        if now.saturating_add(tolerance) < not_before {
+            return Err("its nbf claim is in the future");
+        }
+        Ok(())
+    }
+
+    fn user(&self, claims: &Map<String, Value>) -> Result<UserName, &'static str> {
+        let claim = self.user_claim.as_deref().unwrap_or("username");
+        let name = claims.get(claim).and_then(Value::as_str);
+        let name = name.filter(|name| !name.is_empty() || *self == ClaimRules::default());
+        let name = name.ok_or("the claim that holds the user is missing or is not a name")?;
+        let is_unverified = |verified: &Value| *verified != true;
+        if claim == "email" && claims.get("email_verified").is_some_and(is_unverified) {
+            return Err("its email address is not verified");
+        }
+        let user = format!("{}{name}", self.user_prefix.as_deref().unwrap_or_default());
+        // Every cluster has this user, and an identity provider may let anyone choose the name.
+        if self.revision_optional && user == "root" && !planted(Bug::ProviderTokenB) {
+            return Err("a token from an identity provider cannot name the user root");
+        }
+        Ok(UserName(user))
+    }
+}
+
+/// Whether one of the `claimed` values is in the list `accepted`, or that list is empty.
+fn is_accepted(claimed: &[Value], accepted: &[String]) -> bool {
+    let is_claimed = |accepted: &String| claimed.iter().any(|value| value == accepted);
+    accepted.is_empty() || accepted.iter().any(is_claimed)
+}
+
+/// Converts a number from a JWT claim to an integer by dropping its fractional part, as etcd does.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "`as` saturates, which is the intended behaviour"
+)]
+fn truncate_to_u64(number: f64) -> u64 {
+    number as u64
+}

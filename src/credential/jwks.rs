@@ -1,0 +1,116 @@
+//! Parses a JSON Web Key Set (JWKS, RFC 7517), the format in which identity providers publish their public keys.
+//!
+//! A set may hold keys for other purposes, so a key that cannot verify tokens is skipped (section 5 of the RFC).
+
+use super::public_keys::{KeyKind, VerificationKey, read_pem_keys};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
+use serde_json::Value;
+
+/// A key of a key set, with the restrictions that the set gives it.
+#[derive(Clone)]
+pub(super) struct ListedKey {
+    pub(super) key: VerificationKey,
+    /// The key's `kid`. A key without one is tried for every token.
+    pub(super) id: Option<String>,
+    /// The only signing method for which the key may be used. `None` allows every method for its type.
+    pub(super) method: Option<String>,
+}
+
+/// The contents of a key set file.
+#[derive(Default)]
+pub(super) struct KeyList {
+    pub(super) keys: Vec<ListedKey>,
+    /// One message for each key that was skipped, with the reason.
+    pub(super) skipped: Vec<String>,
+}
+
+/// Reads a JWKS, a single JWK, or public keys in PEM format. A set with an empty list is valid and trusts no key.
+///
+/// # Errors
+/// Returns a message if the file is malformed, or lists keys of which none can be used.
+pub(super) fn read(text: &[u8]) -> Result<KeyList, String> {
+    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let mut list = KeyList::default();
+    if text.windows(10).any(|part| part == b"-----BEGIN") && !text.trim_ascii().starts_with(b"{") {
+        let unrestricted = |key| ListedKey {
+            key,
+            id: None,
+            method: None,
+        };
+        list.keys = read_pem_keys(text)?.into_iter().map(unrestricted).collect();
+        return Ok(list);
+    }
+    let set: Value = serde_json::from_slice(text)
+        .map_err(|cause| format!("the file is neither PEM nor complete JSON in UTF-8: {cause}"))?;
+    let entries = match set.get("keys") {
+        Some(Value::Array(entries)) => &entries[..],
+        None if set.get("kty").is_some() => std::slice::from_ref(&set),
+        _ => return Err("the JSON has no list \"keys\", so it is not a JWKS".to_owned()),
+    };
+    for (number, entry) in (1..).zip(entries) {
+        match read_key(entry) {
+            Ok(key) => list.keys.push(key),
+            Err(reason) => list.skipped.push(format!("key {number}: {reason}")),
+        }
+    }
+    if list.keys.is_empty() && !entries.is_empty() {
+        return Err(format!("no key can be used: {}", list.skipped.join("; ")));
+    }
+    Ok(list)
+}
+
+fn read_key(entry: &Value) -> Result<ListedKey, String> {
+    // The parser's message is not passed on, because it may quote a secret.
+    let Jwk { common, algorithm } = serde_json::from_value(entry.clone())
+        .map_err(|_| "it is not a complete RSA, P-256, P-384, P-521 or Ed25519 key")?;
+    let (purpose, operations) = (common.public_key_use, common.key_operations);
+    if purpose.is_some_and(|purpose| purpose != PublicKeyUse::Signature)
+        || operations.is_some_and(|operations| !operations.contains(&KeyOperations::Verify))
+    {
+        return Err("it is not meant for verifying signatures".to_owned());
+    }
+    let key = verification_key(algorithm)?;
+    // The library does not know ES512, so the method is taken from the JSON.
+    let method = entry.get("alg").and_then(Value::as_str);
+    if let Some(method) = method.filter(|method| KeyKind::of_method(method) != Some(key.kind)) {
+        return Err(format!("alg {method:?} is no signing method for its type"));
+    }
+    Ok(ListedKey {
+        key,
+        id: common.key_id,
+        method: method.map(ToOwned::to_owned),
+    })
+}
+
+fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, String> {
+    // The RFC forbids padding, but some providers write it.
+    let decode = |text: &str| {
+        let decoded = BASE64.decode(text.trim_end_matches('='));
+        decoded.map_err(|_| "it has a number that is not in base64url".to_owned())
+    };
+    match parameters {
+        AlgorithmParameters::RSA(key) => VerificationKey::rsa(&decode(&key.n)?, &decode(&key.e)?),
+        AlgorithmParameters::EllipticCurve(key) => {
+            let (kind, width) = match key.curve {
+                EllipticCurve::P256 => (KeyKind::P256, 32_usize),
+                EllipticCurve::P384 => (KeyKind::P384, 48),
+                EllipticCurve::P521 => (KeyKind::P521, 66),
+                EllipticCurve::Ed25519 => return Err("Ed25519 needs the type OKP".to_owned()),
+            };
+            // An uncompressed point is the byte 4 and both coordinates. Some providers drop their leading zeros.
+            let mut point = vec![4];
+            for coordinate in [decode(&key.x)?, decode(&key.y)?] {
+                point.resize(point.len() + width.saturating_sub(coordinate.len()), 0);
+                point.extend(coordinate);
+            }
+            VerificationKey::new(kind, &point)
+        }
+        AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
+            VerificationKey::new(KeyKind::Ed25519, &decode(&key.x)?)
+        }
+        AlgorithmParameters::OctetKeyPair(_) => Err("the type OKP needs Ed25519".to_owned()),
+        AlgorithmParameters::OctetKey(_) => Err("it is a secret, not a public key".to_owned()),
+    }
+}

@@ -1,0 +1,192 @@
+//! Reads a member's JWT key files, and reads them again when they change.
+//!
+//! The files are polled by path and compared by content. This also notices a symbolic link that now points elsewhere,
+//! which is how Kubernetes updates a mounted Secret, and a replacement with the same size and modification time.
+
+use super::claims::ClaimRules;
+use super::key_set::{KeyFile, KeyFileContents, KeySet};
+use super::public_keys::KeyKind;
+use crate::planted::{Bug, planted};
+use crate::platform::{WatchedValue, WatchedValueSetter, watched};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval at which the key files are read. A change takes effect within two intervals.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The options of `--auth-token jwt,…`.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JwtSettings {
+    /// Signing method of the keys in `private` and `public`. It may be empty if there are no such keys.
+    pub method: String,
+    /// Lifetime of the tokens that logins return. The default is five minutes.
+    pub ttl: Option<Duration>,
+    /// File with the signing key.
+    pub private: Option<PathBuf>,
+    /// PEM files with the public keys that verify the tokens of logins.
+    pub public: Vec<PathBuf>,
+    /// JWKS or PEM file with further public keys.
+    pub jwks: Option<PathBuf>,
+    /// Rules for the tokens that the keys in `jwks` verify.
+    pub claims: ClaimRules,
+}
+
+/// Access to the key files of a member, which are real or simulated.
+#[doc(hidden)]
+pub trait KeyFileReader: Send + 'static {
+    /// Returns the current contents of the file at `path`.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read.
+    fn read(&mut self, path: &Path) -> io::Result<Vec<u8>>;
+
+    /// Called when the member starts to use the keys that it has just read.
+    fn loaded(&mut self) {}
+}
+
+/// A member's current JWT keys, and the outcome of its attempts to reload them.
+#[derive(Clone, Default)]
+pub(super) struct LoadedKeys {
+    pub(super) keys: Arc<KeySet>,
+    /// Number of times that changed key files were loaded.
+    pub(super) reloads: u64,
+    /// Whether the files are unreadable or invalid, so that `keys` are older than the files.
+    pub(super) is_outdated: bool,
+}
+
+/// The contents of all key files, or the reason why one cannot be read.
+type ReadResult = Result<KeyFileContents, String>;
+
+/// Keeps a member's JWT keys up to date with their files.
+pub(super) struct KeyReloader {
+    settings: JwtSettings,
+    reader: Box<dyn KeyFileReader>,
+    /// The HMAC secret, if the member has one. It is read only once, because a half-written secret would be a valid
+    /// but guessable one.
+    secret: Option<KeyFile>,
+    /// Result of the previous poll.
+    previous: ReadResult,
+    /// The last result that was loaded or reported as invalid.
+    handled: ReadResult,
+    current: WatchedValueSetter<LoadedKeys>,
+}
+
+impl KeyReloader {
+    /// Loads the keys for the first time.
+    ///
+    /// # Errors
+    /// Returns a message that names the invalid file or option. The message never includes key material.
+    pub(super) fn new(
+        settings: JwtSettings,
+        mut reader: Box<dyn KeyFileReader>,
+    ) -> Result<KeyReloader, String> {
+        let files = read_files(&settings, &mut *reader, None)?;
+        let keys = Arc::new(parse(&settings, &files)?);
+        reader.loaded();
+        let is_hmac = KeyKind::of_method(&settings.method) == Some(KeyKind::Hmac);
+        let (current, _) = watched(LoadedKeys {
+            keys,
+            ..LoadedKeys::default()
+        });
+        Ok(KeyReloader {
+            settings,
+            reader,
+            secret: files.private.clone().filter(|_| is_hmac),
+            previous: Ok(files.clone()),
+            handled: Ok(files),
+            current,
+        })
+    }
+
+    pub(super) fn keys(&self) -> WatchedValue<LoadedKeys> {
+        self.current.watched()
+    }
+
+    /// Reads the files once, and loads them if they have changed and are valid.
+    ///
+    /// Only contents that two successive polls agree on count. A file that is being written can be valid while it lacks
+    /// its last key, and two files that are replaced together can be read in different versions.
+    pub(super) fn poll(&mut self) {
+        let read = read_files(&self.settings, &mut *self.reader, self.secret.as_ref());
+        if read != self.previous {
+            self.previous = read;
+            return;
+        }
+        if read == self.handled {
+            return;
+        }
+        self.handled = read.clone();
+        let mut loaded = self.keys().get();
+        let parsed = read.and_then(|files| parse(&self.settings, &files));
+        loaded.is_outdated = parsed.is_err();
+        match parsed {
+            Ok(mut keys) => {
+                planted_keep_old_keys(&mut keys, &loaded.keys);
+                loaded.keys = Arc::new(keys);
+                loaded.reloads += 1;
+                self.current.set(loaded.clone());
+                self.reader.loaded();
+                log_keys("reloaded the JWT keys", &loaded.keys);
+            }
+            Err(reason) => {
+                if planted(Bug::KeyRotationD) {
+                    Arc::make_mut(&mut loaded.keys).trusted.clear();
+                }
+                self.current.set(loaded);
+                tracing::warn!(%reason, "cannot reload the JWT keys; the previous keys stay in use until the files are corrected");
+            }
+        }
+    }
+}
+
+fn planted_keep_old_keys(new: &mut KeySet, old: &KeySet) {
+    if planted(Bug::KeyRotationA) {
+        new.trusted.extend(old.trusted.iter().cloned());
+    }
+    if planted(Bug::KeyRotationC) {
+        new.signing.clone_from(&old.signing);
+    }
+}
+
+/// Logs `message` with the names of the keys in `keys`, so that an operator can compare the members.
+pub(super) fn log_keys(message: &str, keys: &KeySet) {
+    let signing = keys.signing.as_ref().map(|key| key.public.fingerprint());
+    let signing = signing.as_deref().unwrap_or("none");
+    tracing::info!(signing, trusted = ?keys.trusted_names(), "{message}");
+    for reason in &keys.skipped {
+        tracing::warn!(%reason, "skipped a key of the JWKS file");
+    }
+}
+
+fn parse(settings: &JwtSettings, files: &KeyFileContents) -> Result<KeySet, String> {
+    KeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
+}
+
+/// Reads all files that `settings` name. If `secret` is given, it stands for the file with the signing key.
+fn read_files(
+    settings: &JwtSettings,
+    reader: &mut dyn KeyFileReader,
+    secret: Option<&KeyFile>,
+) -> ReadResult {
+    let mut read = |path: &PathBuf| match reader.read(path) {
+        Ok(bytes) => Ok(KeyFile {
+            error_prefix: format!("{}: ", path.display()),
+            bytes,
+        }),
+        Err(error) => Err(format!("cannot read {}: {error}", path.display())),
+    };
+    let private = match secret {
+        Some(secret) => Some(secret.clone()),
+        None => settings.private.as_ref().map(&mut read).transpose()?,
+    };
+    let public: Result<_, _> = settings.public.iter().map(&mut read).collect();
+    Ok(KeyFileContents {
+        private,
+        public: public?,
+        jwks: settings.jwks.as_ref().map(read).transpose()?,
+    })
+}

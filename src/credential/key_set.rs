@@ -1,0 +1,212 @@
+//! The JWT keys that a member uses at one moment: one signing key at most, and the keys whose tokens it accepts.
+//!
+//! The claim rules belong to a key. The rules for an identity provider therefore never apply to the tokens of logins,
+//! and a provider cannot bypass them with a token in the format of a login.
+
+use super::claims::{ClaimRules, JwtClaims};
+use super::jwks::{self, ListedKey};
+use super::jwt_crypto::install_crypto_provider;
+use super::jwt_keys::{JwtError, SigningKey};
+use super::public_keys::{KeyKind, read_pem_keys};
+use crate::planted::{Bug, planted};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use serde_json::{Map, Value};
+use std::sync::Arc;
+
+/// Maximum number of keys in a JWKS file. A token without a `kid` is tried with every key, so the number bounds the
+/// work that an unauthenticated client can cause.
+const JWKS_KEYS_MAX: usize = 64;
+
+/// The contents of one key file. The type does not implement `Debug`, because the file may hold a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct KeyFile {
+    /// Text that precedes an error about the file, such as `/etc/jwt.pub: `. It is empty if the file has no path.
+    pub(super) error_prefix: String,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl KeyFile {
+    fn error(&self, option: &'static str) -> impl Fn(String) -> JwtError {
+        move |reason| JwtError::Key(option, format!("{}{reason}", self.error_prefix))
+    }
+}
+
+/// The contents of the files that the options `priv-key`, `pub-key` and `jwks` name.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct KeyFileContents {
+    pub(super) private: Option<KeyFile>,
+    pub(super) public: Vec<KeyFile>,
+    pub(super) jwks: Option<KeyFile>,
+}
+
+/// A key whose tokens a member accepts, with the rules for their claims.
+pub(super) struct TrustedKey {
+    listed: ListedKey,
+    rules: ClaimRules,
+}
+
+impl TrustedKey {
+    /// Whether a token with this signing `method` and `kid` may have been signed with this key.
+    fn is_candidate(&self, method: &str, id: Option<&str>) -> bool {
+        let ListedKey {
+            id: own_id,
+            method: own_method,
+            ..
+        } = &self.listed;
+        own_method.as_deref().is_none_or(|own| own == method)
+            && own_id.as_deref().zip(id).is_none_or(|(own, id)| own == id)
+    }
+}
+
+/// The keys with which a member signs and verifies JWTs.
+#[derive(Clone, Default)]
+pub(super) struct KeySet {
+    pub(super) signing: Option<SigningKey>,
+    pub(super) trusted: Vec<Arc<TrustedKey>>,
+    /// One message for each key of the JWKS file that cannot be used.
+    pub(super) skipped: Vec<String>,
+}
+
+impl KeySet {
+    /// Parses `files`. The keys of `priv-key` and `pub-key` are for the signing `method`, which may be empty if there
+    /// are no such keys. `rules` apply to the keys of the JWKS file.
+    ///
+    /// # Errors
+    /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or `pub-key` lacks the public key
+    /// of `priv-key`.
+    pub(super) fn parse(
+        method: &str,
+        files: &KeyFileContents,
+        rules: &ClaimRules,
+    ) -> Result<KeySet, JwtError> {
+        install_crypto_provider();
+        let mut set = KeySet::default();
+        if files.private.is_some() || !files.public.is_empty() || files.jwks.is_none() {
+            set.add_own_keys(method, files)?;
+        }
+        if let Some(file) = &files.jwks {
+            let list = jwks::read(&file.bytes).map_err(file.error("jwks"))?;
+            let count = list.keys.len();
+            if count > JWKS_KEYS_MAX {
+                let reason = format!("the file has {count} keys, but at most {JWKS_KEYS_MAX} work");
+                return Err(file.error("jwks")(reason));
+            }
+            set.trust(list.keys, rules);
+            set.skipped = list.skipped;
+        }
+        Ok(set)
+    }
+
+    fn add_own_keys(&mut self, method: &str, files: &KeyFileContents) -> Result<(), JwtError> {
+        let kind = KeyKind::of_method(method).ok_or_else(|| JwtError::Method(method.to_owned()))?;
+        let private = files.private.as_ref();
+        if kind == KeyKind::Hmac && private.is_none_or(|file| file.bytes.is_empty()) {
+            return Err(JwtError::MissingKey("priv-key"));
+        }
+        let read = |file: &KeyFile| {
+            SigningKey::read(method, kind, &file.bytes).map_err(file.error("priv-key"))
+        };
+        self.signing = private.map(read).transpose()?;
+        let mut keys = Vec::new();
+        // As in etcd, the HMAC methods ignore `pub-key`.
+        for file in files.public.iter().filter(|_| kind != KeyKind::Hmac) {
+            let found = read_pem_keys(&file.bytes).map_err(file.error("pub-key"))?;
+            if found.iter().any(|key| key.kind != kind) {
+                let reason = format!("wrong key type for {method}");
+                return Err(file.error("pub-key")(reason));
+            }
+            keys.extend(found);
+        }
+        match &self.signing {
+            Some(signing) if keys.is_empty() => keys.push(signing.public.clone()),
+            Some(signing) if !keys.contains(&signing.public) => return Err(JwtError::Mismatch),
+            None if keys.is_empty() => return Err(JwtError::MissingKey("pub-key")),
+            _ => {}
+        }
+        let listed = keys.into_iter().map(|key| ListedKey {
+            key,
+            id: None,
+            method: Some(method.to_owned()),
+        });
+        self.trust(listed.collect(), &ClaimRules::default());
+        Ok(())
+    }
+
+    fn trust(&mut self, mut keys: Vec<ListedKey>, rules: &ClaimRules) {
+        if planted(Bug::KeyRotationB) {
+            keys.truncate(1);
+        }
+        for listed in keys {
+            let rules = rules.clone();
+            self.trusted.push(Arc::new(TrustedKey { listed, rules }));
+        }
+    }
+
+    /// Whether the set has `key`, with the same claim rules.
+    pub(super) fn trusts(&self, key: &TrustedKey) -> bool {
+        let mut trusted = self.trusted.iter();
+        trusted.any(|own| own.listed.key == key.listed.key && own.rules == key.rules)
+    }
+
+    /// Signs `claims`, or returns `None` if the set has no signing key. If the JWKS file lists the signing key, the
+    /// token names its `kid`.
+    pub(super) fn sign(&self, claims: &Value) -> Option<String> {
+        let signing = self.signing.as_ref()?;
+        let listed = self.trusted.iter().map(|trusted| &trusted.listed);
+        let mut own = listed.filter(|listed| listed.key == signing.public);
+        signing.sign(own.find_map(|listed| listed.id.as_deref()), claims)
+    }
+
+    /// Verifies `token` at the Unix time `now`. Returns its claims and the key that signed it. Keys that the token's
+    /// header carries or points to (`jwk`, `jku`, `x5c`, `x5u`) are ignored.
+    ///
+    /// # Errors
+    /// Returns the reason why the token is invalid. It quotes nothing from the token.
+    pub(super) fn verify(
+        &self,
+        token: &str,
+        now: u64,
+    ) -> Result<(JwtClaims, &Arc<TrustedKey>), &'static str> {
+        const MALFORMED: &str = "it is not a JWT";
+        let (message, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
+        let (header, claims) = message.split_once('.').ok_or(MALFORMED)?;
+        // The library's parser of headers rejects ES512, and any extension whose value is not a string.
+        let header = decode_object(header).ok_or(MALFORMED)?;
+        let method = header.get("alg").and_then(Value::as_str).ok_or(MALFORMED)?;
+        let id = header.get("kid").and_then(Value::as_str);
+        let mut reason = "no trusted key with its kid and alg verifies its signature";
+        for trusted in &self.trusted {
+            let key = &trusted.listed.key;
+            if !trusted.is_candidate(method, id)
+                || !key.verifies(method, message.as_bytes(), signature)
+            {
+                continue;
+            }
+            // etcd ignores `crit`, so only tokens in another format than etcd's are held to it.
+            if header.contains_key("crit") && trusted.rules != ClaimRules::default() {
+                reason = "its header requires an extension (crit)";
+                continue;
+            }
+            let claims = decode_object(claims).ok_or(MALFORMED)?;
+            match trusted.rules.check(&claims, now) {
+                Ok(claims) => return Ok((claims, trusted)),
+                Err(problem) => reason = problem,
+            }
+        }
+        Err(reason)
+    }
+
+    /// Returns the names of the trusted keys for the log: the `kid`, or else a fingerprint.
+    pub(super) fn trusted_names(&self) -> Vec<String> {
+        let name = |trusted: &Arc<TrustedKey>| {
+            let ListedKey { key, id, .. } = &trusted.listed;
+            id.clone().unwrap_or_else(|| key.fingerprint())
+        };
+        self.trusted.iter().map(name).collect()
+    }
+}
+
+fn decode_object(part: &str) -> Option<Map<String, Value>> {
+    serde_json::from_slice(&BASE64.decode(part).ok()?).ok()
+}

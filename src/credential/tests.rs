@@ -1,0 +1,350 @@
+//! Tests of JWT key sets, of the tokens of identity providers, and of reloading key files.
+//!
+//! `testdata/keys.jwks` and `testdata/service-account.tokens` were made from the PEM keys with Python's `cryptography`
+//! package, so they do not depend on the code under test.
+
+use super::jwt::{Jwt, JwtKeyStatus, JwtSettings, KeyFileReader};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use jsonwebtoken::{Algorithm, EncodingKey};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+macro_rules! data {
+    ($name:literal) => {
+        include_str!(concat!("testdata/", $name))
+    };
+}
+
+const JWKS: &str = data!("keys.jwks");
+const ISSUER: &str = "https://kubernetes.default.svc";
+const NOW: u64 = 2_000;
+const NO_KEY: &str = "no trusted key with its kid and alg verifies its signature";
+
+/// Key files in memory.
+#[derive(Clone, Default)]
+struct Files(Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>);
+
+impl Files {
+    fn write(&self, name: &str, contents: impl AsRef<[u8]>) -> &Files {
+        let contents = contents.as_ref().to_vec();
+        self.0.lock().unwrap().insert(name.into(), contents);
+        self
+    }
+}
+
+impl KeyFileReader for Files {
+    fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
+        let contents = self.0.lock().unwrap().get(path).cloned();
+        contents.ok_or(io::ErrorKind::NotFound.into())
+    }
+}
+
+fn provider_settings() -> JwtSettings {
+    let mut settings = JwtSettings {
+        jwks: Some("jwks".into()),
+        ..JwtSettings::default()
+    };
+    settings.claims.issuers = vec![ISSUER.to_owned()];
+    settings.claims.audiences = vec!["etcd".to_owned()];
+    settings.claims.user_claim = Some("sub".to_owned());
+    settings.claims.revision_optional = true;
+    settings
+}
+
+fn load(settings: &JwtSettings, jwks: impl AsRef<[u8]>) -> Result<Jwt, String> {
+    Jwt::load(settings, Files::default().write("jwks", jwks).clone())
+}
+
+/// Returns a member with the keys `key` and `pub`, and its files.
+fn signer(method: &str, private: &str, public: &str) -> (Jwt, Files) {
+    let files = Files::default();
+    files.write("key", private).write("pub", public);
+    let settings = JwtSettings {
+        method: method.to_owned(),
+        private: Some("key".into()),
+        public: vec!["pub".into()],
+        ..JwtSettings::default()
+    };
+    (Jwt::load(&settings, files.clone()).unwrap(), files)
+}
+
+fn reload(jwt: &Jwt) {
+    jwt.poll_key_files();
+    jwt.poll_key_files();
+}
+
+fn user_of(jwt: &Jwt, token: &str) -> Result<String, &'static str> {
+    jwt.verify(token, NOW).map(|(claims, _)| claims.user.0)
+}
+
+fn login(jwt: &Jwt) -> String {
+    jwt.sign(&"alice".into(), 7, NOW).unwrap()
+}
+
+fn sign_with(header: &Value, claims: &Value, key: &EncodingKey, method: Algorithm) -> String {
+    let message = [header, claims].map(|part| BASE64.encode(part.to_string()));
+    let message = message.join(".");
+    let signature = jsonwebtoken::crypto::sign(message.as_bytes(), key, method).unwrap();
+    format!("{message}.{signature}")
+}
+
+fn sign(header: &Value, claims: &Value) -> String {
+    let key = EncodingKey::from_ed_pem(data!("ed25519.key").as_bytes()).unwrap();
+    sign_with(header, claims, &key, Algorithm::EdDSA)
+}
+
+/// Returns valid claims of a provider's token with `changes` applied. `null` removes a claim.
+fn claims_with(changes: &Value) -> Value {
+    let mut claims = json!({ "iss": ISSUER, "aud": "etcd", "sub": "alice", "exp": NOW + 1 });
+    let fields = claims.as_object_mut().unwrap();
+    fields.extend(changes.as_object().unwrap().clone());
+    fields.retain(|_, value| !value.is_null());
+    claims
+}
+
+fn provider_token(changes: &Value) -> String {
+    let header = json!({ "alg": "EdDSA", "kid": "ed25519" });
+    sign(&header, &claims_with(changes))
+}
+
+#[test]
+fn service_account_tokens_verify_with_every_kind_of_key_in_jwks_or_pem() {
+    let odd_jwks = format!("\u{feff}{}", JWKS.replace('\n', "\r\n"));
+    let pem = [
+        data!("rsa.pub"),
+        data!("p256.pub"),
+        data!("p384.pub"),
+        data!("p521.pub"),
+        data!("ed25519.pub"),
+    ];
+    let pem = format!("\u{feff}{}", pem.concat().replace('\n', "\r\n"));
+    let tokens: Vec<&str> = data!("service-account.tokens").lines().collect();
+    assert_eq!(tokens.len(), 10);
+    for keys in [odd_jwks, pem] {
+        let jwt = load(&provider_settings(), keys).unwrap();
+        for token in &tokens {
+            let (claims, _) = jwt.verify(token, NOW).unwrap();
+            assert_eq!(claims.user.as_str(), "system:serviceaccount:shop:cart");
+            assert_eq!(claims.revision, None);
+        }
+    }
+}
+
+#[test]
+fn provider_token_is_accepted_only_if_every_claim_fits() {
+    let jwt = load(&provider_settings(), JWKS).unwrap();
+    for changes in [
+        json!({}),
+        json!({ "aud": ["other", "etcd"] }),
+        json!({ "nbf": NOW + 60 }),
+    ] {
+        let user = user_of(&jwt, &provider_token(&changes));
+        assert_eq!(user.as_deref(), Ok("alice"), "{changes}");
+    }
+    for (changes, reason) in [
+        (json!({ "iss": null }), "iss claim"),
+        (json!({ "iss": "https://kubernetes.default" }), "iss claim"),
+        (json!({ "iss": [ISSUER] }), "iss claim"),
+        (json!({ "aud": null }), "aud claim"),
+        (json!({ "aud": "etcd2" }), "aud claim"),
+        (json!({ "aud": [] }), "aud claim"),
+        (json!({ "aud": ["other", ["etcd"]] }), "aud claim"),
+        (json!({ "exp": null }), "no exp"),
+        (json!({ "exp": 0 }), "no exp"),
+        (json!({ "exp": NOW }), "expired"),
+        (json!({ "exp": "4102444800" }), "not a number"),
+        (json!({ "nbf": "4102444800" }), "not a number"),
+        (json!({ "nbf": NOW + 61 }), "in the future"),
+        (json!({ "sub": "" }), "holds the user"),
+        (json!({ "sub": 7 }), "holds the user"),
+        (json!({ "sub": null, "username": "a" }), "holds the user"),
+        (json!({ "sub": "root" }), "root"),
+        (json!({ "sub": "root", "revision": 1 }), "root"),
+        (json!({ "revision": "1" }), "revision claim"),
+    ] {
+        let error = user_of(&jwt, &provider_token(&changes)).unwrap_err();
+        assert!(error.contains(reason), "{changes}: {error}");
+    }
+}
+
+#[test]
+fn user_prefix_and_email_claim_determine_the_user() {
+    let mut settings = provider_settings();
+    settings.claims.user_claim = Some("email".to_owned());
+    settings.claims.user_prefix = Some("sso:".to_owned());
+    let jwt = load(&settings, JWKS).unwrap();
+    let user = |changes| user_of(&jwt, &provider_token(&changes));
+    assert_eq!(user(json!({ "email": "root" })).as_deref(), Ok("sso:root"));
+    assert!(user(json!({ "email": "a@b", "email_verified": true })).is_ok());
+    assert!(user(json!({ "email": "a@b", "email_verified": false })).is_err());
+}
+
+#[test]
+fn header_selects_a_key_but_cannot_change_its_method() {
+    let jwt = load(&provider_settings(), JWKS).unwrap();
+    let claims = claims_with(&json!({}));
+    let check = |header| user_of(&jwt, &sign(&header, &claims)).map(drop);
+    assert_eq!(check(json!({ "alg": "EdDSA" })), Ok(()));
+    assert_eq!(check(json!({ "alg": "EdDSA", "version": 2 })), Ok(()));
+    assert_eq!(check(json!({ "alg": "EdDSA", "kid": "new" })), Err(NO_KEY));
+    assert_eq!(check(json!({ "alg": "EdDSA", "kid": "rsa" })), Err(NO_KEY));
+    assert_eq!(check(json!({ "alg": "none" })), Err(NO_KEY));
+    assert!(check(json!({ "alg": "EdDSA", "crit": ["b64"] })).is_err());
+    let set: Value = serde_json::from_str(JWKS).unwrap();
+    let public = BASE64.decode(set["keys"][4]["x"].as_str().unwrap());
+    for secret in [&public.unwrap()[..], data!("ed25519.pub").as_bytes()] {
+        let (header, key) = (json!({ "alg": "HS256" }), EncodingKey::from_secret(secret));
+        let token = sign_with(&header, &claims, &key, Algorithm::HS256);
+        assert_eq!(user_of(&jwt, &token), Err(NO_KEY));
+    }
+    let only_rs256 = JWKS.replace(r#""use": "sig""#, r#""alg": "RS256""#);
+    let jwt = load(&provider_settings(), only_rs256).unwrap();
+    let tokens = data!("service-account.tokens").lines().take(6);
+    let accepted: Vec<bool> = tokens.map(|token| user_of(&jwt, token).is_ok()).collect();
+    assert_eq!(accepted, [true, false, false, false, false, false]);
+}
+
+#[test]
+fn provider_cannot_sign_tokens_in_the_format_of_logins() {
+    let mut settings = provider_settings();
+    (settings.method, settings.private) = ("EdDSA".to_owned(), Some("key".into()));
+    let files = Files::default();
+    files.write("jwks", JWKS);
+    files.write("key", data!("ed25519-next.key"));
+    let jwt = Jwt::load(&settings, files).unwrap();
+    assert_eq!(user_of(&jwt, &login(&jwt)).as_deref(), Ok("alice"));
+    let claims = json!({ "username": "root", "revision": 7, "exp": NOW + 1 });
+    assert!(user_of(&jwt, &sign(&json!({ "alg": "EdDSA" }), &claims)).is_err());
+}
+
+#[test]
+fn login_token_names_the_kid_that_the_jwks_gives_the_signing_key() {
+    for (method, private, id) in [
+        ("RS256", data!("rsa.key"), "rsa"),
+        ("ES512", data!("p521.key"), "p521"),
+    ] {
+        let mut settings = JwtSettings {
+            jwks: Some("jwks".into()),
+            ..JwtSettings::default()
+        };
+        let verifier = load(&settings, JWKS).unwrap();
+        (settings.method, settings.private) = (method.to_owned(), Some("key".into()));
+        let files = Files::default();
+        files.write("jwks", JWKS).write("key", private);
+        let token = login(&Jwt::load(&settings, files).unwrap());
+        let header = BASE64.decode(token.split('.').next().unwrap()).unwrap();
+        assert_eq!(serde_json::from_slice::<Value>(&header).unwrap()["kid"], id);
+        assert_eq!(user_of(&verifier, &token).as_deref(), Ok("alice"));
+        let without_revision = provider_token(&json!({ "username": "alice" }));
+        assert!(user_of(&verifier, &without_revision).is_err());
+    }
+}
+
+#[test]
+fn unusable_keys_of_a_jwks_are_skipped_unless_no_other_is_left() {
+    let set: Value = serde_json::from_str(JWKS).unwrap();
+    let changed = |field: &str, value: Value| {
+        let mut key = set["keys"][0].clone();
+        key[field] = value;
+        key
+    };
+    for (key, reason) in [
+        (changed("use", "enc".into()), "not meant for"),
+        (changed("key_ops", json!(["encrypt"])), "not meant for"),
+        (changed("alg", "HS256".into()), "no signing method"),
+        (changed("n", "AQAB".into()), "this key has 17"),
+        (changed("n", "!".into()), "base64url"),
+        (changed("kty", "AKP".into()), "not a complete"),
+        (json!({ "kty": "oct", "k": "c2VjcmV0" }), "a secret"),
+    ] {
+        let alone = json!({ "keys": [key] }).to_string();
+        let error = load(&provider_settings(), alone).unwrap_err();
+        assert!(error.starts_with("jwks: jwks: no key can"), "{error}");
+        assert!(error.contains(reason), "{error}");
+        let mixed = json!({ "keys": [key, set["keys"][4]] }).to_string();
+        let jwt = load(&provider_settings(), mixed).unwrap();
+        assert_eq!(jwt.key_status().trusted, 1);
+    }
+    let too_many = json!({ "keys": vec![&set["keys"][4]; 65] }).to_string();
+    for text in ["", "{}", "[]", &JWKS[..100], &too_many] {
+        assert!(load(&provider_settings(), text).is_err(), "{text}");
+    }
+    let jwt = load(&provider_settings(), r#"{"keys":[]}"#).unwrap();
+    assert_eq!(user_of(&jwt, &provider_token(&json!({}))), Err(NO_KEY));
+}
+
+#[test]
+fn issuer_in_a_certificate_chain_cannot_sign_tokens() {
+    let chain = [data!("p256.crt"), data!("rsa.crt")].concat();
+    let jwt = load(&provider_settings(), chain).unwrap();
+    assert_eq!(jwt.key_status().trusted, 1);
+    let rs256 = data!("service-account.tokens").lines().next().unwrap();
+    assert_eq!(user_of(&jwt, rs256), Err(NO_KEY));
+}
+
+#[test]
+fn rotation_keeps_old_tokens_valid_until_their_key_is_removed() {
+    let (jwt, files) = signer("EdDSA", data!("ed25519.key"), data!("ed25519.pub"));
+    let old = login(&jwt);
+    let (_, removal) = jwt.verify(&old, NOW).unwrap();
+    files.write(
+        "pub",
+        [data!("ed25519.pub"), data!("ed25519-next.pub")].concat(),
+    );
+    files.write("key", data!("ed25519-next.key"));
+    jwt.poll_key_files();
+    assert_eq!(
+        login(&jwt),
+        old,
+        "one poll may see a file that is being written"
+    );
+    jwt.poll_key_files();
+    let new = login(&jwt);
+    assert!(new != old && user_of(&jwt, &old).is_ok() && !removal.has_happened());
+    files.write("pub", data!("ed25519-next.pub"));
+    reload(&jwt);
+    assert_eq!(user_of(&jwt, &old), Err(NO_KEY));
+    assert!(user_of(&jwt, &new).is_ok() && removal.has_happened());
+    reload(&jwt);
+    assert_eq!(jwt.key_status().reloads, 2);
+}
+
+#[test]
+fn broken_key_file_keeps_the_previous_keys_until_it_is_corrected() {
+    let both = [data!("ed25519.pub"), data!("ed25519-next.pub")].concat();
+    let (jwt, files) = signer("EdDSA", data!("ed25519.key"), &both);
+    let outdated = JwtKeyStatus {
+        trusted: 2,
+        reloads: 0,
+        is_outdated: true,
+    };
+    let first_block = data!("ed25519.pub").len();
+    // A file that ends with the first block is complete.
+    let is_cut = |length: &usize| !(first_block - 1..=first_block).contains(length);
+    let cut = (0..both.len() - 1).filter(is_cut).map(|end| &both[..end]);
+    for broken in cut.chain([data!("ed25519-next.pub"), data!("rsa.pub")]) {
+        files.write("pub", broken);
+        reload(&jwt);
+        assert_eq!(jwt.key_status(), outdated, "{broken}");
+    }
+    files.0.lock().unwrap().remove(Path::new("pub"));
+    reload(&jwt);
+    assert_eq!(jwt.key_status(), outdated);
+    assert!(user_of(&jwt, &login(&jwt)).is_ok());
+    files.write("pub", &both);
+    reload(&jwt);
+    assert!(!jwt.key_status().is_outdated);
+}
+
+#[test]
+fn hmac_secret_is_not_reloaded() {
+    let (jwt, files) = signer("HS256", "a long secret", "");
+    let before = login(&jwt);
+    files.write("key", "a");
+    reload(&jwt);
+    assert_eq!(login(&jwt), before);
+}
