@@ -38,6 +38,8 @@ pub enum RngPurpose {
     Plan(u64),
     /// Random numbers that decide the CPU speed of each member.
     Processors,
+    /// Random numbers that decide when each member's JWT key files change.
+    KeyRotation,
 }
 
 impl RngPurpose {
@@ -48,6 +50,7 @@ impl RngPurpose {
             RngPurpose::Client(client) => mix(0x0077_6f72_6b6c_6f61 ^ mix(client)),
             RngPurpose::Windows => 0x0077_696e_646f_7773,
             RngPurpose::Processors => 0x6370_7573,
+            RngPurpose::KeyRotation => 0x6b65_7973,
             RngPurpose::Links => 0x006c_696e_6b73,
             RngPurpose::Messages => 0x006d_6573_7361_6765,
             RngPurpose::Disk(member) => mix(0x6469_736b ^ mix(member)),

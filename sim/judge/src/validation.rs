@@ -118,6 +118,7 @@ impl EventValidator {
             | What::SnapshotSent { member, .. }
             | What::Compared { member, .. }
             | What::Clock { member, .. }
+            | What::KeysLoaded { member, .. }
             | What::Role { member, .. }
             | What::Probe { member, .. } => *member,
             What::Applied(applied) => applied.member,
@@ -127,6 +128,7 @@ impl EventValidator {
             | What::Fault { .. }
             | What::Certified { .. }
             | What::Signed(_)
+            | What::SignedWith { .. }
             | What::Healed
             | What::Over { .. } => return Ok(()),
         };

@@ -2,7 +2,7 @@
 //! labelled steps.
 
 use crate::run::cluster::{SimulatedCluster, connect};
-use crate::run::credentials::{jwt, password, tls};
+use crate::run::credentials::{password, tls};
 use crate::run::recorder::{self, HistoryRecorder};
 use gatehouse::platform::Channel;
 use gatehouse_clients::calls::RecordingClient;
@@ -155,11 +155,10 @@ impl ClientEnvironment for RunContext {
     }
 
     fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
-        jwt::decode(call, token, is_forged)
+        self.cluster.jwt_keys().decode(call, token, is_forged)
     }
 
     fn issue(&self, status: AuthStatus, issue: &ExternalJwt) -> Option<String> {
-        let config = self.plan.cluster.signed_tokens.as_ref();
-        config.map(|config| jwt::issue(config, status, issue))
+        self.cluster.jwt_keys().issue(status, issue)
     }
 }

@@ -303,7 +303,8 @@ async fn run_phases(
 /// finished.
 async fn run_safety_phase(context: &Arc<RunContext>) {
     delay_points::start(context);
-    let faults = faults::start(context);
+    let mut faults = faults::start(context);
+    faults.extend(faults::key_rotation::start(context));
     let machine = context.cluster.clients();
     let planned = context.plan.clients.iter().enumerate();
     let named = planned.flat_map(|(planned, client)| {

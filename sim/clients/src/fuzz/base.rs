@@ -38,6 +38,7 @@ pub(super) enum GeneratedPlanPart {
     Pollers = 25,
     Transports = 26,
     Costs = 40,
+    KeyRotation = 57,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

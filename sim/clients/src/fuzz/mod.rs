@@ -61,6 +61,10 @@ fn plan_without_costs(profile: FuzzProfile, seed: u64) -> Plan {
         return v2_plan(seed);
     }
     let mut plan = v3_plan(profile, seed);
+    if profile == FuzzProfile::Jwt {
+        let rng = &mut part_rng(profile, seed, GeneratedPlanPart::KeyRotation);
+        topics::key_rotation::add(&mut plan, rng);
+    }
     transports::vary(
         &mut plan.clients,
         &mut part_rng(profile, seed, GeneratedPlanPart::Transports),

@@ -1,5 +1,6 @@
 //! Plan settings for clusters that use JWTs, and for JWTs that a client signs itself.
 
+use super::RandomRange;
 use gatehouse_judge::record::SignedRules;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +23,42 @@ pub struct JwtConfig {
     /// Members that have only the public key, and so can verify tokens but not issue them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub verify_only: Vec<u64>,
+    /// If set, members read their keys from files that can change, and also accept tokens from an identity provider.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_files: Option<JwtKeyFiles>,
+}
+
+/// Maximum number of key rotations in one run.
+pub const KEY_ROTATIONS_MAX: u64 = 4;
+
+/// Schedule on which the JWT keys of the cluster and of its identity provider rotate. A rotation has three steps: all
+/// members trust the new key, all sign with it, and all drop the old key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct JwtKeyFiles {
+    /// Number of rotations, at most [`KEY_ROTATIONS_MAX`]. The run does not wait for them to finish.
+    pub rotations: u64,
+    /// Pause before each rotation, in milliseconds.
+    pub after_ms: RandomRange,
+    /// Pause between writing the files of one member and those of the next, in milliseconds.
+    pub gap_ms: RandomRange,
+    /// Time for which the old key stays trusted once no member signs with it, in milliseconds.
+    pub keep_old_ms: RandomRange,
+    /// Probability that one of a member's files is half-written for a while before each step, in percent.
+    pub half_written_percent: u64,
+}
+
+impl Default for JwtKeyFiles {
+    fn default() -> JwtKeyFiles {
+        let none = RandomRange { low: 0, high: 0 };
+        JwtKeyFiles {
+            rotations: 1,
+            after_ms: none,
+            gap_ms: none,
+            keep_old_ms: none,
+            half_written_percent: 0,
+        }
+    }
 }
 
 impl Default for JwtConfig {
@@ -30,6 +67,7 @@ impl Default for JwtConfig {
             method: "EdDSA".to_owned(),
             ttl_s: 300,
             verify_only: Vec::new(),
+            key_files: None,
         }
     }
 }
@@ -66,6 +104,12 @@ pub struct ExternalJwt {
     /// Whether to sign with a key that no member trusts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
+    /// Whether the token comes from the identity provider. It then has no auth revision.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub provider: bool,
+    /// Whether the identity provider issues the token for another service.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wrong_audience: bool,
 }
 
 #[expect(

@@ -21,7 +21,7 @@ mod write;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::WorkEstimate;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
-pub use jwt::{ExternalJwt, JwtConfig};
+pub use jwt::{ExternalJwt, JwtConfig, JwtKeyFiles, KEY_ROTATIONS_MAX};
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
 pub use suggestions::{bug_names, no_such_bug};

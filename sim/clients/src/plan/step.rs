@@ -246,6 +246,7 @@ mod tests {
                 ttl_s: 4,
                 revision_off: -1,
                 forged: true,
+                ..ExternalJwt::default()
             }),
             in_flight: Some(5),
             resume: true,

@@ -11,6 +11,7 @@
 //! 4. [`member_status`] checks the members' status and health responses.
 //! 5. The last checks need the complete replay. [`token_lifetimes`] checks the expiry of simple tokens in virtual time,
 //!    [`jwt_expiry`] the expiry of JWTs on the members' clocks, and [`lease_expiry`] the expiry of leases.
+//!    [`key_rotation`] checks JWTs against the keys that each member has loaded.
 //!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
 //!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
 //!    another index that it matches.
@@ -24,6 +25,7 @@ mod disturbances;
 mod evidence;
 mod findings;
 mod jwt_expiry;
+mod key_rotation;
 mod lease_expiry;
 mod member_status;
 mod observers;
@@ -108,6 +110,8 @@ impl<'h> ParsedHistory<'h> {
             pass.uses.iter().chain(&view_reads.uses),
             &mut findings,
         );
+        let uses = pass.uses.iter().chain(&view_reads.uses);
+        key_rotation::check(&evidence, uses, &mut findings);
         lease_expiry::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);

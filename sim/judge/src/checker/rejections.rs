@@ -5,8 +5,8 @@
 
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use super::jwt_expiry;
 use super::pass::ReplayState;
+use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
@@ -61,7 +61,10 @@ impl RejectedCallChecker {
                 continue;
             };
             let is_login = matches!(call.op, Op::Login { .. });
-            if refusal == Refusal::InvalidToken && jwt_expiry::may_be_expired(evidence, call) {
+            if refusal == Refusal::InvalidToken
+                && (jwt_expiry::may_be_expired(evidence, call)
+                    || key_rotation::may_be_untrusted(evidence, call))
+            {
                 continue;
             }
             if refusal == Refusal::OldRevision && !call.has_jwt {

@@ -27,6 +27,8 @@ enum EventKind {
     Fault,
     Certified,
     Signed,
+    SignedWith,
+    KeysLoaded,
     Clock,
     Healed,
     Probe,
@@ -71,6 +73,9 @@ pub(super) struct EventLine {
     revision: Option<u64>,
     expires_us: Option<i64>,
     forged: Option<bool>,
+    oldest_key: Option<u64>,
+    newest_key: Option<u64>,
+    signing_key: Option<u64>,
     ahead_us: Option<i64>,
     drift_ppm: Option<i64>,
     messages: Option<Box<[Messages]>>,
@@ -156,6 +161,8 @@ impl EventLine {
                 user: take_required("user", &mut self.user)?,
             },
             EventKind::Signed => What::Signed(Box::new(self.take_signed()?)),
+            EventKind::SignedWith => self.take_signed_with()?,
+            EventKind::KeysLoaded => self.take_keys_loaded()?,
             EventKind::Clock => What::Clock {
                 member: self.take_member()?,
                 ahead_us: take_required("ahead_us", &mut self.ahead_us)?,
@@ -193,6 +200,22 @@ impl EventLine {
             revision: take_required("revision", &mut self.revision)?,
             expires_us: take_required("expires_us", &mut self.expires_us)?,
             forged: self.forged.take().unwrap_or_default(),
+        })
+    }
+
+    fn take_signed_with(&mut self) -> Result<What, String> {
+        Ok(What::SignedWith {
+            call: take_required("call", &mut self.call)?,
+            signing_key: take_required("signing_key", &mut self.signing_key)?,
+        })
+    }
+
+    fn take_keys_loaded(&mut self) -> Result<What, String> {
+        Ok(What::KeysLoaded {
+            member: self.take_member()?,
+            oldest_key: take_required("oldest_key", &mut self.oldest_key)?,
+            newest_key: take_required("newest_key", &mut self.newest_key)?,
+            signing_key: take_required("signing_key", &mut self.signing_key)?,
         })
     }
 
@@ -264,6 +287,9 @@ impl EventLine {
             ("revision", self.revision.is_some()),
             ("expires_us", self.expires_us.is_some()),
             ("forged", self.forged.is_some()),
+            ("oldest_key", self.oldest_key.is_some()),
+            ("newest_key", self.newest_key.is_some()),
+            ("signing_key", self.signing_key.is_some()),
             ("ahead_us", self.ahead_us.is_some()),
             ("drift_ppm", self.drift_ppm.is_some()),
             ("messages", self.messages.is_some()),

@@ -157,6 +157,16 @@ fn member_events() -> Vec<What> {
             auth_hash: u64::MAX,
             digest: 0,
         },
+        What::SignedWith {
+            call: 1,
+            signing_key: 2,
+        },
+        What::KeysLoaded {
+            member: 1,
+            oldest_key: 1,
+            newest_key: 3,
+            signing_key: 2,
+        },
         What::Clock {
             member: 1,
             ahead_us: i64::MIN,

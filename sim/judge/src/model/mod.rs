@@ -341,6 +341,8 @@ impl ReferenceModel {
             let of_epoch = token.epochs.contains(&epoch);
             match token.claim {
                 None => of_epoch,
+                // A token from an identity provider needs only its user, who exists because there is an epoch.
+                Some(Signed::NO_REVISION) => true,
                 // The signer cannot have known an auth revision that does not exist yet.
                 Some(claim) => {
                     let is_claimed = (epoch..=self.accounts.revision()).contains(&claim);

@@ -296,6 +296,25 @@ pub enum What {
     },
     /// A client obtained a signed token (JWT).
     Signed(Box<Signed>),
+    /// Names the key that signed a JWT. This event is recorded only in runs whose JWT keys can rotate.
+    SignedWith {
+        /// The call number that identifies the JWT, as in [`Signed::call`].
+        call: u64,
+        /// Number of the key. Keys are numbered from 1, in the order in which they are introduced.
+        signing_key: u64,
+    },
+    /// A member loaded its JWT key files, when it started or because they had changed. This event is recorded only in
+    /// runs whose JWT keys can rotate.
+    KeysLoaded {
+        /// Member that loaded its files.
+        member: u64,
+        /// Number of the oldest key that the files tell the member to trust.
+        oldest_key: u64,
+        /// Number of the newest such key. The member also trusts all keys between the two.
+        newest_key: u64,
+        /// Number of the key with which the member signs JWTs, if it may sign any.
+        signing_key: u64,
+    },
     /// A member's wall clock was set to a new time, or began to drift at a new rate. This event is recorded only in
     /// runs that use JWTs, because the expiry of a JWT depends on the wall clock. If a history has no such event for a
     /// member, that member's clock is accurate.
@@ -427,14 +446,21 @@ pub struct Signed {
     pub call: u64,
     /// User name in the token.
     pub user: Text,
-    /// The auth revision that is stored in the JWT's claims.
+    /// The auth revision that is stored in the JWT's claims, or [`Signed::NO_REVISION`].
     pub revision: u64,
     /// Expiry time of the JWT, in microseconds since the start of the run. It is measured on the simulation's exact
     /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
     pub expires_us: i64,
-    /// Whether the JWT was signed with a signing key that the members do not trust.
+    /// Whether the JWT was signed with a signing key that the members do not trust. It is also set for a token from an
+    /// identity provider that members must not accept, because it is for another audience or names `root`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
+}
+
+impl Signed {
+    /// Value of [`Signed::revision`] for a token from an identity provider, which claims no auth revision. Such a token
+    /// is valid whenever its user exists.
+    pub const NO_REVISION: u64 = u64::MAX;
 }
 
 /// Record of one member installing a snapshot.

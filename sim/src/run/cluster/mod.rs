@@ -4,7 +4,8 @@
 mod costs;
 mod disks;
 
-use crate::run::credentials::{jwt, tls};
+use crate::run::credentials::key_files::SimulatedJwtKeys;
+use crate::run::credentials::tls;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
 use gatehouse::config::{Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth};
 use gatehouse::node::MemberError;
@@ -55,6 +56,7 @@ pub(crate) struct SimulatedCluster {
     /// Whether the offset and drift of each member's clock are recorded in the history. The checker needs them only for
     /// JWTs.
     records_clocks: bool,
+    jwt_keys: SimulatedJwtKeys,
 }
 
 impl SimulatedCluster {
@@ -64,8 +66,10 @@ impl SimulatedCluster {
         let handle = Handle::current();
         let addresses: Vec<IpAddr> = (1..=plan.cluster.machines()).map(address).collect();
         costs::install(plan, seed, &addresses);
+        let (config, events) = (plan.cluster.signed_tokens.clone(), recorder.clone());
+        let jwt_keys = SimulatedJwtKeys::new(config, move |what| events.event(what));
         let servers: Vec<SimulatedMember> = (1..=plan.cluster.machines())
-            .map(|member| boot_member(&handle, plan, seed, member, recorder))
+            .map(|member| boot_member(&handle, plan, seed, member, recorder, jwt_keys.clone()))
             .collect();
         let spares = (1..).zip(&servers);
         for (member, spare) in spares.filter(|(member, _)| *member > plan.cluster.members) {
@@ -88,6 +92,7 @@ impl SimulatedCluster {
             latency: plan.network.latency_ms,
             loss: plan.network.loss,
             records_clocks: plan.cluster.signed_tokens.is_some(),
+            jwt_keys,
         };
         (1..=cluster.size()).for_each(|member| cluster.record_clock(member));
         cluster
@@ -109,6 +114,16 @@ impl SimulatedCluster {
     /// Returns the number of member machines, including the spares that may be added to the cluster later.
     pub(crate) fn size(&self) -> u64 {
         self.servers.len() as u64
+    }
+
+    /// Returns the JWT keys of the members and of the issuers outside the cluster.
+    pub(crate) fn jwt_keys(&self) -> &SimulatedJwtKeys {
+        &self.jwt_keys
+    }
+
+    /// Whether the server of `member` is running or paused.
+    pub(crate) fn has_process(&self, member: u64) -> bool {
+        self.machine(member).condition() != Condition::Down && !self.is_out_of_service(member)
     }
 
     /// Returns the machine on which all clients run.
@@ -368,6 +383,7 @@ fn boot_member(
     seed: u64,
     member: u64,
     recorder: &HistoryRecorder,
+    jwt_keys: SimulatedJwtKeys,
 ) -> SimulatedMember {
     let disk = new_disk(plan, seed, member);
     let clock = SimClock::new();
@@ -383,7 +399,6 @@ fn boot_member(
         .map_or(Version::CURRENT, |(_, version)| parse_version(version));
     let version = Arc::new(AtomicU32::new(version.number()));
     let boot_version = Arc::clone(&version);
-    let jwt_config = plan.cluster.signed_tokens.clone();
     let uses_tls = plan.cluster.tls;
     let recorder = recorder.clone();
     let boot_disk = disk.clone();
@@ -393,14 +408,12 @@ fn boot_member(
     let boot_clock = clock.clone();
     let init = move || {
         let (disk, clock) = (boot_disk.clone(), boot_clock.clone());
-        let (observer, jwt_config) = (recorder.observer(member), jwt_config.clone());
+        let (observer, jwt_keys) = (recorder.observer(member), jwt_keys.clone());
         let parts = move || Parts {
             disk: Disk::simulated(disk.clone()),
             clock: Clock::simulated(clock.clone()),
             observer: Arc::clone(&observer),
-            jwt: jwt_config
-                .as_ref()
-                .map(|jwt_config| jwt::for_member(jwt_config, member)),
+            jwt: jwt_keys.for_member(member),
             tls: if uses_tls {
                 tls::for_member()
             } else {

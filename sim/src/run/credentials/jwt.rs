@@ -50,22 +50,27 @@ pub(crate) fn for_member(config: &JwtConfig, member: u64) -> Jwt {
 
 /// JWT claims that members check.
 #[derive(Serialize, Deserialize)]
-struct JwtClaims {
+pub(super) struct JwtClaims {
     username: String,
     revision: u64,
     exp: u64,
 }
 
-/// Signs a JWT outside the cluster, as an external token issuer would. The JWT's auth revision is the cluster's
-/// revision, taken from `status`, plus the offset `issue.revision_off`.
-pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt) -> String {
+/// Returns the claims of the JWT that `issue` describes. Its auth revision is the cluster's revision, taken from
+/// `status`, plus the offset `issue.revision_off`.
+pub(super) fn claims(status: AuthStatus, issue: &ExternalJwt) -> JwtClaims {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = now.map_or(0, |now| now.as_secs());
-    let claims = JwtClaims {
+    JwtClaims {
         username: issue.user.clone(),
         revision: status.revision.saturating_add_signed(issue.revision_off),
         exp: now.saturating_add(issue.ttl_s),
-    };
+    }
+}
+
+/// Signs a JWT outside the cluster, as an external token issuer would.
+pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt) -> String {
+    let claims = claims(status, issue);
     let (private, _) = keys(&config.method);
     let (method, key) = if issue.forged {
         let key = EncodingKey::from_secret(UNTRUSTED_SECRET);
@@ -93,15 +98,20 @@ pub(crate) fn decode(call: u64, token: &str, forged: bool) -> Option<Signed> {
     let (_, body, _) = (parts.next()?, parts.next()?, parts.next()?);
     let body = URL_SAFE_NO_PAD.decode(body).ok()?;
     let claims: JwtClaims = serde_json::from_slice(&body).ok()?;
-    let run_start = SystemTime::now() - TimeHandle::current().elapsed();
-    let run_start = run_start.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    let expires_us =
-        i128::from(claims.exp) * 1_000_000 - i128::try_from(run_start.as_micros()).ok()?;
     Some(Signed {
         call,
         user: claims.username.into(),
         revision: claims.revision,
-        expires_us: i64::try_from(expires_us).unwrap_or(i64::MAX),
+        expires_us: run_time_us(claims.exp)?,
         forged,
     })
+}
+
+/// Converts a Unix time in seconds to microseconds since the start of the run.
+pub(super) fn run_time_us(unix_seconds: u64) -> Option<i64> {
+    let run_start = SystemTime::now() - TimeHandle::current().elapsed();
+    let run_start = run_start.duration_since(SystemTime::UNIX_EPOCH).ok()?;
+    let at_us =
+        i128::from(unix_seconds) * 1_000_000 - i128::try_from(run_start.as_micros()).ok()?;
+    Some(i64::try_from(at_us).unwrap_or(i64::MAX))
 }

@@ -3,6 +3,7 @@
 
 mod disk;
 mod duration;
+pub(super) mod key_rotation;
 mod messages;
 
 use crate::run::cluster::SimulatedCluster;

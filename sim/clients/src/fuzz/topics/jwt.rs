@@ -54,6 +54,7 @@ fn random_config(cluster: &ClusterSpec, rng: &mut Rng) -> JwtConfig {
         method: method.to_owned(),
         ttl_s,
         verify_only,
+        key_files: None,
     }
 }
 
@@ -105,6 +106,7 @@ fn replace_login_with_external_token(step: &mut PlanStep, user: String, rng: &mu
         ttl_s: rng.one_of(&TTLS_S),
         revision_off: rng.one_of(&[0, 0, 0, 0, 0, 0, -1, 1]),
         forged: rng.chance(0.05),
+        ..ExternalJwt::default()
     });
 }
 

@@ -10,6 +10,7 @@
 
 pub(super) mod auth;
 pub(super) mod jwt;
+pub(super) mod key_rotation;
 pub(super) mod keys;
 pub(super) mod leases;
 pub(super) mod locks;

@@ -1,8 +1,8 @@
 //! Validates a plan's JWT settings and client certificates.
 
-use super::value::{CheckResult, invalid};
+use super::value::{CheckResult, invalid, span};
 use crate::plan::jwt::METHODS;
-use crate::plan::{Plan, PlanStep};
+use crate::plan::{JwtKeyFiles, KEY_ROTATIONS_MAX, Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Maximum JWT lifetime that a plan may set, in seconds. The value is ten days. That is more than the largest error
@@ -36,6 +36,12 @@ impl Plan {
                 signed.method
             );
             return invalid(field("verify_only"), problem);
+        }
+        if let Some(files) = &signed.key_files {
+            if signed.method != "EdDSA" {
+                return invalid(field("key_files"), "requires method = \"EdDSA\"");
+            }
+            check_key_files(&field("key_files"), files)?;
         }
         let mut members = signed.verify_only.iter();
         members.try_for_each(|member| self.check_member(&field("verify_only"), *member))
@@ -85,10 +91,38 @@ impl Plan {
         if self.cluster.signed_tokens.is_none() {
             return invalid(field, "requires cluster.signed_tokens");
         }
+        let config = self.cluster.signed_tokens.as_ref();
+        if issue.provider && config.is_some_and(|config| config.key_files.is_none()) {
+            return invalid(field, "provider requires cluster.signed_tokens.key_files");
+        }
+        if issue.provider && issue.revision_off != 0 {
+            return invalid(field, "revision_off cannot be used with provider");
+        }
+        if issue.wrong_audience && !issue.provider {
+            return invalid(field, "wrong_audience requires provider = true");
+        }
         if issue.ttl_s > TTL_S_MAX {
             let problem = format!("ttl_s must be at most {TTL_S_MAX}, not {}", issue.ttl_s);
             return invalid(field, problem);
         }
         Ok(())
     }
+}
+
+/// Validates the schedule of key rotations. `field` is its name in the plan.
+fn check_key_files(field: &str, files: &JwtKeyFiles) -> CheckResult {
+    if files.rotations > KEY_ROTATIONS_MAX {
+        let problem = format!(
+            "must be at most {KEY_ROTATIONS_MAX}, not {}",
+            files.rotations
+        );
+        return invalid(format!("{field}.rotations"), problem);
+    }
+    if files.half_written_percent > 100 {
+        let problem = format!("must be at most 100, not {}", files.half_written_percent);
+        return invalid(format!("{field}.half_written_percent"), problem);
+    }
+    span(&format!("{field}.after_ms"), files.after_ms)?;
+    span(&format!("{field}.gap_ms"), files.gap_ms)?;
+    span(&format!("{field}.keep_old_ms"), files.keep_old_ms)
 }

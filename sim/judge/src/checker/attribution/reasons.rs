@@ -4,7 +4,7 @@
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::pass::{AuthChange, ReplayState};
 use crate::model::TokenInvalidationCause;
-use crate::record::Op;
+use crate::record::{Op, Signed};
 use crate::words;
 
 /// Maximum number of a user's permissions that a violation message lists, to keep the message readable.
@@ -58,6 +58,14 @@ pub(crate) fn invalid_token(
 fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReason {
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
+    if claim == Signed::NO_REVISION {
+        let problem = match signed.forged {
+            true => "is for another audience, names root or was signed with an untrusted key",
+            false => "names a user who did not exist",
+        };
+        let text = format!("its token from the identity provider (call {login}) {problem}");
+        return (text, vec![login]);
+    }
     if signed.forged {
         let text = format!("its JWT (from call {login}) was signed with an untrusted key");
         return (text, vec![login]);

@@ -8,6 +8,7 @@ mod applied_indices;
 mod bounds;
 mod decision_records;
 pub(crate) mod describe;
+mod jwt_keys;
 mod lock_steps;
 mod log;
 mod probes;
@@ -17,6 +18,7 @@ mod stalls;
 
 pub(crate) use applied_indices::AppliedIndices;
 pub(crate) use bounds::{CallLogIndexBounds, LogIndexBoundsByCall, log_position};
+use jwt_keys::JwtKeyTimeline;
 pub(crate) use log::{AgreedLog, AgreedLogEntry, INTERNAL_KINDS};
 pub(crate) use run::{ClientCall, ClientCallTable, EventPosition};
 
@@ -36,6 +38,7 @@ pub(crate) struct IndexedHistory<'h> {
     pub(crate) bounds: LogIndexBoundsByCall,
     pub(crate) applied_indices: AppliedIndices,
     pub(crate) clocks: MemberClocks,
+    pub(crate) jwt_keys: JwtKeyTimeline,
 }
 
 impl<'h> IndexedHistory<'h> {
@@ -60,6 +63,7 @@ impl<'h> IndexedHistory<'h> {
             bounds,
             applied_indices,
             clocks: MemberClocks::of(&history.events),
+            jwt_keys: JwtKeyTimeline::of(history),
         }
     }
 

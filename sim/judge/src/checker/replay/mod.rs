@@ -12,10 +12,10 @@ mod step;
 use super::attribution::{self, ExpectedAndActualDecision, responses};
 use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use super::jwt_expiry;
 use super::pass::{AuthChange, ReplayState, TokenUse};
+use super::{jwt_expiry, key_rotation};
 use crate::model::{Caller, Refusal};
-use crate::record::{Op, Reply};
+use crate::record::{Op, Reply, Signed};
 use std::ops::RangeInclusive;
 use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 
@@ -128,7 +128,7 @@ impl<'e> LogReplayer<'_, 'e> {
             entry.applied.header_auth_revision,
             self.pass.model.accounts().revision(),
         );
-        if stamped > now {
+        if stamped > now && !self.has_provider_token(call) {
             let sentence = format!(
                 "{} was proposed with auth revision {stamped}, but at index {index} the auth revision is only {now}",
                 describe::call(call)
@@ -280,8 +280,9 @@ impl LogReplayer<'_, '_> {
     /// of the login that issued the token.
     ///
     /// A JWT contains its user's name, so a member may ignore a JWT only if the member cannot accept it. This is the
-    /// case if the JWT is forged or has expired. It is also the case if the JWT claims an auth revision that the member
-    /// has not reached yet. The member may lag behind the login by any number of log entries.
+    /// case if the JWT is forged, has expired or is of a key that the member lacks. It is also the case if the JWT
+    /// claims an auth revision that the member has not reached yet. The member may lag behind the login by any number
+    /// of log entries.
     fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
@@ -293,7 +294,17 @@ impl LogReplayer<'_, '_> {
         let seen = evidence.bounds.of_call(call.number).local_low;
         let then = evidence.log.entry(seen);
         let revision = then.map_or(0, |entry| entry.applied.auth_revision);
-        signed.forged || signed.revision > revision || jwt_expiry::may_be_expired(evidence, call)
+        signed.forged
+            || signed.revision > revision && signed.revision != Signed::NO_REVISION
+            || jwt_expiry::may_be_expired(evidence, call)
+            || key_rotation::may_be_untrusted(evidence, call)
+    }
+
+    /// Whether the call's token comes from an identity provider. Its log entry then carries no real auth revision.
+    fn has_provider_token(&self, call: &ClientCall<'_>) -> bool {
+        let signed = &self.pass.evidence.run.signed;
+        let signed = call.token.and_then(|token| signed.get(&token));
+        signed.is_some_and(|signed| signed.revision == Signed::NO_REVISION)
     }
 }
 

@@ -12,8 +12,8 @@ mod options;
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::jwt_expiry;
 use super::pass::ReplayState;
+use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::{Refusal, WatcherIdentity};
 use crate::record::{Change, History, Op, Outcome, Watched, What};
@@ -119,10 +119,11 @@ impl WatchChecker {
             .flat_map(|(_, calls)| calls)
         {
             let call = pass.evidence.run.call(*number);
-            // An expired token is ignored while auth is disabled. If it may have expired, the watch's final error shows
-            // whether it had.
+            // An expired token, or one of an unknown key, is ignored while auth is disabled. If that may be the case,
+            // the watch's final error shows whether it was.
             let may_be_ignored = !pass.model.accounts().is_enabled()
-                && jwt_expiry::may_be_expired(pass.evidence, call);
+                && (jwt_expiry::may_be_expired(pass.evidence, call)
+                    || key_rotation::may_be_untrusted(pass.evidence, call));
             let ended =
                 watched(call).and_then(|watched| Refusal::from_message(watched.ended.as_ref()?));
             let watcher = match may_be_ignored && ended == Some(Refusal::UserEmpty) {

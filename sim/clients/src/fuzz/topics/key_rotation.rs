@@ -1,0 +1,140 @@
+//! Adds JWT keys that rotate, and tokens from an identity provider, to a generated plan that uses JWTs.
+
+use crate::fuzz::ops::{add_user, grant_role, plain_get, plain_put, serializable_get};
+use crate::fuzz::steps::{
+    ANY_MEMBER, after, exactly, insert_before_auth_enable, login_step, new_client,
+};
+use crate::plan::{
+    ClientSpec, ExternalJwt, JwtKeyFiles, MemberSelector, Plan, PlanStep, RandomRange,
+};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Probability that a plan with JWTs reads its keys from files that change.
+const SEED_SHARE: f64 = 0.3;
+
+/// Time for which the added clients run, in milliseconds. It covers one rotation.
+const DURATION_MS: u64 = 7_000;
+
+/// The user of the added clients. No other client changes this user, so that its tokens stay valid.
+const USER: &str = "service";
+
+/// The key that the added clients write and watch.
+const KEY: &str = "rotation";
+
+/// In a random share of the plans with JWTs, rotates the keys. Some of the JWTs that clients sign then come from the
+/// identity provider, and further clients use tokens from before, during and after the rotation.
+pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
+    let config = plan.cluster.signed_tokens.as_mut();
+    let Some(config) = config.filter(|_| rng.chance(SEED_SHARE)) else {
+        return;
+    };
+    config.method = "EdDSA".to_owned();
+    config.key_files = Some(JwtKeyFiles {
+        rotations: 2,
+        after_ms: RandomRange { low: 0, high: 500 },
+        gap_ms: RandomRange { low: 0, high: 200 },
+        // Tokens with a longer lifetime outlive their key, as they do when a stolen key is removed at once.
+        keep_old_ms: exactly(rng.one_of(&[0, 0, 2_000])),
+        half_written_percent: rng.one_of(&[0, 20]),
+    });
+    let steps = plan.clients.iter_mut().flat_map(|client| &mut client.steps);
+    for issue in steps.filter_map(|step| step.when.issue.as_mut()) {
+        if rng.chance(0.6) {
+            (issue.provider, issue.revision_off) = (true, 0);
+        }
+    }
+    insert_before_auth_enable(&mut plan.setup, add_user(USER));
+    insert_before_auth_enable(&mut plan.setup, grant_role(USER, "root"));
+    plan.clients
+        .extend([token_user(rng), watcher(), deleted_user(rng)]);
+}
+
+/// Returns a step that gets a token for `user` from the identity provider.
+fn provider_token(user: &str) -> PlanStep {
+    let mut step = PlanStep::plain(Op::AuthStatus {});
+    step.when.issue = Some(ExternalJwt {
+        user: user.to_owned(),
+        ttl_s: 300,
+        provider: true,
+        ..ExternalJwt::default()
+    });
+    step
+}
+
+/// Returns a client that gets new tokens of all kinds throughout the rotation, and keeps using the earlier ones.
+fn token_user(rng: &mut Rng) -> ClientSpec {
+    const CALLS: u64 = 28;
+    let mut steps = Vec::new();
+    let mut sessions = 0;
+    for call in 0..CALLS {
+        let mut session = rng.between(1, sessions);
+        if call % 4 == 0 {
+            sessions += 1;
+            session = sessions;
+            let mut step = new_token(rng);
+            step.when.session = Some(format!("token-{session}"));
+            steps.push(step);
+        }
+        let op = match rng.between(1, 4) {
+            1 => plain_get(KEY),
+            2 => serializable_get(KEY),
+            _ => plain_put(KEY, &format!("rotation-{call}")),
+        };
+        let mut step = after(0, 2 * DURATION_MS / CALLS, op);
+        step.when.session = Some(format!("token-{session}"));
+        steps.push(step);
+    }
+    new_client("token-user", ANY_MEMBER, steps)
+}
+
+/// Returns a step that logs in, or gets a valid or invalid token from the identity provider.
+fn new_token(rng: &mut Rng) -> PlanStep {
+    let mut step = provider_token(USER);
+    match (rng.between(1, 10), &mut step.when.issue) {
+        (1, Some(issue)) => issue.wrong_audience = true,
+        (2, Some(issue)) => issue.user = "root".to_owned(),
+        (3..=6, _) => {
+            step = login_step(USER);
+            // Member 1 can always sign.
+            step.when.member = Some(MemberSelector::One(1));
+        }
+        _ => {}
+    }
+    step
+}
+
+/// Returns a client whose watch is open when the key of its token is removed.
+fn watcher() -> ClientSpec {
+    let watch = Op::Watch {
+        key: KEY.into(),
+        range_end: "".into(),
+        start_revision: 0,
+        for_ms: DURATION_MS,
+    };
+    let steps = vec![provider_token(USER), PlanStep::plain(watch)];
+    new_client("token-watcher", ANY_MEMBER, steps)
+}
+
+/// Returns a client that uses the provider's token for a user before that user is created, while the user exists, and
+/// after the user is deleted.
+fn deleted_user(rng: &mut Rng) -> ClientSpec {
+    let in_session = |mut step: PlanStep| {
+        step.when.session = Some("guest".to_owned());
+        step
+    };
+    let mut steps = vec![provider_token(USER), in_session(provider_token("guest"))];
+    let user = "guest".into();
+    for change in [add_user("guest"), Op::UserDelete { user }] {
+        steps.push(after(0, 300, change));
+        // These calls need no permission, so only the validity of the token decides them.
+        for _ in 0..2 {
+            let op = match rng.chance(0.5) {
+                true => Op::Leases {},
+                false => Op::Status {},
+            };
+            steps.push(in_session(PlanStep::plain(op)));
+        }
+    }
+    new_client("token-guest", ANY_MEMBER, steps)
+}

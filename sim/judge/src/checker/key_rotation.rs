@@ -1,0 +1,127 @@
+//! Checks the rotation of JWT keys.
+//!
+//! Each member reloads its key files on its own, so a JWT may be valid on one member and invalid on another. That is
+//! correct as long as each decision matches the keys that the member had at some time during the call. A member must
+//! also sign with the key that it has loaded. If the key files change in the documented order, it follows that no
+//! member rejects a valid token, and that none accepts a removed key once all have reloaded.
+
+use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
+use super::findings::{CheckFindings, PropertyViolation};
+use super::pass::TokenUse;
+use crate::record::{Op, Outcome};
+use crate::words;
+
+/// Whether the member that handled `call` lacked the key of the call's JWT at some time during the call.
+pub(super) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
+    let Some(key) = evidence.jwt_keys.signer(call.token) else {
+        return false;
+    };
+    let from = evidence.token_presented_at(call).event;
+    let until = call.returned.map_or(usize::MAX, |(end, _)| end.event);
+    let loads = evidence.jwt_keys.during(call.member, from..=until);
+    loads.iter().any(|load| !load.trusted.contains(&key))
+}
+
+/// Checks that members accept only JWTs of keys that they trust, sign with their current key, and end the watches of a
+/// removed key.
+pub(super) fn check<'u>(
+    evidence: &IndexedHistory<'_>,
+    uses: impl Iterator<Item = &'u TokenUse>,
+    findings: &mut CheckFindings,
+) {
+    if evidence.run.signed.is_empty() {
+        return;
+    }
+    let accepted = uses.filter_map(|used| check_use(evidence, *used));
+    let calls = evidence.run.calls.values();
+    let others = calls
+        .filter_map(|call| check_login(evidence, call).or_else(|| check_watch(evidence, call)));
+    for violation in accepted.chain(others) {
+        findings.record(violation);
+    }
+}
+
+/// Whether `member` lacked `key` for the whole time from `from` to `until`.
+fn is_untrusted(
+    evidence: &IndexedHistory<'_>,
+    (member, key): (u64, u64),
+    from: EventPosition,
+    until: EventPosition,
+) -> bool {
+    let loads = evidence.jwt_keys.during(member, from.event..=until.event);
+    !loads.is_empty() && loads.iter().all(|load| !load.trusted.contains(&key))
+}
+
+/// Returns a violation if a call was accepted although its member lacked the key of its JWT throughout the call.
+fn check_use(
+    evidence: &IndexedHistory<'_>,
+    TokenUse { call, index }: TokenUse,
+) -> Option<PropertyViolation> {
+    let call = evidence.run.call(call);
+    let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
+    let entry = evidence.log.deciding_entry(call.number);
+    let decided = entry.map(|entry| entry.first_applied);
+    let decided = decided.or(call.returned.map(|(end, _)| end))?;
+    let sent = evidence.token_presented_at(call);
+    is_untrusted(evidence, (call.member, key), sent, decided).then(|| PropertyViolation {
+        event: decided.event,
+        property: "P6",
+        sentence: format!(
+            "{} was allowed at index {index}, but its JWT (from call {token}) was signed with key {key}, which was not \
+             in the key files that n{} had loaded",
+            describe::call(call),
+            call.member
+        ),
+        calls: vec![call.number, token],
+    })
+}
+
+/// Returns a violation if `call` is a login whose JWT was not signed with the member's signing key. The operator
+/// removes an old key on the assumption that no member signs with it any more.
+fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
+    let key = evidence.jwt_keys.signer(Some(call.number))?;
+    let (end, _) = call
+        .returned
+        .filter(|_| matches!(call.op, Op::Login { .. }))?;
+    let events = call.invoked.event..=end.event;
+    let loads = evidence.jwt_keys.during(call.member, events);
+    let loaded = loads.last()?.signing;
+    let is_wrong = loads.iter().all(|load| load.signing != key);
+    is_wrong.then(|| PropertyViolation {
+        event: end.event,
+        property: "P7",
+        sentence: format!(
+            "{} issued a JWT that was signed with key {key}, but n{} had loaded key {loaded} as its signing key",
+            describe::call(call),
+            call.member
+        ),
+        calls: vec![call.number],
+    })
+}
+
+/// Returns a violation if `call` is a watch that received a change which was written after its member had removed the
+/// key of its JWT.
+fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
+    let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
+    let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
+        return None;
+    };
+    let last = reply.watched.as_ref()?.changes.last()?;
+    let mut entries = evidence.log.entries();
+    let write = entries.find(|entry| entry.applied.kv_revision >= last.revision)?;
+    // While auth is disabled, a token of an unknown key is ignored and its holder may watch anonymously.
+    let is_late = write.applied.auth_enabled
+        && write.first_applied > call.invoked
+        && is_untrusted(evidence, (call.member, key), write.first_applied, end);
+    is_late.then(|| PropertyViolation {
+        event: end.event,
+        property: "P13",
+        sentence: format!(
+            "{} received {}, which was written after n{} had removed key {key}, the key of its JWT (from call {token})",
+            describe::call(call),
+            words::change(last),
+            call.member
+        ),
+        calls: vec![call.number, token],
+    })
+}

@@ -1,0 +1,80 @@
+//! Rotates the JWT keys of a run in the order that `docs/jwt.md` gives, as an operator would.
+
+use crate::run::context::RunContext;
+use crate::run::credentials::key_files::{FILE_NAMES, KeyNumbers};
+use gatehouse_clients::plan::{JwtKeyFiles, RandomRange};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+/// Time for which a file stays half-written. It is long enough for a member to act on the file.
+const HALF_WRITTEN: Duration = Duration::from_millis(1_200);
+
+/// Interval at which the operator checks whether a member has reloaded its files.
+const RELOAD_POLL: Duration = Duration::from_millis(50);
+
+/// Starts the task that rotates the keys, if the plan has key files. The run may abort the task at any point, because
+/// every member accepts the tokens of every other one at each step.
+pub(in crate::run) fn start(context: &Arc<RunContext>) -> Option<JoinHandle<()>> {
+    let plan = context.plan.cluster.signed_tokens.as_ref()?;
+    let operator = KeyOperator {
+        plan: plan.key_files.clone()?,
+        context: Arc::clone(context),
+        rng: Rng::new(context.seed, RngPurpose::KeyRotation),
+    };
+    Some(tokio::spawn(operator.run()))
+}
+
+struct KeyOperator {
+    plan: JwtKeyFiles,
+    context: Arc<RunContext>,
+    rng: Rng,
+}
+
+impl KeyOperator {
+    async fn run(mut self) {
+        for old in 1..=self.plan.rotations {
+            let new = old + 1;
+            let keys = |oldest, signing| KeyNumbers {
+                oldest,
+                newest: new,
+                signing,
+            };
+            self.pause(self.plan.after_ms).await;
+            self.install(keys(old, old)).await;
+            self.context.cluster.jwt_keys().sign_externally_with(new);
+            self.install(keys(old, new)).await;
+            self.pause(self.plan.keep_old_ms).await;
+            self.install(keys(new, new)).await;
+        }
+    }
+
+    async fn pause(&mut self, range: RandomRange) {
+        let pause_ms = self.rng.between(range.low, range.high);
+        sleep(Duration::from_millis(pause_ms)).await;
+    }
+
+    /// Writes the files of one member after the other, and waits until every running member has reloaded them.
+    async fn install(&mut self, keys: KeyNumbers) {
+        let context = Arc::clone(&self.context);
+        let (cluster, files) = (&context.cluster, context.cluster.jwt_keys());
+        for member in 1..=cluster.size() {
+            if self.rng.between(1, 100) <= self.plan.half_written_percent
+                && let Some(name) = self.rng.pick(&FILE_NAMES)
+            {
+                files.half_write(member, name);
+                sleep(HALF_WRITTEN).await;
+            }
+            files.write(member, keys);
+            self.pause(self.plan.gap_ms).await;
+        }
+        for member in 1..=cluster.size() {
+            // A member that is down reads its files when it boots.
+            while !files.has_reloaded(member) && cluster.has_process(member) {
+                sleep(RELOAD_POLL).await;
+            }
+        }
+    }
+}
