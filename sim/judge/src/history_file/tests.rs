@@ -229,6 +229,7 @@ fn message_events() -> Vec<What> {
 #[test]
 fn saved_history_loads_unchanged() {
     let header = Header {
+        variation: "/3:1".to_owned(),
         format: FORMAT.into(),
         version: FORMAT_VERSION,
         scenario: "s".into(),
