@@ -68,8 +68,8 @@ pub enum Bug {
     /// A lagging member that has not yet seen auth being enabled ignores a caller's JWT. The call is later authorised
     /// as anonymous, although auth is enabled by then. Detected by property P8 (caller identity).
     ClaimIgnoredWhileOff,
-    /// A member that reloads its JWT keys adds the new ones but keeps the removed ones. Detected by properties P6 (token
-    /// invalidation) and P13 (watch permissions).
+    /// A member that reloads its JWT keys adds the new ones but keeps the removed ones. Detected by properties P6
+    /// (token invalidation) and P13 (watch permissions).
     KeyRotationA,
     /// A member trusts only the first key of a file with several JWT keys. Detected by property P7 (valid tokens).
     KeyRotationB,

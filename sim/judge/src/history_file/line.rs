@@ -163,11 +163,7 @@ impl EventLine {
             EventKind::Signed => What::Signed(Box::new(self.take_signed()?)),
             EventKind::SignedWith => self.take_signed_with()?,
             EventKind::KeysLoaded => self.take_keys_loaded()?,
-            EventKind::Clock => What::Clock {
-                member: self.take_member()?,
-                ahead_us: take_required("ahead_us", &mut self.ahead_us)?,
-                drift_ppm: take_required("drift_ppm", &mut self.drift_ppm)?,
-            },
+            EventKind::Clock => self.take_clock()?,
             EventKind::Healed => What::Healed,
             EventKind::Probe => self.take_probe()?,
             EventKind::Messages => What::Messages {
@@ -200,6 +196,14 @@ impl EventLine {
             revision: take_required("revision", &mut self.revision)?,
             expires_us: take_required("expires_us", &mut self.expires_us)?,
             forged: self.forged.take().unwrap_or_default(),
+        })
+    }
+
+    fn take_clock(&mut self) -> Result<What, String> {
+        Ok(What::Clock {
+            member: self.take_member()?,
+            ahead_us: take_required("ahead_us", &mut self.ahead_us)?,
+            drift_ppm: take_required("drift_ppm", &mut self.drift_ppm)?,
         })
     }
 
