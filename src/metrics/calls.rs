@@ -1,5 +1,6 @@
 //! Metrics of gRPC calls, by method and status code.
 
+use super::client_versions::ClientVersionCounts;
 use super::histogram::GRPC_CALL_BUCKETS;
 use super::{Counter, Histogram};
 use crate::platform::Clock;
@@ -141,6 +142,11 @@ impl GrpcMethodId {
         }
         panic!("method is missing from METHODS")
     }
+
+    /// Whether the method's requests or responses are a stream.
+    pub(crate) fn is_stream(self) -> bool {
+        METHODS[self.0].2 != Unary
+    }
 }
 
 /// Compares two strings in a const context, where `==` is not available.
@@ -162,11 +168,14 @@ pub(crate) struct RpcMetrics {
     /// One histogram of call durations for each gRPC method in [`METHODS`]. It is `None` if the server is configured
     /// not to measure call durations.
     latencies: Option<Box<[Histogram]>>,
+    pub(crate) client_versions: ClientVersionCounts,
 }
 
 #[derive(Debug, Default)]
 struct GrpcMethodCallCounts {
     started: Counter,
+    received: Counter,
+    sent: Counter,
     /// Number of finished calls for each gRPC status code. The array is indexed by the numeric code.
     handled: [Counter; CODES.len()],
 }
@@ -176,6 +185,7 @@ impl RpcMetrics {
         let rows = 0..METHODS.len();
         RpcMetrics {
             clock,
+            client_versions: ClientVersionCounts::default(),
             counts: rows
                 .clone()
                 .map(|_| GrpcMethodCallCounts::default())
@@ -193,6 +203,10 @@ impl RpcMetrics {
         limit: Option<Duration>,
     ) -> RpcMetricsGuard {
         self.counts[method.0].started.add(1);
+        // The requests of a bidirectional stream are counted as they arrive.
+        if METHODS[method.0].2 != BidiStream {
+            self.count_received(method);
+        }
         RpcMetricsGuard {
             calls: Arc::clone(self),
             method,
@@ -200,6 +214,21 @@ impl RpcMetrics {
             limit,
             is_ended: false,
         }
+    }
+
+    /// Counts one request message of `method`.
+    pub(crate) fn count_received(&self, method: GrpcMethodId) {
+        self.counts[method.0].received.add(1);
+    }
+
+    /// Returns the number of request messages, with one count for each gRPC method in [`METHODS`].
+    pub(crate) fn received(&self) -> impl Iterator<Item = u64> {
+        self.counts.iter().map(|counts| counts.received.get())
+    }
+
+    /// Returns the number of response messages, with one count for each gRPC method in [`METHODS`].
+    pub(crate) fn sent(&self) -> impl Iterator<Item = u64> {
+        self.counts.iter().map(|counts| counts.sent.get())
     }
 
     /// Returns the number of calls that have started, with one count for each gRPC method in [`METHODS`].
@@ -233,6 +262,11 @@ pub(crate) struct RpcMetricsGuard {
 }
 
 impl RpcMetricsGuard {
+    /// Counts one response message of the call.
+    pub(crate) fn count_sent(&self) {
+        self.calls.counts[self.method.0].sent.add(1);
+    }
+
     /// Records that the call ended with this gRPC status code.
     pub(crate) fn end(&mut self, code: i32) {
         let code = usize::try_from(code).ok();

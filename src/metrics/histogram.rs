@@ -13,6 +13,9 @@ pub(super) const ROUND_TRIP_BUCKETS: [Duration; 16] = doubling(100_000);
 /// Bucket bounds of the histogram of the time that it takes to receive a raft snapshot. They range from 0.1 s to 51 s.
 pub(super) const SNAPSHOT_BUCKETS: [Duration; 10] = doubling(100_000_000);
 
+/// Bucket bounds of the histograms of the time that it takes to read a range of keys. They range from 0.1 ms to 52 s.
+pub(super) const RANGE_BUCKETS: [Duration; 20] = doubling(100_000);
+
 /// Bucket bounds of the histogram of gRPC call durations. They range from 5 ms to 10 s.
 pub(super) const GRPC_CALL_BUCKETS: [Duration; 11] = [
     Duration::from_millis(5),

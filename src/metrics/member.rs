@@ -1,7 +1,7 @@
 //! Metrics of the node: raft, disk, applied entries and watches.
 
 use super::entries::KeyAndLeaseOperationMetrics;
-use super::histogram::{DISK_BUCKETS, SNAPSHOT_BUCKETS};
+use super::histogram::{DISK_BUCKETS, RANGE_BUCKETS, SNAPSHOT_BUCKETS};
 use super::peers::PeerMetricsRegistry;
 use super::{Counter, Histogram};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -14,6 +14,10 @@ pub(crate) struct MemberMetrics {
     pub(crate) store_commits: Histogram,
     /// Histogram of the time that it takes to receive a raft snapshot.
     pub(crate) snapshots: Histogram,
+    /// Histogram of the time that successful reads of a key range take, without the wait for a ReadIndex.
+    pub(crate) successful_ranges: Histogram,
+    /// Histogram of the time that failed reads of a key range take.
+    pub(crate) failed_ranges: Histogram,
     /// Number of leader changes that this member has seen.
     pub(crate) leader_changes: Counter,
     /// Time at which this member learned of the current leader, in nanoseconds since the Unix epoch.
@@ -41,6 +45,8 @@ impl Default for MemberMetrics {
             journal_syncs: Histogram::new(&DISK_BUCKETS),
             store_commits: Histogram::new(&DISK_BUCKETS),
             snapshots: Histogram::new(&SNAPSHOT_BUCKETS),
+            successful_ranges: Histogram::new(&RANGE_BUCKETS),
+            failed_ranges: Histogram::new(&RANGE_BUCKETS),
             leader_changes: Counter::default(),
             leader_since: AtomicI64::new(0),
             committed: Counter::default(),

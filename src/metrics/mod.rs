@@ -4,6 +4,7 @@
 
 mod calls;
 mod checks;
+mod client_versions;
 mod counter;
 mod entries;
 mod histogram;

@@ -3,13 +3,17 @@
 use crate::api::service::Api;
 use crate::metrics::{GrpcMethodId, RpcMetricsGuard};
 use crate::platform::grpc_timeout;
-use futures_util::stream::Stream;
+use futures_util::stream::{Stream, StreamExt as _};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 /// Boxed stream of the responses of a server-streaming RPC.
 pub(super) type ResponseStream<R> = Pin<Box<dyn Stream<Item = Result<R, Status>> + Send>>;
+
+/// Metadata key under which etcd's Go client sends its API version, such as `3.6`.
+const CLIENT_VERSION_KEY: &str = "client-api-version";
 
 /// Records the start of a call in the metrics.
 pub(super) fn record_start<M>(
@@ -18,7 +22,26 @@ pub(super) fn record_start<M>(
     request: &Request<M>,
 ) -> RpcMetricsGuard {
     let limit = grpc_timeout(request.metadata().as_ref());
+    let version = request.metadata().get(CLIENT_VERSION_KEY);
+    let version = version.and_then(|version| version.to_str().ok());
+    api.calls()
+        .client_versions
+        .count(method.is_stream(), version);
     api.calls().begin(method, limit)
+}
+
+/// Wraps the requests of a bidirectional stream so that each one is counted when it arrives.
+pub(super) fn record_requests<M>(
+    api: &Api,
+    method: GrpcMethodId,
+    requests: Streaming<M>,
+) -> impl Stream<Item = Result<M, Status>> + Unpin + use<M> {
+    let calls = Arc::clone(api.calls());
+    requests.inspect(move |request| {
+        if request.is_ok() {
+            calls.count_received(method);
+        }
+    })
 }
 
 /// Records the final status code of a unary call and passes its result through.
@@ -26,6 +49,9 @@ pub(super) fn record_end<R>(
     mut handling: RpcMetricsGuard,
     response: Result<R, Status>,
 ) -> Result<R, Status> {
+    if response.is_ok() {
+        handling.count_sent();
+    }
     handling.end(status_code(response.as_ref().err()));
     response
 }
@@ -65,7 +91,7 @@ impl<R> Stream for MetricsRecordingStream<R> {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let response = ready!(self.responses.as_mut().poll_next(cx));
         match &response {
-            Some(Ok(_)) => {}
+            Some(Ok(_)) => self.handling.count_sent(),
             Some(Err(status)) => self.handling.end(status_code(Some(status))),
             None => self.handling.end(status_code(None)),
         }

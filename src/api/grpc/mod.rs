@@ -17,9 +17,9 @@ use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{CommonName, deadline};
 use crate::state::AuthRequirement;
-use call_metrics::{ResponseStream, record_end, record_start, record_stream_end};
+use call_metrics::{ResponseStream, record_end, record_requests, record_start, record_stream_end};
 use futures_util::future::pending;
-use futures_util::stream::{self, try_unfold, unfold};
+use futures_util::stream::{self, TryStreamExt as _, try_unfold, unfold};
 use health::HealthService;
 use interruptible::interruptible_stream;
 use std::sync::Arc;
@@ -191,11 +191,13 @@ impl pb::watch_server::Watch for WatchService {
         let opened = async || -> Result<Response<Self::WatchStream>, Status> {
             let presented = call_metadata(&request);
             let call = open_stream(&self.0, "Watch", presented.clone()).await?;
-            let messages = unfold(Some(request.into_inner()), |messages| async move {
+            let method = method!(pb::watch_server, "Watch");
+            let messages = record_requests(&self.0, method, request.into_inner());
+            let messages = unfold(Some(messages), |messages| async move {
                 let Some(mut messages) = messages else {
                     return pending().await;
                 };
-                match messages.message().await {
+                match messages.try_next().await {
                     Ok(Some(message)) => Some((Some(message), Some(messages))),
                     // The client has half-closed the stream but still receives responses.
                     Ok(None) => Some((None, None)),
@@ -249,8 +251,9 @@ unary_service!(LeaseService, pb::lease_server::Lease {
         let opened = async || -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
             let presented = call_metadata(&request);
             let opened = open_stream(&self.0, "LeaseKeepAlive", presented.clone()).await?;
+            let requests = record_requests(&self.0, method!(pb::lease_server, "LeaseKeepAlive"), request.into_inner());
             // The first error ends the stream.
-            let answers = keep_alive_responses(Arc::clone(&self.0), presented, request.into_inner(), failure_to_status);
+            let answers = keep_alive_responses(Arc::clone(&self.0), presented, requests, failure_to_status);
             let answers = interruptible_stream(&self.0, opened.needs_leader(), Box::pin(answers));
             Ok(Response::new(answers))
         };

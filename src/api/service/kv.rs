@@ -27,9 +27,22 @@ impl Api {
             self.resolve_read(call, serializable, read_request).await?;
         view.state.check_not_corrupt()?;
         self.report_served(call, &view);
-        let found = view.state.range(&caller, &range, &view.values)?;
-        self.node.metrics().entries.ranges.add(1);
+        let found = self.measure_range(|| view.state.range(&caller, &range, &view.values))?;
         Ok(response::range_response(self.view_header(&view), found))
+    }
+
+    /// Runs `read`, which reads a range of keys, and records it in the metrics.
+    pub(super) fn measure_range<T, E>(&self, read: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+        let (metrics, began) = (self.node.metrics(), self.clock.mono());
+        let found = read();
+        let took = self.clock.mono().saturating_sub(began);
+        if found.is_ok() {
+            metrics.entries.ranges.add(1);
+            metrics.successful_ranges.observe(took);
+        } else {
+            metrics.failed_ranges.observe(took);
+        }
+        found
     }
 
     pub(in crate::api) async fn put(

@@ -52,8 +52,8 @@ impl Api {
             keys_only: true,
             ..range
         };
-        let RangeResult { kvs, more, count } = view.state.range(&caller, &keys, &view.values)?;
-        self.node.metrics().entries.ranges.add(1);
+        let RangeResult { kvs, more, count } =
+            self.measure_range(|| view.state.range(&caller, &keys, &view.values))?;
         let end = RangeResult {
             kvs: Vec::new(),
             more,

@@ -1,9 +1,13 @@
 //! Tests that `/metrics` is compatible with Prometheus and with dashboards and alerts made for etcd.
 
 use super::client::http_request;
+use crate::client::block_on;
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually, free_port, scratch_dir};
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::{Channel, ChannelOptions};
+use pb::maintenance_client::MaintenanceClient;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
@@ -207,6 +211,43 @@ fn metrics_count_requests_without_revealing_user_names_or_other_client_data() {
 }
 
 #[test]
+fn metrics_count_messages_client_versions_and_range_results() {
+    let cluster = GatehouseCluster::start_in_memory(&[]);
+    let address = cluster.members[0].address();
+    let etcdctl = EtcdctlRunner::anonymous(&address);
+    assert_eq!(etcdctl.run("get foo").code, 0);
+    assert_eq!(etcdctl.run("get foo").code, 0);
+    assert_eq!(etcdctl.run("get foo --rev=99").code, 1);
+    for version in ["3.31", "3.32", "secret"] {
+        let mut request = tonic::Request::new(pb::StatusRequest {});
+        let metadata = request.metadata_mut();
+        metadata.insert("client-api-version", version.parse().unwrap());
+        block_on(async {
+            let channel = Channel::new(&address, ChannelOptions::default());
+            MaintenanceClient::new(channel)
+                .status(request)
+                .await
+                .unwrap();
+        });
+    }
+    let metrics = MetricsScrape::fetch(&address);
+    for (name, label, expected) in [
+        ("grpc_server_msg_received_total", "\"Range\"", 3.0),
+        ("grpc_server_msg_sent_total", "\"Range\"", 2.0),
+        ("etcd_server_range_duration_seconds_count", "true", 2.0),
+        ("etcd_server_range_duration_seconds_count", "false", 1.0),
+        ("etcd_server_client_requests_total", "\"3.31\"", 1.0),
+        ("etcd_server_client_requests_total", "\"unary\"", 6.0),
+        ("etcd_network_known_peers", "Remote", 1.0),
+    ] {
+        assert_eq!(metrics.sum(name, &[label]), expected, "{name} {label}");
+    }
+    assert!(!metrics.text.contains("secret") && !metrics.text.contains("\"3.32\""));
+    let used = metrics.sum("os_fd_used", &[]);
+    assert!(0.0 < used && used < metrics.sum("os_fd_limit", &[]));
+}
+
+#[test]
 fn watch_and_lease_metrics_reflect_client_activity() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
@@ -234,6 +275,13 @@ fn watch_and_lease_metrics_reflect_client_activity() {
     ] {
         assert_eq!(metrics.sum(name, &[]), expected, "{name}");
     }
+    for (name, method, expected) in [
+        ("grpc_server_msg_received_total", "etcdserverpb.Watch", 1.0),
+        ("grpc_server_msg_received_total", "LeaseKeepAlive", 1.0),
+        ("grpc_server_msg_sent_total", "LeaseKeepAlive", 1.0),
+    ] {
+        assert_eq!(metrics.sum(name, &[method]), expected, "{name} {method}");
+    }
     // Dashboards compute the number of open streams as started minus handled.
     let streams = |name| metrics.sum(name, &["etcdserverpb.Watch", "bidi_stream"]);
     let open = streams("grpc_server_started_total") - streams("grpc_server_handled_total");
@@ -256,7 +304,7 @@ fn peer_network_metrics_show_that_the_leader_was_killed() {
         let name = "etcd_network_peer_round_trip_time_seconds_count";
         (metrics.sum(name, &[]) > 2.0).then_some(metrics)
     });
-    assert_eq!(heartbeats.sum("etcd_network_known_peers", &[]), 2.0);
+    assert_eq!(heartbeats.sum("etcd_network_known_peers", &[]), 3.0);
     assert_eq!(heartbeats.sum("etcd_network_active_peers", &[]), 2.0);
     assert!(heartbeats.sum("etcd_network_peer_sent_bytes_total", &["To"]) > 0.0);
     assert!(heartbeats.sum("etcd_network_peer_received_bytes_total", &["From"]) > 0.0);

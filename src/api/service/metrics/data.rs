@@ -1,7 +1,7 @@
 //! Metrics for the disk, keys, leases and watches.
 
 use super::Api;
-use crate::metrics::MetricsResponse;
+use crate::metrics::{MetricsResponse, labels};
 
 impl Api {
     pub(super) fn add_disk_metrics(&self, page: &mut MetricsResponse) {
@@ -90,6 +90,18 @@ impl Api {
             "etcd_debugging_auth_revision",
             "Number of changes to users, roles and permissions.",
             view.state.auth_revision() as f64,
+        );
+    }
+
+    pub(super) fn add_range_metrics(&self, page: &mut MetricsResponse) {
+        let metrics = self.node.metrics();
+        page.histograms(
+            "etcd_server_range_duration_seconds",
+            "Time to read a range of keys, without the wait for a ReadIndex.",
+            [
+                (labels([("success", "true")]), &metrics.successful_ranges),
+                (labels([("success", "false")]), &metrics.failed_ranges),
+            ],
         );
     }
 

@@ -22,6 +22,7 @@ impl Api {
         self.add_jwt_metrics(&mut page);
         self.add_disk_metrics(&mut page);
         self.add_key_metrics(&mut page);
+        self.add_range_metrics(&mut page);
         self.add_watch_and_lease_metrics(&mut page);
         self.add_network_metrics(&mut page);
         self.add_grpc_metrics(&mut page);

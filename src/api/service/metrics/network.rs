@@ -48,10 +48,11 @@ impl Api {
                 .map(|(id, peer)| (labels([("To", id)]), &peer.round_trips)),
         );
         let pair = |remote: &str| labels([("Local", &local), ("Remote", remote)]);
+        let view = self.node.view();
         page.gauges(
             "etcd_network_known_peers",
-            "The peers that this member sends raft messages to. There is one series per peer, and its value is always 1.",
-            peers.iter().map(|(id, _)| (pair(id), 1.0)),
+            "The members of the cluster, including this one. There is one series per member, and its value is always 1.",
+            view.state.members().map(|(id, _)| (pair(&format!("{id:x}")), 1.0)),
         );
         page.gauges(
             "etcd_network_active_peers",

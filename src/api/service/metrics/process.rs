@@ -22,16 +22,20 @@ pub(super) fn add_process_metrics(page: &mut MetricsResponse) {
         "Virtual memory of the process.",
         process.virtual_bytes as f64,
     );
-    page.gauge(
-        "process_open_fds",
-        "Open files, sockets included.",
-        process.open_files as f64,
-    );
-    page.gauge(
-        "process_max_fds",
-        "Maximum number of open files.",
-        process.open_files_max as f64,
-    );
+    for name in ["process_open_fds", "os_fd_used"] {
+        page.gauge(
+            name,
+            "Open files, sockets included.",
+            process.open_files as f64,
+        );
+    }
+    for name in ["process_max_fds", "os_fd_limit"] {
+        page.gauge(
+            name,
+            "Maximum number of open files.",
+            process.open_files_max as f64,
+        );
+    }
     page.gauge(
         "process_start_time_seconds",
         "Start time of the process, in seconds since the Unix epoch.",
