@@ -27,7 +27,9 @@ use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
 use crate::state::{MaintenanceRole, State, StateImage};
-use crate::storage::{CommitCounter, CommitDurability, LoadedStore, Storage, StorageError};
+use crate::storage::{
+    CommitCounter, CommitDurability, LoadedStore, Storage, StorageError, StoreContents,
+};
 use raft::RawNode;
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -189,13 +191,15 @@ impl RunningMember {
 
 /// Returns the status of a member that has just started and knows no leader.
 fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u64) -> NodeStatus {
+    let (db_size, db_size_in_use) = storage.size_and_use(StoreContents::default());
     NodeStatus {
         leader: 0,
         term,
         last_index,
         applied_index,
-        db_size: storage.size_bytes(),
-        db_size_in_use: storage.kv_bytes(),
+        db_size,
+        db_size_in_use,
+        kv_bytes: storage.kv_bytes(),
     }
 }
 

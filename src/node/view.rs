@@ -34,8 +34,10 @@ pub struct NodeStatus {
     pub last_index: u64,
     /// Index of the last log entry that the member has applied.
     pub applied_index: u64,
-    /// Size of the store, in bytes.
+    /// Size of the store in bytes, without the space that is reserved for growth.
     pub db_size: u64,
-    /// Number of bytes in the store that are used by keys and values, including the old versions of keys.
+    /// Estimated part of `db_size` that is in use, in bytes.
     pub db_size_in_use: u64,
+    /// Size in bytes of the keys and values, including the old versions of keys. The quota limits this size.
+    pub kv_bytes: u64,
 }

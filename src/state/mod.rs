@@ -331,6 +331,11 @@ impl State {
         self.kv.key_count()
     }
 
+    /// Returns the approximate number of stored versions of all keys.
+    pub(crate) fn version_count(&self) -> usize {
+        self.kv.version_count()
+    }
+
     /// Returns all live leases by id, without a permission check. Used to track lease expiry.
     pub fn leases(&self) -> BTreeMap<i64, LeaseRecord> {
         self.kv.leases.records()

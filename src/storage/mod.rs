@@ -18,6 +18,7 @@ mod reader;
 mod revision_gaps;
 mod rows;
 mod snapshot;
+mod space_usage;
 mod store_file;
 mod tables;
 mod tracked_backend;
@@ -41,6 +42,7 @@ pub(crate) use load::{ExpectedStoreIdentity, LoadedStore};
 pub(crate) use log_size::RaftLogSizeTracker;
 pub(crate) use record::conf_state;
 pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
+pub(crate) use space_usage::StoreContents;
 pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
 use crate::state::StateImage;

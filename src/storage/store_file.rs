@@ -2,16 +2,16 @@
 
 use super::StorageError;
 use super::panic_guard::{PanicGuard, StoreHealth};
-use super::tracked_backend::SizeTrackingBackend;
+use super::tracked_backend::{SizeTrackingBackend, TrackedFileSize};
 use redb::{Database, StorageBackend};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 /// An open redb database, together with the size of its file. Defragmentation replaces the file with a new one. A read
 /// that is still in progress at that time keeps the old file open.
 pub(super) struct StoreFile {
     pub(super) database: PanicGuard<Database>,
-    size: Arc<AtomicU64>,
+    size: Arc<TrackedFileSize>,
 }
 
 impl StoreFile {
@@ -33,6 +33,11 @@ impl StoreFile {
 
     /// Returns the file size in bytes.
     pub(super) fn size_bytes(&self) -> u64 {
-        self.size.load(Ordering::Relaxed)
+        self.size.length.load(Ordering::Relaxed)
+    }
+
+    /// Returns the file size in bytes, without the space at the end that is only reserved for growth.
+    pub(super) fn occupied_bytes(&self) -> u64 {
+        self.size.high_water_mark.load(Ordering::Relaxed)
     }
 }

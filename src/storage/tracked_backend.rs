@@ -11,15 +11,32 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug)]
 pub(super) struct SizeTrackingBackend<B> {
     inner: B,
-    size: Arc<AtomicU64>,
+    size: Arc<TrackedFileSize>,
     health: StoreHealth,
 }
 
+/// Size of a database file, in bytes.
+#[derive(Debug, Default)]
+pub(super) struct TrackedFileSize {
+    pub(super) length: AtomicU64,
+    /// End of the last page that has been read or written. redb doubles the length of a full file, and the part beyond
+    /// this offset holds no data. Opening a store reads every page that is in use.
+    pub(super) high_water_mark: AtomicU64,
+}
+
+impl TrackedFileSize {
+    fn accessed(&self, offset: u64, bytes: usize) {
+        let end = offset.saturating_add(bytes as u64);
+        self.high_water_mark.fetch_max(end, Ordering::Relaxed);
+    }
+}
+
 impl<B: StorageBackend> SizeTrackingBackend<B> {
-    /// Wraps the redb storage backend `inner`. Returns the wrapper, and a shared counter that always holds the current
-    /// file size in bytes.
-    pub(super) fn new(inner: B, health: StoreHealth) -> io::Result<(Self, Arc<AtomicU64>)> {
-        let size = Arc::new(AtomicU64::new(inner.len()?));
+    /// Wraps the redb storage backend `inner`. Returns the wrapper, and shared counters that always hold the current
+    /// file size.
+    pub(super) fn new(inner: B, health: StoreHealth) -> io::Result<(Self, Arc<TrackedFileSize>)> {
+        let size = Arc::<TrackedFileSize>::default();
+        size.length.store(inner.len()?, Ordering::Relaxed);
         Ok((
             SizeTrackingBackend {
                 inner,
@@ -44,12 +61,14 @@ impl<B: StorageBackend> StorageBackend for SizeTrackingBackend<B> {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.size.accessed(offset, out.len());
         self.inner.read(offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.writable()?.set_len(len)?;
-        self.size.store(len, Ordering::Relaxed);
+        self.size.length.store(len, Ordering::Relaxed);
+        self.size.high_water_mark.fetch_min(len, Ordering::Relaxed);
         Ok(())
     }
 
@@ -58,6 +77,7 @@ impl<B: StorageBackend> StorageBackend for SizeTrackingBackend<B> {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.size.accessed(offset, data.len());
         self.writable()?.write(offset, data)
     }
 

@@ -86,6 +86,57 @@ fn request_that_would_exceed_the_quota_is_rejected() {
     });
 }
 
+/// etcd's alert `etcdDatabaseHighFragmentationRatio` fires when less than half of the store is in use.
+#[test]
+fn store_looks_fragmented_only_after_a_compaction() {
+    for value_bytes in [10, 300, 3000] {
+        let cluster = GatehouseCluster::start_in_memory(&[]);
+        let client = GrpcTestClient::anonymous(&cluster.members[0].address());
+        let sizes = async || {
+            let status = client.status(pb::StatusRequest {}).await.unwrap();
+            assert!(0 < status.db_size_in_use && status.db_size_in_use <= status.db_size);
+            (status.db_size_in_use, status.db_size)
+        };
+        let put = |key| pb::RequestOp {
+            request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+                key: format!("key-{key}").into(),
+                value: vec![0; value_bytes].into(),
+                ..Default::default()
+            })),
+        };
+        let txn = pb::TxnRequest {
+            success: (0..100).map(put).collect(),
+            ..Default::default()
+        };
+        block_on(async {
+            sizes().await;
+            let mut revision = 0;
+            for _ in 0..(40_000 / (value_bytes + 100)) {
+                revision = client
+                    .txn(txn.clone())
+                    .await
+                    .unwrap()
+                    .header
+                    .unwrap()
+                    .revision;
+            }
+            let (in_use, size) = sizes().await;
+            assert!(
+                2 * in_use > size,
+                "values of {value_bytes}: {in_use} of {size}"
+            );
+            let physical = true;
+            let compaction = pb::CompactionRequest { revision, physical };
+            client.compact(compaction).await.unwrap();
+            let (in_use, size) = sizes().await;
+            assert!(
+                2 * in_use < size,
+                "values of {value_bytes}: {in_use} of {size}"
+            );
+        });
+    }
+}
+
 /// A file size limit (`ulimit -f`) simulates the full disk.
 #[test]
 fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {

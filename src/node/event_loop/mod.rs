@@ -28,6 +28,7 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{WatchedValueSetter, charge_rows};
+use crate::storage::StoreContents;
 use crate::window::{self, DelayWindow};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
@@ -476,13 +477,20 @@ impl EventLoop {
 
     fn publish_status(&self) {
         let raft = &self.raft.raft;
+        let (log_entries, log_bytes) = raft.store().entries_and_bytes();
+        let (db_size, db_size_in_use) = self.applier.storage.size_and_use(StoreContents {
+            versions: self.applier.state.version_count() as u64,
+            log_entries,
+            log_bytes,
+        });
         let now = NodeStatus {
             leader: raft.leader_id,
             term: raft.term,
             last_index: raft.raft_log.last_index(),
             applied_index: self.applier.state.meta().applied_index,
-            db_size: self.applier.storage.size_bytes(),
-            db_size_in_use: self.applier.storage.kv_bytes(),
+            db_size,
+            db_size_in_use,
+            kv_bytes: self.applier.storage.kv_bytes(),
         };
         self.metrics.committed.raise_to(raft.raft_log.committed);
         let leader_before = self.status.borrow().leader;

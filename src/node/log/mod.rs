@@ -195,6 +195,12 @@ impl RaftLogStore {
         Some((removed.start..end, self.term_at(end - 1)?))
     }
 
+    /// Returns the number of entries in the log, and the approximate size of their data in bytes.
+    pub(super) fn entries_and_bytes(&self) -> (u64, u64) {
+        let entries = (self.last_index + 1).saturating_sub(self.first_index);
+        (entries, self.size.bytes())
+    }
+
     /// Returns the index at which the log should start in order to satisfy its size limit. If the log exceeds the
     /// limit, the index is chosen so that the log shrinks to half of the limit. Entries that have not been applied yet
     /// are always kept. If the log is within the limit, returns 0.

@@ -118,6 +118,11 @@ impl KvIndex {
         self.newest.live_count()
     }
 
+    /// Returns the number of versions of all keys, without the tombstones of keys that are still deleted.
+    pub(in crate::state) fn version_count(&self) -> usize {
+        self.key_count() + self.older.len()
+    }
+
     /// Returns a record for each key version, in revision order. The records contain no values. Compacted versions are
     /// omitted, even if this member has not removed them from its index yet. The result is therefore the same on all
     /// members.

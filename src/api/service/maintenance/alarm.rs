@@ -67,7 +67,7 @@ impl Api {
 
     /// Whether this member's store has reached its quota, or a write that would reach it has raised the NOSPACE alarm.
     pub(in crate::api::service) fn is_full(&self) -> bool {
-        self.node.status().db_size_in_use >= self.node.config().quota_bytes
+        self.node.status().kv_bytes >= self.node.config().quota_bytes
             || !active_alarms(&self.node.view(), Some(Alarm::NoSpace)).is_empty()
     }
 
@@ -86,13 +86,13 @@ impl Api {
     ) -> Result<(), ApiError> {
         let (config, status) = (self.node.config(), self.node.status());
         let added = op.added_bytes() as u64;
-        if status.db_size_in_use.saturating_add(added) < config.quota_bytes || !op.grows() {
+        if status.kv_bytes.saturating_add(added) < config.quota_bytes || !op.grows() {
             return Ok(());
         }
         let id = config.member_id;
         if !member_has_alarm(view, id, Alarm::NoSpace) && view.state.permit(caller, op).is_ok() {
             tracing::warn!(
-                bytes = status.db_size_in_use,
+                bytes = status.kv_bytes,
                 request_bytes = added,
                 quota = config.quota_bytes,
                 "the store has reached its quota and rejects writes that add data: compact, then disarm the NOSPACE alarm"

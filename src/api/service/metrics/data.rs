@@ -30,12 +30,17 @@ impl Api {
             "etcd_mvcc_db_total_size_in_bytes",
             "etcd_debugging_mvcc_db_total_size_in_bytes",
         ] {
-            page.gauge(name, "Size of the store's file.", status.db_size as f64);
+            page.gauge(name, "Size of the store.", status.db_size as f64);
         }
         page.gauge(
             "etcd_mvcc_db_total_size_in_use_in_bytes",
-            "Size of all keys and values in the store, including old versions.",
+            "Estimated part of the store that is in use.",
             status.db_size_in_use as f64,
+        );
+        page.gauge(
+            "gatehouse_quota_used_bytes",
+            "Size of all keys and values in the store, including old versions. The quota limits this size.",
+            status.kv_bytes as f64,
         );
         page.gauge(
             "etcd_server_quota_backend_bytes",
