@@ -145,6 +145,7 @@ impl MessageFuzzer {
             COMPARISON => "nntnnntn",
             PERMISSION => "ntt",
             WATCH => "ttnnnnnn",
+            LEADER_KEY => "ttnn",
             _ => "n",
         };
         let mut content = Vec::new();
@@ -234,6 +235,7 @@ const OPERATION: char = 'o';
 const COMPARISON: char = 'c';
 const PERMISSION: char = 'p';
 const WATCH: char = 'w';
+const LEADER_KEY: char = 'l';
 
 /// Returns the field types of the request message of the RPC named `call`. The result has one character for each
 /// protobuf field, starting at field number 1:
@@ -256,8 +258,12 @@ fn shape(call: &str) -> &'static str {
         "DeleteRange" => "ttn",
         "UserChangePassword" | "RoleRevokePermission" => "ttt",
         "Authenticate" | "UserGrantRole" | "UserRevokeRole" => "tt",
-        "UserGet" | "UserDelete" | "RoleAdd" | "RoleGet" | "RoleDelete" => "t",
-        "MemberAdd" => "tn",
+        "UserGet" | "UserDelete" | "RoleAdd" | "RoleGet" | "RoleDelete" | "Unlock" | "Leader"
+        | "Observe" => "t",
+        "MemberAdd" | "Lock" => "tn",
+        "Campaign" => "tnt",
+        "Proclaim" => "lt",
+        "Resign" => "l",
         "MemberUpdate" | "Downgrade" => "nt",
         "Compact" | "LeaseGrant" | "LeaseTimeToLive" => "nn",
         "LeaseRevoke" | "LeaseKeepAlive" | "MemberList" | "MemberRemove" | "MemberPromote"

@@ -35,6 +35,9 @@ const STREAMS: usize = 100;
 /// Timeout for any response, with a margin for a loaded machine. The server's own request timeout is 7 s.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Time after which a client cancels a call that may wait for another client, such as Lock.
+const WAITING_CALL_TIMEOUT: Duration = Duration::from_millis(50);
+
 /// Maximum number of bytes by which the member's memory use may grow during the test. The limit leaves room for the
 /// values that the member accepts and stores, and for the requests in flight.
 const GROWTH_MAX: u64 = 300 << 20;
@@ -164,15 +167,19 @@ async fn send(
         let call = fuzzer.pick(&CALLS).0;
         let (token, message) = (tokens.pick(&mut fuzzer, &valid_token), fuzzer.message(call));
         let start = Instant::now();
-        let response = tokio::time::timeout(
-            RESPONSE_TIMEOUT,
-            raw.call(call, token.clone(), message.clone()),
-        );
-        let response = response.await.unwrap_or_else(|_| {
-            panic!(
-                "{call} with {token:?} and {message:?} got no response within {RESPONSE_TIMEOUT:?}"
-            )
-        });
+        let may_wait = matches!(call, "Lock" | "Campaign" | "Observe");
+        let limit = match may_wait {
+            true => WAITING_CALL_TIMEOUT,
+            false => RESPONSE_TIMEOUT,
+        };
+        let response = raw.call(call, token.clone(), message.clone());
+        let Ok(response) = tokio::time::timeout(limit, response).await else {
+            assert!(
+                may_wait,
+                "{call} with {token:?} and {message:?} got no response within {limit:?}"
+            );
+            continue;
+        };
         if let Err(status) = &response {
             let context = format!("{call} with {token:?} and {message:?}: {status}");
             assert!(
@@ -195,6 +202,8 @@ async fn send(
 fn is_client_error(status: &Status) -> bool {
     match status.code() {
         Code::Internal => status.message().contains("decode"),
+        // An empty message means that the path names no method, so the request reached no service.
+        Code::Unimplemented => !status.message().is_empty(),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::DataLoss => false,
         _ => true,
     }

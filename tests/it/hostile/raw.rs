@@ -10,15 +10,17 @@ use tonic::{Request, Status, Streaming};
 /// Returns the gRPC method path for the RPC named `call`.
 fn path(call: &str) -> PathAndQuery {
     let service = match call {
-        "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" => "KV",
-        "Watch" => "Watch",
+        "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn" | "Compact" => "etcdserverpb.KV",
+        "Watch" => "etcdserverpb.Watch",
         "Alarm" | "Status" | "Hash" | "HashKV" | "Snapshot" | "Defragment" | "MoveLeader"
-        | "Downgrade" => "Maintenance",
-        call if call.starts_with("Lease") => "Lease",
-        call if call.starts_with("Member") => "Cluster",
-        _ => "Auth",
+        | "Downgrade" => "etcdserverpb.Maintenance",
+        "Lock" | "Unlock" => "v3lockpb.Lock",
+        "Campaign" | "Proclaim" | "Leader" | "Observe" | "Resign" => "v3electionpb.Election",
+        call if call.starts_with("Lease") => "etcdserverpb.Lease",
+        call if call.starts_with("Member") => "etcdserverpb.Cluster",
+        _ => "etcdserverpb.Auth",
     };
-    let path = format!("/etcdserverpb.{service}/{call}");
+    let path = format!("/{service}/{call}");
     path.parse()
         .expect("an RPC name is a valid URI path segment")
 }
