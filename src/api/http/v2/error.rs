@@ -93,7 +93,9 @@ impl From<V2Error> for V2KeysError {
             V2Error::Failed(ApiError::Node(NodeError::NoLeader)) => {
                 V2KeysError::new(301, "etcdserver: no leader")
             }
-            V2Error::Failed(error) => V2KeysError::new(300, format!("etcdserver: {error}")),
+            error @ (V2Error::Failed(_) | V2Error::CredentialsKeptChanging) => {
+                V2KeysError::new(300, format!("etcdserver: {error}"))
+            }
         }
     }
 }
@@ -137,7 +139,7 @@ pub(super) fn auth_error_response(error: &V2Error) -> Response {
         V2Error::Failed(ApiError::Password(error)) if !error.is_server_error() => {
             error_message(StatusCode::BAD_REQUEST, &format!("auth: {error}"))
         }
-        V2Error::Failed(ApiError::Node(error @ NodeError::Hindered(_))) => {
+        V2Error::Failed(ApiError::Node(NodeError::Hindered(_))) | V2Error::CredentialsKeptChanging => {
             let text = format!("etcdserver: {error}");
             error_message(StatusCode::INTERNAL_SERVER_ERROR, &text)
         }

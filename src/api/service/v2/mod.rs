@@ -14,7 +14,6 @@ pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
-use super::error::ApiError;
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::rfc3339;
@@ -214,7 +213,7 @@ impl Api {
                 answer => return answer,
             }
         }
-        Err(ApiError::LoginContended.into())
+        Err(V2Error::CredentialsKeptChanging)
     }
 
     async fn v2_propose_once(

@@ -43,6 +43,9 @@ pub(in crate::api) enum V2Error {
     /// The request could not be completed, for example because it timed out or because the cluster has no leader.
     #[error(transparent)]
     Failed(ApiError),
+    /// A write was not executed, because the caller's credentials changed between their check and every attempt.
+    #[error("the write was not executed because the user's password or the auth setting changed during every attempt; send it again")]
+    CredentialsKeptChanging,
 }
 
 impl<E: Into<ApiError>> From<E> for V2Error {
