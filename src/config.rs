@@ -252,6 +252,9 @@ pub struct ExtraConfig {
     /// Whether the membership changes that this member receives are made even if they may cost the cluster its quorum
     /// (`--strict-reconfig-check=false`).
     pub skips_reconfig_check: bool,
+    /// Whether leases keep their remaining time when this member becomes the leader or restarts. Otherwise they get
+    /// their full TTL again. All members should use the same value.
+    pub lease_checkpoints: bool,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
     pub http: HttpRules,
     /// Addresses at which clients connect without TLS, even if the listeners of [`Config::listen_client`] use TLS.

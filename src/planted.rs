@@ -320,6 +320,9 @@ pub enum Bug {
     /// A compaction removes all old key versions at once while its log entry is applied, which blocks the event loop.
     /// Detected by property P23 (maintenance without elections).
     CompactionInOneStep,
+    /// A new leader keeps the deadlines that it had as a follower, instead of giving every lease its full TTL. Detected
+    /// by property P17 (liveness and expiry).
+    NewLeaderKeepsLeaseDeadlines,
     /// Defragmentation makes the applied index durable, but not the newest writes that this index covers. After a
     /// crash, the member therefore has a lower revision than before (etcd #14685). Detected by the linearizability
     /// check, property P9 (member agreement) or P11 (durability and delivery).
@@ -335,7 +338,7 @@ pub enum Bug {
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 102] = [
+    pub const ALL: [Bug; 103] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -435,6 +438,7 @@ impl Bug {
         Bug::FixedPeerTimeouts,
         Bug::HeartbeatsBehindAppends,
         Bug::CompactionInOneStep,
+        Bug::NewLeaderKeepsLeaseDeadlines,
         Bug::DefragmentStoresIndexOnly,
         Bug::RevisionFromLiveVersions,
         Bug::SnapshotStagingKept,
@@ -544,6 +548,7 @@ impl Bug {
             Bug::FixedPeerTimeouts => "slow-peers/a",
             Bug::HeartbeatsBehindAppends => "slow-peers/b",
             Bug::CompactionInOneStep => "compaction-in-one-step",
+            Bug::NewLeaderKeepsLeaseDeadlines => "new-leader-keeps-lease-deadlines",
             Bug::DefragmentStoresIndexOnly => "defragment-stores-index-only",
             Bug::RevisionFromLiveVersions => "revision-from-live-versions",
             Bug::SnapshotStagingKept => "snapshot-staging-kept",
@@ -598,6 +603,7 @@ impl Bug {
             | Bug::OldRevisionRetrySpin
             | Bug::TokenKeeperLockCycle
             | Bug::AutoCompactionA
+            | Bug::NewLeaderKeepsLeaseDeadlines
             | Bug::AutoCompactionB => &["P17"],
             Bug::ConflictingTailKept => &["P11"],
             Bug::CommitSkipsSync | Bug::AuthIndexNotAtomic => &["P9", "P11"],

@@ -190,6 +190,13 @@ pub(crate) struct Args {
           value_parser = progress_interval)]
     watch_progress_notify_interval: Duration,
 
+    /// Let leases keep their remaining time when the leader changes or members restart, instead of giving them their
+    /// full TTL again.
+    #[arg(long, env = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT", value_name = "BOOL", num_args = 0..=1,
+          require_equals = true, default_value_t = false, default_missing_value = "true",
+          action = clap::ArgAction::Set)]
+    experimental_enable_lease_checkpoint: bool,
+
     /// Behave like this earlier Gatehouse version, such as 0.1, so that the cluster version is not raised and members
     /// of that version can still join.
     #[arg(long, env = "ETCD_EMULATED_VERSION", value_name = "VERSION", value_parser = parse_emulated_version)]
@@ -363,6 +370,7 @@ impl Args {
         let mut extras = ExtraConfig::default();
         extras.clients = self.clients.rules();
         extras.skips_reconfig_check = !self.strict_reconfig_check;
+        extras.lease_checkpoints = self.experimental_enable_lease_checkpoint;
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);
         extras.age.version = self.emulated_version.unwrap_or(Version::CURRENT);

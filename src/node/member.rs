@@ -50,6 +50,28 @@ const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// replaying a long log does not delay raft's ticks.
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
+/// Settings of one start of a member, in addition to its [`Config`].
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// The version that the member acts as, which may differ from the version of this build.
+    pub version_config: VersionConfig,
+    /// Whether the peers have confirmed that this member has never run before. If so, a missing store is created.
+    pub is_unknown: bool,
+    /// Whether leases keep their remaining time under a new leader.
+    pub lease_checkpoints: bool,
+}
+
+impl From<(VersionConfig, bool)> for StartOptions {
+    fn from((version_config, is_unknown): (VersionConfig, bool)) -> StartOptions {
+        StartOptions {
+            version_config,
+            is_unknown,
+            ..StartOptions::default()
+        }
+    }
+}
+
 /// A member that has been started. It consists of a handle for using the member, the member's services, and the task
 /// that runs its event loop.
 pub struct RunningMember {
@@ -91,21 +113,17 @@ impl RunningMember {
         peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
-        let options = (VersionConfig::default(), false);
+        let options = StartOptions::default();
         RunningMember::start_as(options, config, disk, clock, observer, peer_tls, stop).await
     }
 
-    /// Starts a member like [`RunningMember::start`], but takes two more settings.
-    ///
-    /// `version_config` sets the version that the member acts as, which may differ from the version of this build.
-    /// `is_unknown` must be true only if the peers have confirmed that this member has never run before. In that case,
-    /// the store is created if it is missing.
+    /// Starts a member like [`RunningMember::start`], but with further [`StartOptions`].
     ///
     /// # Errors
     /// Returns the errors of [`RunningMember::start`]. Returns [`MemberError::Outdated`] if the cluster version is
     /// newer than the member's version.
     pub async fn start_as(
-        (version_config, is_unknown): (VersionConfig, bool),
+        options: impl Into<StartOptions>,
         mut config: Config,
         disk: Disk,
         clock: Clock,
@@ -113,7 +131,8 @@ impl RunningMember {
         peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
-        let tls = peer_tls.as_ref();
+        let (options, tls) = (options.into(), peer_tls.as_ref());
+        let (version_config, is_unknown) = (options.version_config, options.is_unknown);
         let (storage, loaded, commits) =
             open_or_create_store(&mut config, version_config, tls, &disk, is_unknown).await?;
         let (own, cluster) = (version_config.version, loaded.image.meta.version);
@@ -160,7 +179,7 @@ impl RunningMember {
             peers,
             ticker: RaftTicker::new(clock.clone(), config.heartbeat),
             token_keeper: token_keeper(&config, &clock, &common),
-            lease_keeper: LeaseExpirer::new(&config, &common.lease_clock, &common.request_ids),
+            lease_keeper: lease_keeper(&config, options, &common),
             version_keeper: ClusterVersionUpgrader::new(own, &config, &common.request_ids),
             watches: Arc::clone(&common.watches),
             queue,
@@ -201,6 +220,11 @@ fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u6
         db_size_in_use,
         kv_bytes: storage.kv_bytes(),
     }
+}
+
+fn lease_keeper(config: &Config, options: StartOptions, common: &SharedNodeState) -> LeaseExpirer {
+    let (clock, request_ids) = (&common.lease_clock, &common.request_ids);
+    LeaseExpirer::new(config, options.lease_checkpoints, clock, request_ids)
 }
 
 fn token_keeper(config: &Config, clock: &Clock, common: &SharedNodeState) -> TokenLifetimeManager {

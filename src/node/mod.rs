@@ -42,7 +42,7 @@ pub use corruption_check::CorruptionChecker;
 pub use failure::MemberError;
 pub use handle::{Node, NodeError};
 pub use join::first_start::{confirm_first_start, first_start_peer_router};
-pub use member::RunningMember;
+pub use member::{RunningMember, StartOptions};
 pub use peer::service::PeerService;
 pub use peer::timeouts::PEER_KEEPALIVE;
 pub(crate) use peer::timeouts::PeerTimeouts;

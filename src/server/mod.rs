@@ -7,12 +7,10 @@ mod parts;
 pub use parts::{Parts, ServerError, Tls, WaitCallback};
 
 use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers};
-use crate::config::{
-    Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention, VersionConfig,
-};
+use crate::config::{Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
-use crate::node::{MemberError, Node, NodeError, RunningMember};
+use crate::node::{MemberError, Node, NodeError, RunningMember, StartOptions};
 use crate::platform::{WatchedValue, watched};
 use listeners::{ListenerList, Listeners, listen_mixed, peer_options, serve_peers, spawn_all};
 use std::sync::Arc;
@@ -72,7 +70,7 @@ pub async fn run_with_wait_callback(
     };
     let (stop_member, member_stopped) = watch::channel(false);
     let (stop_clients, clients_stopped) = watch::channel(false);
-    let options = (extras.age, on_wait);
+    let options = (&extras, on_wait);
     let started = start_member(options, config, &parts, member_stopped, ports, &mut stop).await?;
     let Some((mut member, (peer_listeners, listeners))) = started else {
         return Ok(());
@@ -147,17 +145,22 @@ pub async fn run_with_wait_callback(
 /// A member that has no data first waits until its peers confirm that it is really new. Otherwise it could be a former
 /// member that has lost its data. Returns `None` if `stop` is signalled during that wait.
 async fn start_member(
-    (version_config, on_wait): (VersionConfig, WaitCallback<'_>),
+    (extras, on_wait): (&ExtraConfig, WaitCallback<'_>),
     config: Config,
     parts: &Parts,
     stop_member: watch::Receiver<bool>,
     mut ports: (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,
 ) -> Result<Option<(RunningMember, (ListenerList, Listeners))>, ServerError> {
-    let mut is_unknown = false;
+    let version_config = extras.age;
+    let mut options = StartOptions {
+        version_config,
+        lease_checkpoints: extras.lease_checkpoints,
+        ..StartOptions::default()
+    };
     loop {
         let member = RunningMember::start_as(
-            (version_config, is_unknown),
+            options,
             config.clone(),
             parts.disk.clone(),
             parts.clock.clone(),
@@ -175,7 +178,7 @@ async fn start_member(
         let Some(returned) = confirmed else {
             return Ok(None);
         };
-        (ports, is_unknown) = (returned, true);
+        (ports, options.is_unknown) = (returned, true);
     }
 }
 

@@ -1,7 +1,9 @@
 //! Tests of leases and watches through Debian's `etcdctl`, on clusters of one and three members.
 
+use crate::client::{GrpcTestClient, block_on};
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, eventually};
+use gatehouse::pb::etcdserverpb as pb;
 use std::time::Duration;
 
 /// Exit code with which `etcdctl lease timetolive` and `etcdctl lease list` report every error. `etcdctl` calls this
@@ -168,4 +170,43 @@ fn watch_from_compacted_revision_is_cancelled() {
     anonymous
         .run_in_background("watch --rev=4 foo")
         .assert_next_output("PUT\nfoo\n3\nPUT\nfoo\n4\n");
+}
+
+/// Grants a lease of 100 s, lets it age by 5 s, and moves the leadership. Returns its remaining time on each member.
+async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster) -> Vec<i64> {
+    let members = cluster.members.iter();
+    let clients = members.map(|member| GrpcTestClient::anonymous(&member.address()));
+    let clients: Vec<GrpcTestClient> = clients.collect();
+    let grant = pb::LeaseGrantRequest { id: 7, ttl: 100 };
+    clients[0].lease_grant(grant).await.unwrap();
+    let ttl = async |client: &GrpcTestClient| {
+        let request = pb::LeaseTimeToLiveRequest { id: 7, keys: false };
+        client.lease_time_to_live(request).await.unwrap().ttl
+    };
+    while ttl(&clients[0]).await.max(ttl(&clients[1]).await) >= 95 {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    let status = async |at: usize| clients[at].status(pb::StatusRequest {}).await.unwrap();
+    let first = status(0).await;
+    let follower = usize::from(first.leader == first.header.unwrap().member_id);
+    let target_id = status(follower).await.header.unwrap().member_id;
+    let moved = clients[1 - follower].move_leader(pb::MoveLeaderRequest { target_id });
+    moved.await.unwrap();
+    // The write follows the first entry of the new leader.
+    clients[follower].set("foo", "1").await.unwrap();
+    vec![ttl(&clients[0]).await, ttl(&clients[1]).await]
+}
+
+#[test]
+fn leader_change_restarts_leases_unless_checkpoints_are_enabled() {
+    let plain = GatehouseCluster::start(2, &[]);
+    let checkpoints = GatehouseCluster::start(2, &["--feature-gates=LeaseCheckpoint=true"]);
+    let (restarted, kept) = block_on(async {
+        tokio::join!(
+            lease_ttls_after_leader_change(&plain),
+            lease_ttls_after_leader_change(&checkpoints)
+        )
+    });
+    assert!(restarted.iter().all(|ttl| *ttl >= 95), "{restarted:?}");
+    assert!(kept.iter().all(|ttl| *ttl < 95), "{kept:?}");
 }

@@ -502,7 +502,7 @@ pub fn read_history_from(
     input: impl BufRead,
     object: Objection<'_>,
 ) -> Result<History, HistoryError> {
-    let check = |header: &record::Header| object(&convert(header).ok()?);
+    let check = |header: &record::Header| object(&freeze_header(header).ok()?);
     let history = history_file::load_history_from(file, input, &check)?;
     freeze(&history).map_err(|(line, cause)| HistoryError::Malformed {
         file: file.to_owned(),
@@ -572,12 +572,20 @@ fn freeze_generated(history: &record::History) -> History {
 
 /// Converts to the frozen types. An error comes with the line number that the offending event has in a file.
 fn freeze(history: &record::History) -> Result<History, (usize, serde_json::Error)> {
-    let header = convert(&history.header).map_err(|cause| (1, cause))?;
+    let header = freeze_header(&history.header).map_err(|cause| (1, cause))?;
     let events = (2..).zip(&history.events);
     let events = events.map(|(line, event)| convert(event).map_err(|cause| (line, cause)));
     Ok(History {
         header,
         events: events.collect::<Result<_, _>>()?,
+    })
+}
+
+/// Converts a header to the frozen type. A setting that only makes a check stricter is left out.
+fn freeze_header(header: &record::Header) -> serde_json::Result<Header> {
+    convert(&record::Header {
+        leader_restarts_leases: false,
+        ..header.clone()
     })
 }
 

@@ -179,6 +179,7 @@ pub fn run(plan: &Arc<Plan>, seed: u64, options: &RunOptions) -> FinishedRun {
     header.commit = COMMIT.map(ToOwned::to_owned);
     header.tokens = plan.token_rules();
     header.signed = plan.signed_rules();
+    header.leader_restarts_leases = true;
     header.retention = plan.cluster.retention;
     let (trace_hash, ops, virtual_time) = (record.trace.digest(), record.calls, record.elapsed);
     let run_failure = simulator_failure(plan, &phase_results, &record);

@@ -98,7 +98,8 @@ fn lease_expires_despite_leader_changes() {
                 sleep(Duration::from_secs(4)).await;
                 cluster.heal(at);
             }
-            sleep(Duration::from_secs(4)).await;
+            // The last leader has given the lease its full TTL again.
+            sleep(Duration::from_secs(8)).await;
             assert_eq!(root.time_to_live(7).await.ttl, -1);
         });
     }

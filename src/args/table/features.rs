@@ -5,7 +5,6 @@ use super::flag::{
 };
 use super::value::FlagValueType::{Bool, Duration, Text};
 
-const LEASE_CHECKPOINT_REASON: &str = "every member always tracks the remaining TTL of each lease";
 const HASH_CHECK_REASON: &str =
     "the periodic corruption check (--corrupt-check-time) already covers all data";
 
@@ -19,8 +18,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     ignored("experimental-compact-hash-check-enabled", SINCE_5, Bool, &["true", "false"], HASH_CHECK_REASON),
     ignored("compact-hash-check-time", SINCE_6, Duration, &["1m"], HASH_CHECK_REASON),
     renamed("experimental-compact-hash-check-time", SINCE_5, "compact-hash-check-time"),
-    ignored("experimental-enable-lease-checkpoint", ALL, Bool, &["true"], LEASE_CHECKPOINT_REASON),
-    ignored("experimental-enable-lease-checkpoint-persist", ALL, Bool, &["true"], LEASE_CHECKPOINT_REASON),
+    supported("experimental-enable-lease-checkpoint", ALL, Bool),
+    ignored("experimental-enable-lease-checkpoint-persist", ALL, Bool, &["true"], "lease checkpoints are always stored if they are enabled"),
     supported("experimental-stop-grpc-service-on-defrag", SINCE_5, Bool),
     ignored("experimental-txn-mode-write-with-shared-buffer", SINCE_5, Bool, &["true", "false"], "each transaction always reads from one consistent snapshot of the store"),
     ignored("downgrade-check-time", SINCE_6, Duration, &["5s"], "downgrades are not supported; upgrade with --emulated-version to keep a rollback possible"),

@@ -387,6 +387,9 @@ impl EventLoop {
             self.lease_keeper.installed(&self.applier.state);
         }
         self.lease_keeper.applied(results.leases);
+        if results.term_began {
+            self.lease_keeper.term_began();
+        }
         if results.members_changed {
             self.peers.set_members(self.applier.state.members());
         }

@@ -62,6 +62,16 @@ impl LeaseDeadlines {
         self.set(id, TrackedLease { record, deadline });
     }
 
+    /// Gives every lease its full TTL again, counted from `now`.
+    pub(in crate::node) fn restart(&mut self, now: Duration) {
+        for lease in self.leases.values_mut() {
+            let ttl = u64::try_from(lease.record.ttl).unwrap_or(0);
+            lease.deadline = now + Duration::from_secs(ttl);
+        }
+        let leases = self.leases.iter();
+        self.order = leases.map(|(id, lease)| (lease.deadline, *id)).collect();
+    }
+
     /// Postpones all deadlines that are earlier than `earliest`, so that no lease expires before that time.
     pub(in crate::node) fn postpone_until(&mut self, earliest: Duration) {
         let early: Vec<i64> = self.until(earliest).map(|(_, id)| *id).collect();
@@ -172,6 +182,17 @@ mod tests {
         let leases = BTreeMap::from([(7, record(100, 60, 1).unwrap())]);
         let started = LeaseDeadlines::restore(seconds(3), leases);
         assert_eq!(started.remaining_time(seconds(3), 7), Some(seconds(60)));
+    }
+
+    #[test]
+    fn restart_gives_the_full_ttl_despite_a_checkpoint() {
+        let mut deadlines = LeaseDeadlines::default();
+        deadlines.applied(seconds(0), 7, record(100, 60, 1));
+        deadlines.applied(seconds(0), 8, record(10, 0, 2));
+        deadlines.restart(seconds(50));
+        assert_eq!(due(&deadlines, 59), []);
+        assert_eq!(due(&deadlines, 149), [(8, 2)]);
+        assert_eq!(due(&deadlines, 150), [(8, 2), (7, 1)]);
     }
 
     #[test]

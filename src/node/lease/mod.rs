@@ -1,6 +1,9 @@
 //! Lease expiry. The leader proposes the expiry of each lease that is not renewed in time. When that log entry is
-//! applied, the state machine ignores it if the lease has been renewed in the meantime. The leader also checkpoints the
-//! remaining time of long leases in the log, so that a restart does not reset them to their full TTL.
+//! applied, the state machine ignores it if the lease has been renewed in the meantime.
+//!
+//! A new leader gives every lease its full TTL again, because clients could not renew while there was no leader. With
+//! lease checkpoints, it continues the countdown instead, and records the remaining time of long leases in the log so
+//! that a restart does not reset them either.
 
 pub(in crate::node) mod deadlines;
 
@@ -9,6 +12,7 @@ use crate::node::proposal::internal::{
     InternalProposalHandle, InternalProposalStatus, InternalProposer,
 };
 use crate::node::proposal::{Proposal, RequestIdGenerator};
+use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::v2::{self, V2State};
 use crate::state::{LeaseRecord, Op, State};
@@ -63,6 +67,8 @@ pub(in crate::node) struct LeaseExpirer {
     /// The raft election timeout. It serves as an estimate of the time that a client needs to find a new leader before
     /// the client can renew its lease.
     election_timeout: Duration,
+    /// Whether lease checkpoints are enabled.
+    uses_checkpoints: bool,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
     /// The proposals to expire a lease that have not been applied yet, by lease id.
@@ -76,6 +82,7 @@ pub(in crate::node) struct LeaseExpirer {
 impl LeaseExpirer {
     pub(in crate::node) fn new(
         config: &Config,
+        uses_checkpoints: bool,
         clock: &Arc<SharedLeaseDeadlines>,
         request_ids: &Arc<RequestIdGenerator>,
     ) -> LeaseExpirer {
@@ -83,6 +90,7 @@ impl LeaseExpirer {
             clock: Arc::clone(clock),
             proposer: InternalProposer::new(config, request_ids),
             election_timeout: config.election,
+            uses_checkpoints,
             leader_term: None,
             expiries: BTreeMap::new(),
             checkpoint: None,
@@ -92,8 +100,8 @@ impl LeaseExpirer {
     }
 
     /// Records the term in which this member is the leader. `None` means that it is not the leader. After becoming the
-    /// leader, the member waits for one election timeout before it expires any lease. This gives clients time to find
-    /// the new leader and renew their leases.
+    /// leader, the member waits for at least one election timeout before it expires any lease. This gives clients time
+    /// to find the new leader and renew their leases.
     pub(in crate::node) fn set_leader_term(&mut self, term: Option<u64>) {
         if self.leader_term == term {
             return;
@@ -102,8 +110,23 @@ impl LeaseExpirer {
         self.expiries.clear();
         (self.checkpoint, self.v2_expiry) = (None, None);
         if term.is_some() {
+            self.restart_leases();
             let earliest = self.clock.clock.mono() + self.election_timeout;
             self.clock.deadlines().postpone_until(earliest);
+        }
+    }
+
+    /// Records that this member has applied the first entry of a new leader. A follower answers LeaseTimeToLive from
+    /// its own deadlines, so it restarts them as the leader did.
+    pub(in crate::node) fn term_began(&mut self) {
+        if self.leader_term.is_none() {
+            self.restart_leases();
+        }
+    }
+
+    fn restart_leases(&self) {
+        if !self.uses_checkpoints && !planted(Bug::NewLeaderKeepsLeaseDeadlines) {
+            self.clock.deadlines().restart(self.clock.clock.mono());
         }
     }
 
@@ -138,7 +161,9 @@ impl LeaseExpirer {
             return Vec::new();
         }
         let mut proposals = self.expire(now);
-        proposals.extend(self.propose_checkpoint(now));
+        if self.uses_checkpoints {
+            proposals.extend(self.propose_checkpoint(now));
+        }
         proposals.extend(self.expire_v2_keys(state.v2()));
         proposals
     }

@@ -1,15 +1,15 @@
 //! Checks when leases expire.
 //!
-//! A lease must not expire before its TTL has passed on the leader's clock since its last renewal. In a stable cluster,
-//! it must not outlive its TTL either (P17). A leader change or a restart may reset the timer. A lease must not expire
-//! if a renewal was sent in time to a stable cluster (P21).
+//! A lease must not expire before its TTL has passed on the leader's clock since its last renewal, nor, if the header
+//! says so, since that leader was elected. In a stable cluster, it must not outlive its TTL either (P17). A lease must
+//! not expire if a renewal was sent in time to a stable cluster (P21).
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::ReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
-use crate::record::{Op, Outcome, TokenRules};
+use crate::record::{History, Op, Outcome, TokenRules, What};
 use std::collections::BTreeMap;
 
 /// Lease TTL, in seconds, above which the server may write lease checkpoints. A checkpoint stores the lease's remaining
@@ -32,6 +32,7 @@ pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
     let mut tracker = LeaseTracker {
         disturbances: ClusterInstabilityPeriods::of(history),
         rules: pass.evidence.token_rules(),
+        restarts_us: lease_restarts(history),
         leases: BTreeMap::new(),
         violations: Vec::new(),
     };
@@ -55,6 +56,18 @@ pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
     for violation in tracker.violations {
         findings.record(violation);
     }
+}
+
+/// Returns for each term the time at which its leader had to restart all leases, in microseconds.
+fn lease_restarts(history: &History) -> BTreeMap<u64, u64> {
+    if !history.header.leader_restarts_leases {
+        return BTreeMap::new();
+    }
+    let elections = history.events.iter().filter_map(|event| match event.what {
+        What::Role { term, leader, .. } if leader => Some((term, event.at_us)),
+        _ => None,
+    });
+    elections.collect()
 }
 
 /// A live lease and its last renewal.
@@ -91,6 +104,8 @@ impl TrackedLease<'_, '_> {
 struct LeaseTracker<'r, 'h> {
     disturbances: ClusterInstabilityPeriods,
     rules: TokenRules,
+    /// Time in microseconds at which the leader of each term gave all leases their full TTL.
+    restarts_us: BTreeMap<u64, u64>,
     leases: BTreeMap<i64, TrackedLease<'r, 'h>>,
     violations: Vec<PropertyViolation>,
 }
@@ -149,13 +164,15 @@ impl<'r, 'h> LeaseTracker<'r, 'h> {
         self.check_not_overdue(&lease, entry.first_applied);
         self.check_pending_renewals(note.lease, &lease, entry, evidence);
         let (least_us, _) = lease.lifetime_bounds(self.rules);
-        let lived_us = entry
-            .first_applied
-            .at_us
-            .saturating_sub(lease.renewed.at_us);
+        // Only the leader of the entry's term can have proposed the expiry.
+        let (since_us, event) = match self.restarts_us.get(&entry.applied.term) {
+            Some(at_us) if *at_us > lease.renewed.at_us => (*at_us, "the election of the leader"),
+            _ => (lease.renewed.at_us, "its last renewal"),
+        };
+        let lived_us = entry.first_applied.at_us.saturating_sub(since_us);
         if lived_us < least_us {
             let problem = format!(
-                "expired at index {}, only {} ms after its last renewal",
+                "expired at index {}, only {} ms after {event}",
                 entry.applied.index,
                 lived_us / 1000
             );

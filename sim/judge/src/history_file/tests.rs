@@ -243,6 +243,7 @@ fn saved_history_loads_unchanged() {
             verify_only: vec![3],
         }),
         retention: Some(Retention::TimeMs(u64::MAX)),
+        leader_restarts_leases: true,
     };
     let kinds = [
         client_events(),

@@ -74,6 +74,10 @@ pub struct Header {
     /// disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
+    /// Whether a new leader must give every lease its full TTL again. It is false for a cluster with lease checkpoints,
+    /// and in histories of releases before 0.5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leader_restarts_leases: bool,
 }
 
 impl Header {

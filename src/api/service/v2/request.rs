@@ -44,7 +44,9 @@ pub(in crate::api) enum V2Error {
     #[error(transparent)]
     Failed(ApiError),
     /// A write was not executed, because the caller's credentials changed between their check and every attempt.
-    #[error("the write was not executed because the user's password or the auth setting changed during every attempt; send it again")]
+    #[error(
+        "the write was not executed because the user's password or the auth setting changed during every attempt; send it again"
+    )]
     CredentialsKeptChanging,
 }
 

@@ -159,6 +159,27 @@ fn lease_must_expire_neither_early_nor_long_after_its_ttl() {
 }
 
 #[test]
+fn new_leader_must_give_a_lease_its_full_ttl_if_the_header_says_so() {
+    let expired_after = |ms, leader_restarts_leases| {
+        let (mut script, _, _, granted) = script_with_due_lease();
+        script.push(What::Role {
+            member: 1,
+            term: 1,
+            leader: true,
+        });
+        script.wait_ms(ms);
+        script.expire_lease(LEASE, granted);
+        let mut history = script.history();
+        history.header.leader_restarts_leases = leader_restarts_leases;
+        history
+    };
+    assert_passes(&expired_after(TTL_MS, true));
+    assert_passes(&expired_after(TTL_MS - 100, false));
+    let (grant, words) = (AUTH_ENABLE_CALL + 2, ["after the election"]);
+    assert_violates(&expired_after(TTL_MS - 100, true), "P17", &[grant], &words);
+}
+
+#[test]
 fn members_must_agree_on_the_result_of_a_lease_expiry() {
     let (mut script, _, _, granted) = script_with_due_lease();
     let index = script.expire_lease(LEASE, granted);
