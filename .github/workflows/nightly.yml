@@ -31,6 +31,8 @@ jobs:
         with:
           go-version: "1.26"
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends etcd-client etcd-server
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.shard == 1
       - run: bash .ci/nightly "${{ inputs.minutes || '60' }}" "${{ matrix.shard }}/4"
       - uses: actions/upload-artifact@v4
         if: always()
@@ -39,6 +41,7 @@ jobs:
           path: |
             reports/nightly
             scenarios/found
+            target/kubernetes/run/*.log
             target/robustness
           retention-days: 30
 
