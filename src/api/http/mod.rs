@@ -5,6 +5,7 @@ mod clean_path;
 mod gateway;
 mod health;
 mod response;
+mod unread_body;
 mod v2;
 pub(super) mod waiting;
 
@@ -20,6 +21,7 @@ use http::{HeaderValue, Method, StatusCode, header};
 use response::{json, plain};
 use std::sync::Arc;
 use tower::ServiceExt as _;
+use unread_body::drain_unread_body;
 
 /// Builds the HTTP router for client listeners. If `services` is given, those gRPC services are also exposed through
 /// the JSON gateway. If `v2` is given, etcd's v2 API is served with that authorisation mode.
@@ -39,10 +41,9 @@ pub(super) fn with_browser_rules(
     rules: Arc<BrowserAccessRules>,
     secure: bool,
 ) -> Router {
-    router.layer(from_fn_with_state(
-        (rules, secure),
-        browser_rules::enforce_browser_rules,
-    ))
+    let enforce = from_fn_with_state((rules, secure), browser_rules::enforce_browser_rules);
+    // Draining is the outermost layer, because these rules also reject requests without reading them.
+    router.layer(enforce).layer(from_fn(drain_unread_body))
 }
 
 /// Builds the router for listeners that serve only metrics and health checks.
@@ -50,6 +51,7 @@ pub(super) fn monitoring_router(api: Arc<Api>) -> Router {
     monitoring_routes()
         .layer(from_fn(get_only))
         .fallback(not_found)
+        .layer(from_fn(drain_unread_body))
         .with_state(api)
 }
 

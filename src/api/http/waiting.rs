@@ -3,10 +3,12 @@
 
 use super::gateway;
 use super::response::{self, json, plain};
+use super::unread_body::drain_unread_body;
 use crate::platform::WatchedValue;
 use crate::state::Version;
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::middleware::from_fn;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use http::{StatusCode, header};
@@ -21,6 +23,7 @@ pub(crate) fn waiting_router(reason: WatchedValue<String>, own_version: Version)
         .route("/livez", any(live))
         .route("/health", any(health))
         .fallback(reject_as_unavailable)
+        .layer(from_fn(drain_unread_body))
         .with_state(reason)
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the HTTP endpoints that clients use without gRPC.
 
 pub(crate) mod client;
+mod early_responses;
 mod gateway;
 mod health;
 mod hostile;

@@ -18,7 +18,7 @@ pub(super) fn bytes_max(request_bytes_max: usize) -> usize {
 
 /// Reads a complete body of at most `bytes_max` bytes, within the read timeout.
 pub(in crate::api::http) async fn read_all(body: Body, bytes_max: usize) -> Result<Bytes, Status> {
-    // If the declared length is too large, reject the request before the body is sent.
+    // If the declared length is too large, reject the request without buffering the body.
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_long_error(bytes_max));
     }

@@ -1,0 +1,107 @@
+//! Drains the request body that a handler has left unread, before the response is sent.
+//!
+//! Many clients read the response only after they have sent the whole request. If the server stopped reading, such a
+//! client would see a broken pipe or a reset stream instead of the error that the server sent.
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
+use bytes::Bytes;
+use http::header;
+use http_body_util::{BodyExt as _, Limited};
+use hyper::body::{Body as _, Frame, SizeHint};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// Maximum number of bytes that are read and discarded for one request.
+const DRAIN_BYTES_MAX: usize = 32 << 20;
+
+/// Maximum time for which draining delays a response.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Pause in the body after which the response is sent anyway. The client of a streaming call may never end its body.
+const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Middleware that drains the rest of the request body if the handler has dropped it.
+pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response {
+    // gRPC clients read while they send.
+    let is_grpc = header_starts_with(&request, header::CONTENT_TYPE, b"application/grpc");
+    if is_grpc || request.body().is_end_stream() {
+        return next.run(request).await;
+    }
+    let is_being_sent = !header_starts_with(&request, header::EXPECT, b"100-");
+    let (sender, mut unread) = oneshot::channel();
+    let request = request.map(|body| {
+        Body::new(ReturnedOnDropBody {
+            body,
+            is_being_sent,
+            unread: Some(sender),
+        })
+    });
+    let response = next.run(request).await;
+    if let Ok(body) = unread.try_recv() {
+        // The response is sent whether or not the body ends in time.
+        let _ = timeout(DRAIN_TIMEOUT, discard(body)).await;
+    }
+    response
+}
+
+fn header_starts_with(request: &Request, name: header::HeaderName, prefix: &[u8]) -> bool {
+    let value = request.headers().get(name);
+    value.is_some_and(|value| value.as_bytes().starts_with(prefix))
+}
+
+async fn discard(body: Body) {
+    if body.size_hint().lower() > DRAIN_BYTES_MAX as u64 {
+        return;
+    }
+    let mut body = Limited::new(body, DRAIN_BYTES_MAX);
+    while let Ok(Some(Ok(_))) = timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await {}
+}
+
+/// A request body that returns its unread rest to the middleware when the handler drops it.
+struct ReturnedOnDropBody {
+    body: Body,
+    /// Whether the client sends the body. With `Expect: 100-continue`, it does so only once the body is read.
+    is_being_sent: bool,
+    /// Sender for the rest of the body. `None` after the body has ended or failed.
+    unread: Option<oneshot::Sender<Body>>,
+}
+
+impl hyper::body::Body for ReturnedOnDropBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        self.is_being_sent = true;
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
+        if !matches!(frame, Some(Ok(_))) {
+            self.unread = None;
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Drop for ReturnedOnDropBody {
+    fn drop(&mut self) {
+        if let Some(unread) = self.unread.take().filter(|_| self.is_being_sent) {
+            // The receiver is gone if the response has already begun.
+            let _ = unread.send(std::mem::take(&mut self.body));
+        }
+    }
+}
