@@ -18,15 +18,20 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Validates a `RangeStream` request. The request must ask for the keys in ascending key order, and it must not filter
-/// them by revision.
+/// Validates a `RangeStream` request. As in etcd, it must not filter the keys by revision, and the only sort order that
+/// it may give is ascending by key.
 ///
-/// A request to sort by anything other than the key is rejected, even if the request gives no sort order. etcd treats
-/// such a request as unsorted and accepts it, but then returns inconsistent chunks (etcd issue 22612).
+/// A sort target without an order is accepted, and sorts the whole range as in `Range`. etcd sorts each chunk by
+/// itself, and so returns inconsistent chunks (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;
-    if !is_by_key || request.sort_order() == pb::range_request::SortOrder::Descend {
+    let is_supported = match request.sort_order() {
+        pb::range_request::SortOrder::None => true,
+        pb::range_request::SortOrder::Ascend => is_by_key,
+        pb::range_request::SortOrder::Descend => false,
+    };
+    if !is_supported {
         return Err(RequestError::StreamSorted);
     }
     let bounds = [

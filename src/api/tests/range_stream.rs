@@ -51,9 +51,17 @@ fn range_stream_is_unaffected_by_concurrent_writes() {
             key: "n".into(),
             ..Default::default()
         };
-        for (message, expected_chunks) in
-            [(everything(), 3), (limited, 3), (names, 1), (nothing, 1)]
-        {
+        let by_modification = pb::RangeRequest {
+            sort_target: SortTarget::Mod.into(),
+            ..everything()
+        };
+        for (message, expected_chunks) in [
+            (everything(), 3),
+            (limited, 3),
+            (names, 1),
+            (nothing, 1),
+            (by_modification, 3),
+        ] {
             let mut kv = KvClient::new(root.channel.clone());
             let whole = kv.range(root.build_request(message.clone())).await.unwrap();
             let mut chunks = open(&root, &message).await.unwrap();
@@ -101,7 +109,8 @@ fn range_stream_rejects_unauthenticated_callers_and_unsupported_options() {
         let rows = [
             (by(SortOrder::Ascend, SortTarget::Key), None),
             (by(SortOrder::Descend, SortTarget::Key), Some((12, sorted))),
-            (by(SortOrder::None, SortTarget::Mod), Some((12, sorted))),
+            (by(SortOrder::Ascend, SortTarget::Mod), Some((12, sorted))),
+            (by(SortOrder::None, SortTarget::Mod), None),
             (
                 filtered,
                 Some((12, "RangeStream does not support revision filters")),
