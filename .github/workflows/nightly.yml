@@ -43,6 +43,7 @@ jobs:
             scenarios/found
             target/kubernetes/run/*.log
             target/robustness
+            target/etcd-suite/*/with-*/*.log
           retention-days: 30
 
   # Installs the binaries the way a new user would, and tests the .deb.
