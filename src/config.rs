@@ -7,6 +7,7 @@ pub use crate::state::v2::V2Auth;
 pub use crate::state::{TokenLimits, Version};
 use sha2::{Digest, Sha256};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 pub use crate::deprecated::config::*;
@@ -121,8 +122,8 @@ pub struct Member {
     pub id: u64,
     /// Name of the member, as given by `--name`.
     pub name: String,
-    /// `host:port` of the member's peer listener. Several addresses are separated by commas, and peers may connect to
-    /// any of them.
+    /// `host:port` of the member's peer listener, or the URL of its Unix socket. Several addresses are separated by
+    /// commas, and peers may connect to any of them.
     pub peer_address: String,
 }
 
@@ -261,6 +262,8 @@ pub struct ExtraConfig {
     pub listen_client_plain: Vec<SocketAddr>,
     /// Addresses at which peers connect without TLS, even if the listeners of [`Config::listen_peer`] use TLS.
     pub listen_peer_plain: Vec<SocketAddr>,
+    /// Unix sockets to listen on, in addition to the TCP addresses.
+    pub listen_unix: UnixListeners,
     /// Whether the metrics include latency histograms for gRPC calls.
     pub times_calls: bool,
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
@@ -345,6 +348,39 @@ pub struct HttpAddress {
     pub address: SocketAddr,
     /// Whether the listener uses TLS, with the certificates configured for client connections.
     pub secure: bool,
+}
+
+/// Unix sockets that a member listens on. Start from the default value and modify it. The simulation build has no Unix
+/// sockets.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UnixListeners {
+    /// Sockets for clients, like [`Config::listen_client`].
+    pub clients: Vec<UnixSocket>,
+    /// Sockets for peers, like [`Config::listen_peer`].
+    pub peers: Vec<UnixSocket>,
+    /// Sockets for the HTTP requests of clients, like [`HttpRules::listen_client`].
+    pub http: Vec<UnixSocket>,
+    /// Sockets for metrics and health checks, like [`HttpRules::listen_metrics`].
+    pub metrics: Vec<UnixSocket>,
+}
+
+/// Path and TLS setting of a listener on a Unix socket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UnixSocket {
+    /// Path of the socket file, which the member creates at its start and removes when it stops.
+    pub path: PathBuf,
+    /// Whether the listener uses TLS.
+    pub secure: bool,
+}
+
+impl UnixSocket {
+    /// Creates the settings for a socket at `path`, which uses TLS if `secure` is true.
+    pub fn new(path: impl Into<PathBuf>, secure: bool) -> UnixSocket {
+        let path = path.into();
+        UnixSocket { path, secure }
+    }
 }
 
 impl Config {

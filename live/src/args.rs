@@ -130,11 +130,8 @@ impl Args {
                 ));
             }
         };
-        let uses_tls = self.cacert.is_some()
-            || self
-                .endpoints
-                .iter()
-                .any(|endpoint| endpoint.starts_with("https://"));
+        let is_secure = |url: &String| url.starts_with("https://") || url.starts_with("unixs://");
+        let uses_tls = self.cacert.is_some() || self.endpoints.iter().any(is_secure);
         let mut endpoints = Vec::new();
         for text in &self.endpoints {
             // Like etcdctl, accept endpoints without a scheme.
@@ -143,7 +140,7 @@ impl Args {
                 false if uses_tls => format!("https://{text}"),
                 false => format!("http://{text}"),
             };
-            let address = address_in(&url).filter(|_| url.starts_with("https://") == uses_tls);
+            let address = address_in(&url).filter(|_| is_secure(&url) == uses_tls);
             let address = address.ok_or_else(|| {
                 usage(format!(
                     "--endpoints {}: expected http://HOST:PORT or https://HOST:PORT; with TLS, every endpoint must use https",

@@ -114,6 +114,9 @@ impl ClusterArgs {
         if members.len() > MEMBERS_MAX {
             return bad(format!("more than {MEMBERS_MAX} members"));
         }
+        if members.len() > 1 && listed.iter().any(|member| member.url.has_port_zero()) {
+            return bad("the members cannot connect to each other on port 0".to_owned());
+        }
         match members.get(self.name.as_str()) {
             None => {
                 return bad(format!(

@@ -41,6 +41,7 @@ use gatehouse::state::{ParseVersionError, Version};
 use listen::ListenArgs;
 use log::{LogArgs, LogSettings};
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 pub(crate) use tls::CertificateSource;
 
@@ -67,11 +68,18 @@ const PROGRESS_MAX: Duration = Duration::from_hours(24);
 /// Default of `--quota-backend-bytes`, as in etcd.
 const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
+/// Output of `--version` after the program's name. Scripts that were written for etcd look for the second line.
+static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
+    let (own, etcd) = (env!("CARGO_PKG_VERSION"), Version::CURRENT.etcd());
+    format!("{own}\netcd Version: {etcd}")
+});
+
 /// An etcd-v3-compatible key-value server with authentication.
 #[derive(Debug, Parser)]
 #[command(
     name = "gatehouse",
     version,
+    long_version = LONG_VERSION.as_str(),
     max_term_width = 100,
     args_conflicts_with_subcommands = true,
     after_long_help = table::other_flags_help()
@@ -302,10 +310,11 @@ impl Args {
             return Err(ArgsError::new("auth-token-ttl", ttl, reason));
         }
         let members = self.cluster.members()?;
-        let endpoints = self.listen.endpoints(&self.cluster, &self.tls)?;
+        let endpoints = self
+            .listen
+            .endpoints(&self.cluster, &self.http, &self.tls)?;
         let [clients, peers] = &endpoints.tls;
         let unused = self.tls.unused_flags(clients.is_some(), peers.is_some());
-        let clients_use_tls = clients.is_some();
         // A joining member learns both ids from the cluster.
         let (cluster_id, member_id) = match self.initial_cluster_state {
             InitialClusterState::New => self.cluster.ids(&members),
@@ -344,9 +353,10 @@ impl Args {
             comparisons: self.comparisons.check_config(),
         };
         let mut extras = self.extra_config()?;
-        extras.http = self.http.rules(clients_use_tls)?;
+        extras.http = self.http.rules()?;
         extras.listen_client_plain = listen_client_plain;
         extras.listen_peer_plain = listen_peer_plain;
+        extras.listen_unix = endpoints.unix;
         Ok(ServerSettings {
             config,
             extras,

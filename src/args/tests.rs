@@ -260,9 +260,19 @@ fn error_for_invalid_flag_names_the_flag_value_and_reason() {
 fn url_without_http_scheme_or_valid_port_is_rejected() {
     assert_errors(&[
         (
-            "--listen-peer-urls unix://localhost:1",
-            "invalid value 'unix://localhost:1' for '--listen-peer-urls <URLS>': \
-             must start with http:// or https:// (Unix sockets are not supported)",
+            "--listen-peer-urls tcp://localhost:1",
+            "invalid value 'tcp://localhost:1' for '--listen-peer-urls <URLS>': \
+             must start with http://, https://, unix:// or unixs://",
+        ),
+        (
+            "--listen-peer-urls unix://",
+            "invalid value 'unix://' for '--listen-peer-urls <URLS>': \
+             must include the path of the socket, as in unix:///run/etcd.sock",
+        ),
+        (
+            "--initial-cluster a=http://h:0,b=http://h:1",
+            "invalid value 'a=http://h:0,b=http://h:1' for '--initial-cluster': \
+             the members cannot connect to each other on port 0",
         ),
         (
             "--listen-peer-urls http://localhost",
@@ -270,9 +280,9 @@ fn url_without_http_scheme_or_valid_port_is_rejected() {
              must include a port, as in http://host:port",
         ),
         (
-            "--listen-peer-urls http://localhost:0",
-            "invalid value 'http://localhost:0' for '--listen-peer-urls <URLS>': \
-             the port must be a number from 1 to 65535",
+            "--listen-peer-urls http://localhost:65536",
+            "invalid value 'http://localhost:65536' for '--listen-peer-urls <URLS>': \
+             the port must be a number from 0 to 65535",
         ),
     ]);
 }

@@ -1,6 +1,8 @@
 //! Parses and validates URLs in flag values.
 
 use super::error::ArgsError;
+use gatehouse::config::{HttpAddress, UnixSocket};
+use gatehouse::platform::unix_socket_host;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::str::FromStr;
@@ -14,26 +16,27 @@ pub(super) fn joined<T: fmt::Display>(values: &[T]) -> String {
         .join(",")
 }
 
-/// The socket addresses to listen on, as two lists.
+/// The TCP addresses to listen on, as two lists.
 ///
-/// If at least one listen URL uses `https://`, the first list holds the TLS addresses and the second list holds the
-/// plaintext addresses. If no URL uses `https://`, the first list holds the plaintext addresses and the second list is
+/// If the member has a certificate for this kind of connection, the first list holds the TLS addresses and the second
+/// list holds the plaintext addresses. Otherwise the first list holds the plaintext addresses and the second list is
 /// empty.
 pub(super) type ListenAddresses = (Vec<SocketAddr>, Vec<SocketAddr>);
 
-/// Converts listen URLs to socket addresses, and separates the `https://` addresses from the `http://` addresses.
+/// Converts listen URLs to TCP addresses, and separates the `https://` addresses from the `http://` addresses.
 pub(super) fn split_by_scheme(
     flag: &'static str,
     urls: &[HttpUrl],
+    has_certificate: bool,
 ) -> Result<ListenAddresses, ArgsError> {
-    let (secure, plain): (Vec<_>, Vec<_>) = urls.iter().cloned().partition(|url| url.secure);
-    let (secure, plain) = (
-        socket_addresses(flag, &secure)?,
-        socket_addresses(flag, &plain)?,
-    );
-    Ok(match secure.is_empty() {
-        true => (plain, secure),
-        false => (secure, plain),
+    let addresses = tcp_addresses(flag, urls)?;
+    let select = |secure: bool| -> Vec<SocketAddr> {
+        let selected = addresses.iter().filter(|one| one.secure == secure);
+        selected.map(|one| one.address).collect()
+    };
+    Ok(match has_certificate {
+        true => (select(true), select(false)),
+        false => (select(false), Vec::new()),
     })
 }
 
@@ -48,47 +51,83 @@ pub(super) fn require_same_scheme(flag: &'static str, urls: &[HttpUrl]) -> Resul
     Ok(secure != 0)
 }
 
-/// Converts listen URLs to socket addresses. The host must be an IP address or `localhost`. As in etcd, other host
-/// names are not resolved, so that opening a listener never depends on DNS.
-pub(super) fn socket_addresses(
+/// Converts listen URLs to TCP addresses, and skips Unix sockets. The host must be an IP address or `localhost`. As in
+/// etcd, other host names are not resolved, so that opening a listener never depends on DNS.
+pub(super) fn tcp_addresses(
     flag: &'static str,
     urls: &[HttpUrl],
-) -> Result<Vec<SocketAddr>, ArgsError> {
-    let address = |url: &HttpUrl| match url.host.trim_matches(['[', ']']) {
-        "localhost" => Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, url.port))),
-        host => match host.parse::<IpAddr>() {
-            Ok(ip) => Ok(SocketAddr::new(ip, url.port)),
-            Err(_) => Err(ArgsError::new(
-                flag,
-                url,
-                "the host must be an IP address or localhost",
-            )),
-        },
+) -> Result<Vec<HttpAddress>, ArgsError> {
+    let address = |url: &HttpUrl| {
+        let ip = match url.host.trim_matches(['[', ']']) {
+            "localhost" => Ok(IpAddr::from(Ipv4Addr::LOCALHOST)),
+            host => host.parse(),
+        };
+        let reason = "the host must be an IP address or localhost";
+        let ip = ip.map_err(|_| ArgsError::new(flag, url, reason))?;
+        Ok(HttpAddress {
+            address: SocketAddr::new(ip, url.port),
+            secure: url.secure,
+        })
     };
-    urls.iter().map(address).collect()
+    let tcp = urls.iter().filter(|url| url.socket_path.is_none());
+    tcp.map(address).collect()
 }
 
-/// A URL of the form `http://host:port` or `https://host:port`, without a path.
+/// Returns the Unix sockets among listen URLs.
+pub(super) fn unix_sockets(urls: &[HttpUrl]) -> Vec<UnixSocket> {
+    let socket = |url: &HttpUrl| Some(UnixSocket::new(url.socket_path.as_ref()?, url.secure));
+    urls.iter().filter_map(socket).collect()
+}
+
+/// A URL of the form `http://host:port` or `https://host:port`, or the URL of a Unix socket: `unix://PATH` or
+/// `unixs://PATH`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct HttpUrl {
-    /// Whether the scheme is `https`.
+    /// Whether the scheme is `https` or `unixs`.
     pub(super) secure: bool,
-    /// Host name, IPv4 address, or IPv6 address in brackets.
+    /// Host name, IPv4 address, or IPv6 address in brackets. For a Unix socket, the name in the server's certificate.
     pub(super) host: String,
+    /// TCP port, or 0 for a Unix socket.
     pub(super) port: u16,
+    socket_path: Option<String>,
 }
 
 impl HttpUrl {
-    /// Returns `host:port`.
+    /// Returns the address to connect to: `host:port`, or the whole URL of a Unix socket.
     pub(super) fn address(&self) -> String {
-        format!("{}:{}", self.host, self.port)
+        match self.socket_path {
+            Some(_) => self.to_string(),
+            None => format!("{}:{}", self.host, self.port),
+        }
+    }
+
+    /// Whether this is a TCP URL with port 0, to which no connection can be made.
+    pub(super) fn has_port_zero(&self) -> bool {
+        self.socket_path.is_none() && self.port == 0
+    }
+
+    /// Parses the text after `unix:` or `unixs:`. As in etcd's client, the two slashes are optional.
+    fn unix(rest: &str, secure: bool) -> Result<HttpUrl, &'static str> {
+        let path = rest.strip_prefix("//").unwrap_or(rest);
+        if path.is_empty() {
+            return Err("must include the path of the socket, as in unix:///run/etcd.sock");
+        }
+        Ok(HttpUrl {
+            secure,
+            host: unix_socket_host(path).to_owned(),
+            port: 0,
+            socket_path: Some(path.to_owned()),
+        })
     }
 }
 
 impl fmt::Display for HttpUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.secure { "https" } else { "http" };
-        write!(f, "{scheme}://{}:{}", self.host, self.port)
+        let suffix = if self.secure { "s" } else { "" };
+        match &self.socket_path {
+            Some(path) => write!(f, "unix{suffix}://{path}"),
+            None => write!(f, "http{suffix}://{}:{}", self.host, self.port),
+        }
     }
 }
 
@@ -97,12 +136,15 @@ impl FromStr for HttpUrl {
 
     fn from_str(text: &str) -> Result<HttpUrl, &'static str> {
         let text = text.trim();
+        if let Some((scheme @ ("unix" | "unixs"), rest)) = text.split_once(':') {
+            return HttpUrl::unix(rest, scheme == "unixs");
+        }
         let secure = text.starts_with("https://");
         let address = text
             .strip_prefix("https://")
             .or(text.strip_prefix("http://"));
         let Some(address) = address else {
-            return Err("must start with http:// or https:// (Unix sockets are not supported)");
+            return Err("must start with http://, https://, unix:// or unixs://");
         };
         let address = address.strip_suffix('/').unwrap_or(address);
         if address.contains(['/', '?', '#', '@']) {
@@ -116,11 +158,12 @@ impl FromStr for HttpUrl {
             return Err("must include a host; an IPv6 address must be in brackets");
         }
         match port.parse() {
-            Ok(0) | Err(_) => Err("the port must be a number from 1 to 65535"),
+            Err(_) => Err("the port must be a number from 0 to 65535"),
             Ok(port) => Ok(HttpUrl {
                 secure,
                 host: host.to_owned(),
                 port,
+                socket_path: None,
             }),
         }
     }

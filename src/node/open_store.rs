@@ -3,7 +3,7 @@
 use super::failure::MemberError;
 use crate::config::{Config, Member as ConfigMember, VersionConfig};
 use crate::planted::{Bug, planted};
-use crate::platform::{Disk, blocking};
+use crate::platform::{Disk, blocking, unix_socket_path};
 use crate::state::{MemberRecord, State, StateImage, Version};
 use crate::storage::{CommitCounter, ExpectedStoreIdentity, LoadedStore, Storage};
 
@@ -97,12 +97,13 @@ pub(super) fn initial_members(
     uses_tls: bool,
 ) -> Vec<(u64, MemberRecord)> {
     let scheme = if uses_tls { "https" } else { "http" };
+    let url = |address: &str| match unix_socket_path(address) {
+        Some(_) => address.to_owned(),
+        None => format!("{scheme}://{address}"),
+    };
     let record = |member: &ConfigMember| MemberRecord {
         name: member.name.clone(),
-        peer_urls: member
-            .peer_addresses()
-            .map(|address| format!("{scheme}://{address}"))
-            .collect(),
+        peer_urls: member.peer_addresses().map(url).collect(),
         ..MemberRecord::default()
     };
     let mut members: Vec<_> = members

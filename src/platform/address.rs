@@ -1,8 +1,16 @@
-//! Extracts the `host:port` address from a URL.
+//! Extracts the address to connect to from a URL. An address is `host:port`, or the whole URL of a Unix socket.
 
-/// Returns the `host:port` of a URL of the exact form `http://host:port` or `https://host:port`, and `None` for any
-/// other text. An IPv6 address must be in brackets.
+use rustls::pki_types::ServerName;
+
+/// Returns the `host:port` of a URL of the exact form `http://host:port` or `https://host:port`, in which an IPv6
+/// address must be in brackets. Returns the URL itself for `unix://PATH` and `unixs://PATH`, and `None` for any other
+/// text.
 pub fn address_in(url: &str) -> Option<&str> {
+    if let Some(path) = unix_socket_path(url) {
+        // Commas separate addresses in lists.
+        let is_path = !path.is_empty() && !path.contains(',') && !path.contains(char::is_control);
+        return is_path.then_some(url);
+    }
     let address = url
         .strip_prefix("http://")
         .or_else(|| url.strip_prefix("https://"))?;
@@ -16,10 +24,32 @@ pub fn address_in(url: &str) -> Option<&str> {
     (is_host && is_port).then_some(address)
 }
 
-/// Returns the `host:port` of each URL, skipping the URLs that [`address_in`] rejects.
+/// Returns the address of each URL, skipping the URLs that [`address_in`] rejects.
 pub fn addresses_in(urls: &[String]) -> Vec<String> {
     let addresses = urls.iter().filter_map(|url| address_in(url));
     addresses.map(str::to_owned).collect()
+}
+
+/// Returns the path in `unix://PATH` or `unixs://PATH`, and `None` for any other text.
+pub fn unix_socket_path(url: &str) -> Option<&str> {
+    url.strip_prefix("unix://")
+        .or_else(|| url.strip_prefix("unixs://"))
+}
+
+/// Returns the host name that a server's certificate must contain if the server listens on the Unix socket at `path`.
+/// As in etcd's client, it is the file name without a `:port`. It is `localhost` if that is not a valid host name.
+pub fn unix_socket_host(path: &str) -> &str {
+    let file = path.rsplit_once('/').map_or(path, |(_, file)| file);
+    let host = file.split_once(':').map_or(file, |(host, _)| host);
+    match ServerName::try_from(host) {
+        Ok(_) => host,
+        Err(_) => "localhost",
+    }
+}
+
+/// Returns the name of the server at `address` for HTTP and TLS: `host:port`, or only a host for a Unix socket.
+pub(super) fn authority(address: &str) -> &str {
+    unix_socket_path(address).map_or(address, unix_socket_host)
 }
 
 #[cfg(test)]
@@ -27,7 +57,7 @@ mod tests {
     use super::address_in;
 
     #[test]
-    fn url_must_consist_of_scheme_host_and_port() {
+    fn url_must_name_host_and_port_or_a_unix_socket() {
         for (url, address) in [
             ("http://10.0.0.1:2380", Some("10.0.0.1:2380")),
             ("https://m1.example:1", Some("m1.example:1")),
@@ -39,7 +69,10 @@ mod tests {
             ("http://:2380", None),
             ("http://m1:2380/", None),
             ("http://m1/x:2380", None),
-            ("unix://m1:2380", None),
+            ("unix://m1:2380", Some("unix://m1:2380")),
+            ("unixs:///run/m1.sock", Some("unixs:///run/m1.sock")),
+            ("unix://", None),
+            ("unix://a,b", None),
             ("m1:2380", None),
             ("", None),
         ] {

@@ -48,7 +48,7 @@ pub use self::{
     seeded_rng::rekey_generators,
 };
 #[doc(hidden)]
-pub use address::{address_in, addresses_in};
+pub use address::{address_in, addresses_in, unix_socket_host, unix_socket_path};
 #[doc(hidden)]
 pub use blocking::blocking;
 #[doc(hidden)]
@@ -81,6 +81,7 @@ pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
 pub(crate) use cost::charge_rows;
 pub(crate) use memory::release_memory;
+pub(crate) use net::bind_unix;
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;
 pub(crate) use time::SingleTimerSleep;

@@ -60,7 +60,10 @@ pub(crate) fn run() -> ExitCode {
             }
         };
     }
-    let read = input::read(words, std::env::vars_os(), config_file::read);
+    let mut file_warnings = Vec::new();
+    let read = input::read(words, std::env::vars_os(), |path| {
+        config_file::read(path, &mut file_warnings)
+    });
     let ParsedFlags {
         args,
         warnings,
@@ -71,7 +74,7 @@ pub(crate) fn run() -> ExitCode {
     let settings = settings.unwrap_or_else(|error| merged_flags.to_usage_error(&error).exit());
     let (jwt, tls) = load_credentials(&settings).unwrap_or_else(|error| usage_error(error).exit());
     log::start(&settings.log).unwrap_or_else(|error| usage_error(error).exit());
-    for note in warnings {
+    for note in warnings.iter().chain(&file_warnings) {
         tracing::warn!("{note}");
     }
     for flag in &settings.unused_tls_flags {

@@ -2,7 +2,8 @@
 //! it has never run before. It already listens on its ports during that wait, so that waiting members can answer each
 //! other and monitoring can see why the member is not ready.
 
-use super::listeners::{ListenerList, Listeners, peer_options};
+use super::binding::ListenerList;
+use super::listeners::{Listeners, peer_options};
 use super::parts::{ServerError, Tls, WaitCallback};
 use crate::api;
 use crate::config::{Config, VersionConfig};

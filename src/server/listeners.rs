@@ -1,20 +1,16 @@
 //! Binds and serves a member's listeners for peers, clients and monitoring.
 
+use super::binding::{ListenerList, listen, listen_mixed};
 use super::parts::ServerError;
 use crate::api::ApiRouters;
-use crate::config::{ClientRules, Config, ExtraConfig, HttpAddress};
+use crate::config::{ClientRules, Config, ExtraConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
-    Keepalive, Listener, ServeOptions, ServerTls, WatchedValue, bind, deadline, serve,
+    Keepalive, Listener, ServeOptions, ServerTls, WatchedValue, deadline, serve,
 };
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-/// A list of listeners that are bound to their addresses. Each listener is paired with a flag that says whether it
-/// should use TLS. The flag has an effect only if certificates are configured.
-pub(super) type ListenerList = Vec<(Listener, bool)>;
 
 /// The member's listeners for gRPC clients, for HTTP clients, and for monitoring.
 pub(super) struct Listeners {
@@ -28,11 +24,12 @@ impl Listeners {
         config: &Config,
         extras: &ExtraConfig,
     ) -> Result<Listeners, ServerError> {
-        let rules = &extras.http;
+        let (rules, unix) = (&extras.http, &extras.listen_unix);
+        let plain = &extras.listen_client_plain;
         Ok(Listeners {
-            clients: listen_mixed(&config.listen_client, &extras.listen_client_plain).await?,
-            http: listen(&rules.listen_client).await?,
-            metrics: listen(&rules.listen_metrics).await?,
+            clients: listen_mixed(&config.listen_client, plain, &unix.clients).await?,
+            http: listen(&rules.listen_client, &unix.http).await?,
+            metrics: listen(&rules.listen_metrics, &unix.metrics).await?,
         })
     }
 
@@ -89,27 +86,6 @@ pub(super) fn spawn_all<L, F: Future<Output = ()> + Send + 'static>(
         .into_iter()
         .map(|listener| tokio::spawn(serve(listener)))
         .collect()
-}
-
-/// Binds a listener to each address in `secure` and in `plain`. The listeners for the `secure` addresses are flagged to
-/// use TLS, and the others are not.
-pub(super) async fn listen_mixed(
-    secure: &[SocketAddr],
-    plain: &[SocketAddr],
-) -> Result<ListenerList, ServerError> {
-    let with_tls = |secure| move |&address: &SocketAddr| HttpAddress { address, secure };
-    let addresses = secure.iter().map(with_tls(true));
-    let addresses: Vec<_> = addresses.chain(plain.iter().map(with_tls(false))).collect();
-    listen(&addresses).await
-}
-
-pub(super) async fn listen(addresses: &[HttpAddress]) -> Result<ListenerList, ServerError> {
-    let mut listeners = Vec::with_capacity(addresses.len());
-    for HttpAddress { address, secure } in addresses {
-        let listener = bind(*address).await.map_err(ServerError::Listen)?;
-        listeners.push((listener, *secure));
-    }
-    Ok(listeners)
 }
 
 /// Serves the peer protocol on `listener` until the task is aborted.

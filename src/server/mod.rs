@@ -1,5 +1,6 @@
 //! Assembles and runs a complete member: the raft node, its peer listeners and its client listeners.
 
+mod binding;
 mod first_start;
 mod listeners;
 mod parts;
@@ -12,7 +13,8 @@ use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::node::{MemberError, Node, NodeError, RunningMember, StartOptions};
 use crate::platform::{WatchedValue, watched};
-use listeners::{ListenerList, Listeners, listen_mixed, peer_options, serve_peers, spawn_all};
+use binding::{ListenerList, listen_mixed};
+use listeners::{Listeners, peer_options, serve_peers, spawn_all};
 use std::sync::Arc;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -61,7 +63,8 @@ pub async fn run_with_wait_callback(
     on_wait: WaitCallback<'_>,
 ) -> Result<(), ServerError> {
     // Bind the ports first: a second server with the same flags must fail before it touches the disk.
-    let peer_listeners = listen_mixed(&config.listen_peer, &extras.listen_peer_plain).await?;
+    let (plain, unix) = (&extras.listen_peer_plain, &extras.listen_unix.peers);
+    let peer_listeners = listen_mixed(&config.listen_peer, plain, unix).await?;
     let ports = (peer_listeners, Listeners::open(&config, &extras).await?);
     let credentials = CredentialVerifiers {
         passwords: PasswordHasher::new(config.bcrypt_cost, config.password_workers),

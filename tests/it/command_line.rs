@@ -27,8 +27,8 @@ fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
             "invalid value '100' for '--election-timeout': must be at least five times --heartbeat-interval, which is 100 ms",
         ),
         (
-            &["--listen-peer-urls=unix://localhost:1"],
-            "invalid value 'unix://localhost:1' for '--listen-peer-urls <URLS>': must start with http://",
+            &["--listen-peer-urls=tcp://localhost:1"],
+            "invalid value 'tcp://localhost:1' for '--listen-peer-urls <URLS>': must start with http://",
         ),
         (
             &["--auto-compaction-retention=5x"],

@@ -406,3 +406,27 @@ fn every_flag_in_etcd_help_output_is_listed_in_the_flags_document() {
         .filter(|flag| !document.contains(&format!("| `--{flag}` |")));
     assert_eq!(missing.collect::<Vec<_>>(), [""; 0]);
 }
+
+#[test]
+fn member_starts_with_a_generated_configuration_file_and_feature_gates_of_etcd_3_7() {
+    let mut standalone = StandaloneMember::new();
+    let path = standalone.0.directory().join("etcd.conf.yml");
+    let text = "data-dir: 'DATA'# a volume\nquota-backend-bytes: 8.589934592e+09\nreplicas: 1\n\
+                listen-client-urls: &clients http://CLIENTS\nadvertise-client-urls: *clients\n\
+                listen-peer-urls: &peers http://PEERS\ninitial-advertise-peer-urls: *peers\n\
+                feature-gates: FastLeaseKeepAlive=true,PriorityRequest=false\n";
+    fs::write(&path, standalone.expand(text)).unwrap();
+    let command = standalone.command(&format!("--config-file={}", path.display()));
+    standalone.start_and_check(command);
+    let path = path.display();
+    let expected = format!("ignoring unknown key 'replicas' (line 3, column 1 of {path})");
+    assert_eq!(standalone.warnings(), [expected]);
+}
+
+#[test]
+fn version_output_has_the_line_that_scripts_for_etcd_parse() {
+    let output = run_to_exit(StandaloneMember::new().command("--version"));
+    let own = env!("CARGO_PKG_VERSION");
+    let expected = format!("gatehouse {own}\netcd Version: 3.6.0\n");
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), expected);
+}

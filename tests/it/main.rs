@@ -40,6 +40,10 @@ mod command_line;
 #[cfg(not(simulated))]
 mod etcd_configuration;
 
+/// Tests of listen URLs: Unix sockets, shared ports, wildcard addresses and socket options.
+#[cfg(not(simulated))]
+mod listeners;
+
 /// Tests of users, roles, logins and permission errors through `etcdctl`.
 #[cfg(not(simulated))]
 mod permissions;

@@ -6,7 +6,7 @@ use super::call::CallContext;
 use super::error::{ApiError, RequestError};
 use super::identity::ResolvedCaller;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::address_in;
+use crate::platform::{address_in, unix_socket_path};
 use crate::state::{ApplyResponse as Applied, AuthRequirement, MemberAdd, MemberOp, Op, Version};
 use crate::wire::member_record_to_pb;
 
@@ -47,7 +47,7 @@ impl Api {
         call: &CallContext,
         message: pb::MemberAddRequest,
     ) -> Result<pb::MemberAddResponse, ApiError> {
-        check_urls(&message.peer_ur_ls)?;
+        check_urls(&message.peer_ur_ls, self.cluster_version())?;
         let mut id = 0;
         while id == 0 {
             id = self.node.next_request_id();
@@ -84,7 +84,7 @@ impl Api {
         call: &CallContext,
         message: pb::MemberUpdateRequest,
     ) -> Result<pb::MemberUpdateResponse, ApiError> {
-        check_urls(&message.peer_ur_ls)?;
+        check_urls(&message.peer_ur_ls, self.cluster_version())?;
         let op = MemberOp::Update(message.id, message.peer_ur_ls);
         let (header, members) = self.change_members(call, op).await?;
         Ok(pb::MemberUpdateResponse {
@@ -131,9 +131,14 @@ impl Api {
     }
 }
 
-/// Checks that there is at least one peer URL and that each holds an address that peers can connect to.
-fn check_urls(urls: &[String]) -> Result<(), RequestError> {
-    if urls.is_empty() || urls.iter().any(|url| address_in(url).is_none()) {
+/// Checks that there is at least one peer URL and that each holds an address that peers can connect to. Members
+/// before version 0.5 cannot connect to Unix sockets.
+fn check_urls(urls: &[String], cluster_version: Version) -> Result<(), RequestError> {
+    let is_usable = |url: &String| {
+        address_in(url).is_some()
+            && (unix_socket_path(url).is_none() || cluster_version >= Version::V0_5)
+    };
+    if urls.is_empty() || !urls.iter().all(is_usable) {
         return Err(RequestError::BadMemberUrls);
     }
     Ok(())

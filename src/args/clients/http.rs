@@ -1,9 +1,9 @@
 //! Flags for the plain HTTP (non-gRPC) endpoints.
 
 use crate::args::error::ArgsError;
-use crate::args::url::{HttpUrl, joined, socket_addresses};
+use crate::args::url::{HttpUrl, tcp_addresses};
 use clap::ValueEnum;
-use gatehouse::config::{HttpAddress, HttpRules, V2Auth};
+use gatehouse::config::{HttpRules, V2Auth};
 
 /// Flags for HTTP listeners, the JSON gateway, the v2 API and browser access.
 #[derive(clap::Args, Clone, Debug)]
@@ -79,31 +79,20 @@ enum V2AuthModeFlag {
 }
 
 impl HttpArgs {
-    /// Builds the HTTP settings from the flags. `secured` is true if the member has a TLS certificate for client
-    /// connections.
+    /// Returns the listen URLs of `--listen-client-http-urls` and of `--listen-metrics-urls`, in that order.
+    pub(in crate::args) fn listen_urls(&self) -> [&[HttpUrl]; 2] {
+        [&self.listen_client_http_urls, &self.listen_metrics_urls]
+    }
+
+    /// Builds the HTTP settings from the flags.
     ///
     /// # Errors
-    /// Returns an error if a URL is not a valid listen address, or uses `https://` although `secured` is false.
-    pub(in crate::args) fn rules(&self, secured: bool) -> Result<HttpRules, ArgsError> {
-        let listen_addresses = |flag, urls: &[HttpUrl]| {
-            if !secured && urls.iter().any(|url| url.secure) {
-                let reason = "https:// requires an https:// URL in --listen-client-urls as well";
-                return Err(ArgsError::new(flag, joined(urls), reason));
-            }
-            let to_address = |(address, url): (_, &HttpUrl)| HttpAddress {
-                address,
-                secure: url.secure,
-            };
-            Ok(socket_addresses(flag, urls)?
-                .into_iter()
-                .zip(urls)
-                .map(to_address)
-                .collect())
-        };
+    /// Returns an error if a URL is not a valid listen address.
+    pub(in crate::args) fn rules(&self) -> Result<HttpRules, ArgsError> {
         let mut rules = HttpRules::default();
         rules.listen_client =
-            listen_addresses("listen-client-http-urls", &self.listen_client_http_urls)?;
-        rules.listen_metrics = listen_addresses("listen-metrics-urls", &self.listen_metrics_urls)?;
+            tcp_addresses("listen-client-http-urls", &self.listen_client_http_urls)?;
+        rules.listen_metrics = tcp_addresses("listen-metrics-urls", &self.listen_metrics_urls)?;
         rules.gateway = self.enable_grpc_gateway;
         rules.v2 = self.enable_v2.then_some(match self.v2_auth {
             V2AuthModeFlag::Apply => V2Auth::Apply,

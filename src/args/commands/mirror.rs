@@ -210,6 +210,9 @@ fn cluster_connection(
     (authority_flag, authority): (&'static str, Option<PathBuf>),
     client_certificate: Option<(PathBuf, PathBuf)>,
 ) -> Result<MirrorConnectionSettings, ArgsError> {
+    if let Some(url) = urls.iter().find(|url| url.has_port_zero()) {
+        return Err(ArgsError::new(flag, url, "cannot connect to port 0"));
+    }
     let tls = match (require_same_scheme(flag, urls)?, authority) {
         (true, Some(authority)) => Some(ClientTlsFiles {
             authority,

@@ -1,7 +1,8 @@
 //! Flags and `--feature-gates` names that switch features on or off.
 
 use super::flag::{
-    ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_5, ignored, renamed, supported,
+    ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, SINCE_7, UNTIL_5, ignored, renamed,
+    supported,
 };
 use super::value::FlagValueType::{Bool, Duration, Text};
 
@@ -39,6 +40,8 @@ pub(super) const GATES: &[FlagDefinition] = &[
     renamed("StopGRPCServiceOnDefrag", SINCE_6, "experimental-stop-grpc-service-on-defrag"),
     renamed("TxnModeWriteWithSharedBuffer", SINCE_6, "experimental-txn-mode-write-with-shared-buffer"),
     ignored("SetMemberLocalAddr", SINCE_6, Bool, &["false"], "the operating system chooses the source address of peer connections"),
+    ignored("FastLeaseKeepAlive", SINCE_7, Bool, &["true"], "the server has only one way of renewing leases"),
+    ignored("PriorityRequest", SINCE_7, Bool, &["false"], "the server has no request priorities to configure"),
     ignored("AllAlpha", SINCE_6, Bool, &["false"], "list each feature by name in --feature-gates instead"),
     ignored("AllBeta", SINCE_6, Bool, &["true", "false"], "list each feature by name in --feature-gates instead"),
 ];

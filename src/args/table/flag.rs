@@ -23,6 +23,8 @@ pub(super) struct EtcdReleaseRange(pub(super) u8, pub(super) u8);
 pub(super) const ALL: EtcdReleaseRange = EtcdReleaseRange(4, 6);
 pub(super) const SINCE_5: EtcdReleaseRange = EtcdReleaseRange(5, 6);
 pub(super) const SINCE_6: EtcdReleaseRange = EtcdReleaseRange(6, 6);
+/// Marks a feature gate that etcd 3.7 has added. That release has added no flags.
+pub(super) const SINCE_7: EtcdReleaseRange = EtcdReleaseRange(7, 7);
 pub(super) const UNTIL_5: EtcdReleaseRange = EtcdReleaseRange(4, 5);
 pub(super) const UNTIL_4: EtcdReleaseRange = EtcdReleaseRange(4, 4);
 pub(super) const BEFORE_4: EtcdReleaseRange = EtcdReleaseRange(0, 3);
@@ -130,7 +132,7 @@ impl fmt::Display for EtcdReleaseRange {
         match self {
             &GATEHOUSE_ONLY => f.write_str("none"),
             &ALL => f.write_str("all"),
-            EtcdReleaseRange(first, 6) => write!(f, "since 3.{first}"),
+            EtcdReleaseRange(first, 6..) => write!(f, "since 3.{first}"),
             EtcdReleaseRange(_, last) => write!(f, "until 3.{last}"),
         }
     }

@@ -37,6 +37,16 @@ pub(crate) fn find(name: &str) -> Option<&'static FlagDefinition> {
     resolve_alias(flag)
 }
 
+/// Returns the names of all flags.
+pub(crate) fn flag_names() -> impl Iterator<Item = &'static str> {
+    flags().map(|flag| flag.name)
+}
+
+/// Returns the names of the flags for TLS and auth.
+pub(crate) fn security_flag_names() -> impl Iterator<Item = &'static str> {
+    security::FLAGS.iter().map(|flag| flag.name)
+}
+
 /// Looks up the flag that corresponds to a feature name in `--feature-gates`.
 pub(crate) fn find_feature_gate(name: &str) -> Option<&'static FlagDefinition> {
     let flag = features::GATES.iter().find(|flag| flag.name == name)?;

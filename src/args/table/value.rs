@@ -65,10 +65,16 @@ impl FlagValueType {
 fn normalise_urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim);
     let urls: Vec<&str> = urls.filter(|url| !url.is_empty()).collect();
-    let urls = urls.join(",");
-    if urls.contains('@') {
+    // In the absolute path of a Unix socket, `@` is an ordinary character.
+    let has_user = |url: &&str| match url.split_once(":///") {
+        Some(("unix" | "unixs", _)) => false,
+        Some((start, _)) if start.ends_with("=unix") || start.ends_with("=unixs") => false,
+        _ => url.contains('@'),
+    };
+    if urls.iter().any(has_user) {
         return Err("must not contain a user name or password".to_owned());
     }
+    let urls = urls.join(",");
     if urls.contains(char::is_control) {
         return Err("must not contain control characters".to_owned());
     }

@@ -6,7 +6,7 @@
 mod link;
 
 #[cfg(not(simulated))]
-pub(crate) use real::{Socket, charge_connect, charge_rows, socket};
+pub(crate) use real::{charge_connect, charge_rows};
 #[cfg(simulated)]
 pub(crate) use simulated::{Socket, charge_connect, charge_rows, socket};
 #[cfg(simulated)]
@@ -14,12 +14,6 @@ pub use simulated::{limit_bandwidth, set_connect_time, set_row_costs};
 
 #[cfg(not(simulated))]
 mod real {
-    pub(crate) type Socket = tokio::net::TcpStream;
-
-    pub(crate) fn socket(stream: Socket) -> Socket {
-        stream
-    }
-
     #[inline(always)]
     pub(crate) async fn charge_connect() {}
 

@@ -8,6 +8,7 @@ use super::dial::{ChannelOptions, ClientConnection, dial};
 use super::response_body::connection_lost;
 use super::unsent_status::mark_unsent;
 use super::{ClientTls, ResponseBody, grpc_timeout};
+use crate::platform::address::authority;
 use futures_util::future::select_ok;
 use hyper::client::conn::http2::SendRequest;
 use std::pin::Pin;
@@ -68,7 +69,8 @@ impl std::fmt::Debug for Channel {
 }
 
 impl Channel {
-    /// Creates a channel to `address` (`host:port`). It connects on the first call.
+    /// Creates a channel to `address`, which is `host:port` or the URL of a Unix socket, such as
+    /// `unix:///run/etcd.sock`. It connects on the first call.
     pub fn new(address: impl Into<String>, options: ChannelOptions) -> Channel {
         Channel::secured(address, options, None)
     }
@@ -233,7 +235,7 @@ impl ChannelInner {
             .map_or("/", http::uri::PathAndQuery::as_str);
         http::Uri::builder()
             .scheme(if self.tls.is_some() { "https" } else { "http" })
-            .authority(self.addresses[0].as_str())
+            .authority(authority(&self.addresses[0]))
             .path_and_query(path)
             .build()
             .map_err(|error| {

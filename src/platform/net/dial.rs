@@ -2,15 +2,16 @@
 
 use super::abortable_stream::{AbortHandle, AbortableStream};
 use super::idle_timeout::IdleTimeoutStream;
+use super::sockets;
 use super::{
     ClientTls, FlushFilterStream, HyperExecutor, HyperTimer, Keepalive, MAX_CONCURRENT_STREAMS,
 };
-use crate::platform::cost::{charge_connect, socket};
+use crate::platform::address::authority;
+use crate::platform::cost::charge_connect;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -43,7 +44,7 @@ pub(super) struct ClientConnection {
     pub(super) abort_handle: AbortHandle,
 }
 
-/// Connects to `address` (`host:port`) within the `connect_timeout` of `options`.
+/// Connects to `address` (`host:port` or the URL of a Unix socket) within the `connect_timeout` of `options`.
 ///
 /// # Errors
 /// Returns `Unavailable`. No request has been sent in that case.
@@ -55,21 +56,15 @@ pub(super) async fn dial(
 ) -> Result<ClientConnection, Status> {
     let connect = async {
         charge_connect().await;
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
-        Ok::<_, std::io::Error>(stream)
-    };
-    let connect = async {
-        let stream = connect
+        let stream = sockets::connect(address)
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
-        let (io, pings) =
-            IdleTimeoutStream::new(socket(stream), options.keepalive, counts_progress);
+        let (io, pings) = IdleTimeoutStream::new(stream, options.keepalive, counts_progress);
         let (io, abort_handle) = AbortableStream::new(FlushFilterStream::new(io));
         let sender = match tls {
             None => handshake(io, pings).await?,
             Some(tls) => {
-                let io = tls.connect(address, io).await;
+                let io = tls.connect(authority(address), io).await;
                 let failed = |error| Status::unavailable(format!("TLS with {address}: {error}"));
                 handshake(io.map_err(failed)?, pings).await?
             }

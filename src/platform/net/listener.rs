@@ -1,47 +1,155 @@
-//! A TCP listener.
+//! Listeners on TCP and Unix sockets, and the sharing of one socket between TLS and plaintext clients.
 
-use std::io;
-use std::net::SocketAddr;
-use tokio::net::{TcpListener, TcpStream};
+use super::sockets::{ListeningSocket, Socket};
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::sync::mpsc;
 
-/// A bound TCP listener. Pass it to `super::serve` to accept connections.
-#[derive(Debug)]
+/// First byte that every TLS client sends: the type of a handshake record. No HTTP request starts with it.
+const TLS_HANDSHAKE_RECORD: u8 = 22;
+
+/// Time limit for a client's first byte on a socket that serves both TLS and plaintext.
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// An accepted connection. Its buffer of one byte allows a look at the first byte; larger reads bypass it.
+pub(super) type AcceptedStream = BufReader<Socket>;
+
+/// The result of an accept: the connection and the client's address.
+type AcceptResult = io::Result<(AcceptedStream, SocketAddr)>;
+
+/// A bound listener. Pass it to `super::serve` to accept connections. It is displayed as its address or path.
 pub struct Listener {
-    socket: TcpListener,
+    source: ConnectionSource,
     address: SocketAddr,
+    name: String,
 }
 
-/// Binds a listener to `address`. Port 0 selects a free port.
+enum ConnectionSource {
+    Socket(ListeningSocket),
+    /// The TLS or the plaintext connections of a shared socket.
+    Shared(mpsc::Receiver<AcceptResult>),
+}
+
+/// Binds a listener to `address`. Port 0 selects a free port, and `0.0.0.0` also accepts IPv6 if possible.
 ///
 /// # Errors
 /// Returns an I/O error with the same `ErrorKind` as the operating system's error. Its message names the address, for
 /// example `listen on 127.0.0.1:2379: address in use`.
 pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
-    let failed = |error: io::Error| {
-        let reason = match error.kind() {
-            io::ErrorKind::AddrInUse => "address in use".to_owned(),
-            io::ErrorKind::AddrNotAvailable => "no such address on this machine".to_owned(),
-            _ => error.to_string(),
-        };
-        io::Error::new(error.kind(), format!("listen on {address}: {reason}"))
+    let bound = ListeningSocket::tcp(address).await;
+    let (socket, address) = bound.map_err(|error| bind_error(address, &error))?;
+    Ok(Listener {
+        source: ConnectionSource::Socket(socket),
+        address,
+        name: address.to_string(),
+    })
+}
+
+/// Binds a listener to the Unix socket at `path`. Dropping the listener removes the file.
+///
+/// # Errors
+/// Returns an error like those of [`bind`], also if another kind of file exists at `path`.
+pub(crate) async fn bind_unix(path: &Path) -> io::Result<Listener> {
+    let bound = ListeningSocket::unix(path).await;
+    let socket = bound.map_err(|error| bind_error(path.display(), &error))?;
+    Ok(Listener {
+        source: ConnectionSource::Socket(socket),
+        address: (Ipv4Addr::LOCALHOST, 0).into(),
+        name: path.display().to_string(),
+    })
+}
+
+fn bind_error(address: impl fmt::Display, error: &io::Error) -> io::Error {
+    let reason = match error.kind() {
+        ErrorKind::AddrInUse => "address in use".to_owned(),
+        ErrorKind::AddrNotAvailable => "no such address on this machine".to_owned(),
+        _ => error.to_string(),
     };
-    let socket = TcpListener::bind(address).await.map_err(failed)?;
-    let address = socket.local_addr().map_err(failed)?;
-    Ok(Listener { socket, address })
+    io::Error::new(error.kind(), format!("listen on {address}: {reason}"))
 }
 
 impl Listener {
-    /// Returns the bound address, with the actual port if port 0 was requested.
+    /// Returns the bound address, with the actual port if port 0 was requested. A Unix socket has `127.0.0.1:0`.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
-    pub(super) async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
-        let (stream, peer) = self.socket.accept().await?;
-        // Send small frames immediately, because waiting for the next TCP acknowledgement costs a request 40 ms. This
-        // fails only if the client has already reset the stream. The first read reports that, and the listener is not
-        // affected.
-        let _ = stream.set_nodelay(true);
-        Ok((stream, peer))
+    /// Splits the listener into one for its TLS clients and one for its plaintext clients, in that order. The socket is
+    /// closed after one of them has been dropped.
+    pub(crate) fn split_by_tls(self) -> (Listener, Listener) {
+        let half = || {
+            let (sender, receiver) = mpsc::channel(1);
+            let listener = Listener {
+                source: ConnectionSource::Shared(receiver),
+                address: self.address,
+                name: self.name.clone(),
+            };
+            (sender, listener)
+        };
+        let ((to_secure, secure), (to_plain, plain)) = (half(), half());
+        tokio::spawn(self.dispatch(to_secure, to_plain));
+        (secure, plain)
+    }
+
+    /// Accepts connections and sends each to `secure` or `plain`, according to its first byte.
+    async fn dispatch(
+        mut self,
+        secure: mpsc::Sender<AcceptResult>,
+        plain: mpsc::Sender<AcceptResult>,
+    ) {
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                () = plain.closed() => return,
+                () = secure.closed() => return,
+                accepted = self.accept() => accepted,
+            };
+            let Ok((mut stream, peer)) = accepted else {
+                // The accept loop logs the error and backs off, which in turn slows this loop down.
+                let _ = plain.send(accepted).await;
+                continue;
+            };
+            let (secure, plain) = (secure.clone(), plain.clone());
+            tokio::spawn(async move {
+                let first = tokio::time::timeout(FIRST_BYTE_TIMEOUT, stream.fill_buf()).await;
+                let half = match first {
+                    Ok(Ok([TLS_HANDSHAKE_RECORD, ..])) => secure,
+                    Ok(Ok([_, ..])) => plain,
+                    _ => return,
+                };
+                // If the listener is gone, the connection is closed.
+                let _ = half.send(Ok((stream, peer))).await;
+            });
+        }
+    }
+
+    pub(super) async fn accept(&mut self) -> AcceptResult {
+        match &mut self.source {
+            ConnectionSource::Socket(socket) => {
+                let (stream, peer) = socket.accept().await?;
+                Ok((BufReader::with_capacity(1, stream), peer))
+            }
+            ConnectionSource::Shared(connections) => match connections.recv().await {
+                Some(accepted) => accepted,
+                // The other half was dropped, because the server is stopping.
+                None => std::future::pending().await,
+            },
+        }
+    }
+}
+
+impl fmt::Display for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl fmt::Debug for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Listener").field(&self.name).finish()
     }
 }

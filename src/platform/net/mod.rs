@@ -12,6 +12,7 @@ mod listener;
 mod response_body;
 mod runtime;
 mod serve;
+mod sockets;
 mod tls;
 mod unsent_status;
 
@@ -20,6 +21,7 @@ pub use deadline::{deadline, grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
 pub use io::FlushFilterStream;
 pub use keepalive::Keepalive;
+pub(crate) use listener::bind_unix;
 pub use listener::{Listener, bind};
 pub use response_body::ResponseBody;
 pub use runtime::{HyperExecutor, HyperTimer};

@@ -4,10 +4,10 @@
 
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
+use super::listener::AcceptedStream;
 use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
 use super::{FlushFilterStream, HyperTimer, Keepalive, Listener, ServerTls};
-use crate::platform::cost::{Socket, socket};
 use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
 use crate::platform::{WatchedValue, WatchedValueSetter, watched};
 use hyper::server::conn::{http1, http2};
@@ -19,7 +19,6 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
 /// Default limit on the number of concurrent calls per connection.
@@ -98,12 +97,12 @@ impl Default for ServeOptions {
 ///
 /// Dropping the future closes all connections immediately.
 pub async fn serve(
-    listener: Listener,
+    mut listener: Listener,
     app: axum::Router,
     options: ServeOptions,
     stop: watch::Receiver<bool>,
 ) {
-    let connections = accept(&listener, app, options, stop).await;
+    let connections = accept(&mut listener, app, options, stop).await;
     drop(listener);
     connections.shut_down().await;
 }
@@ -112,12 +111,12 @@ pub async fn serve(
 /// server can take it over. A client that connects before the second server has started waits in the listener's accept
 /// queue.
 pub async fn serve_for_now(
-    listener: Listener,
+    mut listener: Listener,
     app: axum::Router,
     options: ServeOptions,
     stop: watch::Receiver<bool>,
 ) -> Listener {
-    let connections = accept(&listener, app, options, stop).await;
+    let connections = accept(&mut listener, app, options, stop).await;
     connections.shut_down().await;
     listener
 }
@@ -154,7 +153,7 @@ impl OpenConnections {
 
 /// Accepts and serves connections until `stop` becomes `true`.
 async fn accept(
-    listener: &Listener,
+    listener: &mut Listener,
     app: axum::Router,
     options: ServeOptions,
     mut stop: watch::Receiver<bool>,
@@ -182,7 +181,7 @@ async fn accept(
                 // The client disconnected while it was in the accept queue.
                 Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    tracing::warn!(address = %listener.local_addr(), %error, "accept failed");
+                    tracing::warn!(address = %listener, %error, "accept failed");
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
@@ -204,14 +203,14 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 
 /// Serves one client connection, after a TLS handshake if the listener uses TLS.
 async fn serve_stream(
-    stream: TcpStream,
+    stream: AcceptedStream,
     peer: SocketAddr,
     app: axum::Router,
     mut options: ServeOptions,
     drain: WatchedValue<bool>,
 ) -> Result<(), ServerConnectionError> {
     let (stream, pings) =
-        IdleTimeoutStream::new(socket(stream), options.keepalive, options.counts_progress);
+        IdleTimeoutStream::new(stream, options.keepalive, options.counts_progress);
     options.keepalive = pings;
     let stream = FlushFilterStream::new(ByteCountingStream::new(
         stream,
@@ -225,7 +224,7 @@ async fn serve_stream(
 }
 
 async fn serve_tls(
-    stream: FlushFilterStream<ByteCountingStream<IdleTimeoutStream<Socket>>>,
+    stream: FlushFilterStream<ByteCountingStream<IdleTimeoutStream<AcceptedStream>>>,
     peer: SocketAddr,
     tls: ServerTls,
     app: axum::Router,

@@ -73,13 +73,23 @@ pub(super) fn find(key: &str) -> Option<&'static NestedConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
 
-/// Returns the name of the YAML block, such as `peer-transport-security`, inside which the flag `name` must be set in a
-/// configuration file. Returns `None` if the flag belongs at the top level of the file. etcd does not read a flag from
-/// the top level if the flag belongs in a block.
+/// Returns the name of the TLS block, such as `peer-transport-security`, inside which the flag `name` must be set in a
+/// configuration file. Returns `None` for other flags. etcd does not read such a flag from the top level.
 pub(super) fn containing_block(name: &str) -> Option<&'static str> {
     let contains_flag =
         |block: &&NestedConfigBlock| block.flags.iter().any(|(_, flag)| *flag == name);
-    BLOCKS.iter().find(contains_flag).map(|block| block.key)
+    tls_blocks().find(contains_flag).map(|block| block.key)
+}
+
+/// Returns the keys of the TLS blocks, and the keys inside them.
+pub(super) fn security_keys() -> impl Iterator<Item = &'static str> {
+    tls_blocks().flat_map(|block| block.flags.iter().map(|(key, _)| *key).chain([block.key]))
+}
+
+fn tls_blocks() -> impl Iterator<Item = &'static NestedConfigBlock> {
+    BLOCKS
+        .iter()
+        .filter(|block| block.key.ends_with("-transport-security"))
 }
 
 impl NestedConfigBlock {

@@ -4,6 +4,7 @@ mod blocks;
 #[cfg(test)]
 mod tests;
 mod text;
+mod unknown_keys;
 mod yaml;
 
 use crate::args::input::{FlagValueSource, GivenFlagValue};
@@ -11,33 +12,60 @@ use crate::args::table::{self, FlagDefinition, FlagValueType};
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 
-/// Reads the flag values from the configuration file at `path`.
+/// Keys that etcd has ignored since 3.4, each with its successor. Files that must also work with older releases set
+/// both.
+const SUPERSEDED_KEYS: [(&str, &str); 2] = [
+    ("ca-file", "trusted-ca-file"),
+    ("peer-ca-file", "peer-trusted-ca-file"),
+];
+
+/// Reads the flag values from the configuration file at `path`. Adds a line to `warnings` for each key that is ignored.
 ///
 /// # Errors
 /// Returns a message that describes the problem, with line and column if they are known.
-pub(crate) fn read(path: &Path) -> Result<Vec<GivenFlagValue>, String> {
+pub(crate) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Vec<GivenFlagValue>, String> {
     let text = text::read(path)?;
-    let file = ConfigFilePath(path.display().to_string().escape_debug().to_string());
+    let path = path.display().to_string().escape_debug().to_string();
+    let mut file = ConfigFileReader { path, warnings };
     let entries =
         yaml::entries(&text).map_err(|(location, reason)| file.error(location, &reason))?;
     let mut given = Vec::new();
     for entry in &entries {
-        match (&entry.value, blocks::find(&entry.key)) {
+        let key = entry.key.to_lowercase();
+        match (&entry.value, blocks::find(&key)) {
             (YamlValue::Null, Some(_)) => {}
             (YamlValue::Mapping(inner), Some(block)) => {
                 for entry in inner {
-                    given.extend(file.flag_input(entry, block.flag(&entry.key))?);
+                    given.extend(file.flag_input(entry, block.flag(&entry.key.to_lowercase()))?);
                 }
             }
             (_, Some(_)) => {
-                let reason = format!("'{}' must contain nested keys", entry.key);
+                let reason = format!("'{key}' must contain nested keys");
                 return Err(file.error(entry.location, &reason));
             }
-            (_, None) => given.extend(file.flag_input(entry, file.top_level_flag(entry)?)?),
+            (_, None) => given.extend(file.top_level_input(entry, &key)?),
         }
     }
+    remove_superseded_keys(&mut given, warnings);
     given.extend(default_advertise_urls(&given));
     Ok(given)
+}
+
+/// Removes `ca-file` if `trusted-ca-file` is set beside it. On its own, `ca-file` stays and is refused later, because
+/// ignoring it would leave certificates unchecked.
+fn remove_superseded_keys(given: &mut Vec<GivenFlagValue>, warnings: &mut Vec<String>) {
+    for (old, new) in SUPERSEDED_KEYS {
+        let position = |name: &str| {
+            let is_set = |given: &GivenFlagValue| given.name == name && !given.value.is_empty();
+            given.iter().position(is_set)
+        };
+        if let (Some(at), Some(_)) = (position(old), position(new)) {
+            let source = given.remove(at).source;
+            warnings.push(format!(
+                "ignoring 'ca-file' because 'trusted-ca-file' replaces it ({source})"
+            ));
+        }
+    }
 }
 
 /// Returns a default value for `advertise-client-urls` if the configuration file sets `listen-client-urls` but does not
@@ -57,54 +85,88 @@ fn default_advertise_urls(given: &[GivenFlagValue]) -> Option<GivenFlagValue> {
     })
 }
 
-/// Path of the configuration file, escaped for use in error messages.
-struct ConfigFilePath(String);
+/// Converts the entries of one configuration file to flag values.
+struct ConfigFileReader<'w> {
+    /// Path of the file, escaped for use in messages.
+    path: String,
+    warnings: &'w mut Vec<String>,
+}
 
-impl ConfigFilePath {
+impl ConfigFileReader<'_> {
     fn error(&self, location: YamlLocation, reason: &str) -> String {
         format!("{reason} ({})", self.source(location))
     }
 
     fn source(&self, YamlLocation { line, column }: YamlLocation) -> FlagValueSource {
-        let path = self.0.clone();
+        let path = self.path.clone();
         FlagValueSource::File { path, line, column }
     }
 
-    /// Returns the flag name for a top-level YAML key, or `None` if that flag is not allowed in a configuration file.
-    /// Fails for a key that must be nested in a block such as `peer-transport-security`.
-    fn top_level_flag<'e>(&self, entry: &'e YamlEntry) -> Result<Option<&'e str>, String> {
-        if let Some(block) = blocks::containing_block(&entry.key) {
-            let reason = format!("'{}' must be nested under '{block}'", entry.key);
-            return Err(self.error(entry.location, &reason));
+    /// Converts a top-level entry, whose key in lower case is `key`, to a flag value. Fails for a key that must be
+    /// nested in a block such as `peer-transport-security`, unless its value is empty or false.
+    fn top_level_input(
+        &mut self,
+        entry: &YamlEntry,
+        key: &str,
+    ) -> Result<Option<GivenFlagValue>, String> {
+        if let Some(block) = blocks::containing_block(key) {
+            let reason = format!("'{key}' must be nested under '{block}'");
+            let message = self.error(entry.location, &reason);
+            if !unknown_keys::is_off(&entry.value) {
+                return Err(message);
+            }
+            self.warnings.push(format!("ignoring a key: {message}"));
+            return Ok(None);
         }
-        Ok(match entry.key.as_str() {
+        let name = match key {
             "config-file" | "version" => None,
             // etcd spells this key differently from its flag.
             "experimental-snapshot-catch-up-entries" => {
                 Some("experimental-snapshot-catchup-entries")
             }
             key => Some(key),
-        })
+        };
+        self.flag_input(entry, name)
+    }
+
+    /// Warns about a key that names no flag, or fails if it looks like a security setting.
+    fn report_unknown_key(&mut self, entry: &YamlEntry) -> Result<(), String> {
+        let key = entry.key.escape_debug();
+        let suggestion = unknown_keys::suggestion(&entry.key);
+        if unknown_keys::looks_like_security_setting(entry) {
+            let advice = suggestion.map_or_else(
+                || "correct, move or remove it".to_owned(),
+                |known| format!("did you mean '{known}'?"),
+            );
+            let reason = format!("unknown key '{key}' looks like a security setting: {advice}");
+            return Err(self.error(entry.location, &reason));
+        }
+        let advice = suggestion.map(|known| format!(": did you mean '{known}'?"));
+        let reason = format!("ignoring unknown key '{key}'{}", advice.unwrap_or_default());
+        let warning = self.error(entry.location, &reason);
+        self.warnings.push(warning);
+        Ok(())
     }
 
     /// Converts the YAML key-value pair `entry` to a value for the flag `name`. Returns `None` if the YAML value is
-    /// empty or null.
+    /// empty or null, or if there is no such flag.
     fn flag_input(
-        &self,
+        &mut self,
         entry: &YamlEntry,
         name: Option<&str>,
     ) -> Result<Option<GivenFlagValue>, String> {
         let key = entry.key.escape_debug();
         let Some((name, flag)) = name.and_then(|name| Some((name, table::find(name)?))) else {
-            return Err(self.error(entry.location, &format!("unknown key '{key}'")));
+            return self.report_unknown_key(entry).map(|()| None);
         };
         let value = match &entry.value {
             YamlValue::Null => return Ok(None),
             YamlValue::Scalar(text) => to_flag_syntax(flag, text),
-            YamlValue::List(texts)
+            YamlValue::List(items)
                 if matches!(flag.value, FlagValueType::List | FlagValueType::Urls) =>
             {
-                texts.join(",")
+                let reason = "a YAML list may contain only scalar values";
+                join_scalars(items).ok_or_else(|| self.error(entry.value_location, reason))?
             }
             YamlValue::List(_) | YamlValue::Mapping(_) => {
                 return Err(self.error(entry.value_location, &format!("'{key}' takes one value")));
@@ -119,8 +181,35 @@ impl ConfigFilePath {
     }
 }
 
+/// Joins the items of a YAML list with commas. Returns `None` if an item is itself a list or a mapping.
+fn join_scalars(items: &[YamlValue]) -> Option<String> {
+    let mut texts = Vec::new();
+    for item in items {
+        match item {
+            YamlValue::Null => {}
+            YamlValue::Scalar(text) => texts.push(text.as_str()),
+            YamlValue::List(_) | YamlValue::Mapping(_) => return None,
+        }
+    }
+    Some(texts.join(","))
+}
+
+/// Rewrites a whole number in floating-point notation, such as `8.589934592e+09`, as an integer. Helm and other
+/// template engines write large numbers that way. Returns `None` for any other text.
+fn float_as_integer(text: &str) -> Option<String> {
+    let number: f64 = text
+        .parse()
+        .ok()
+        .filter(|_| text.contains(['.', 'e', 'E']))?;
+    (number.fract() == 0.0).then(|| format!("{number:.0}"))
+}
+
 /// Converts `text`, the value of `flag` in the YAML file, to the syntax that the same value has on the command line.
 fn to_flag_syntax(flag: &FlagDefinition, text: &str) -> String {
+    let is_number = matches!(flag.value, FlagValueType::Count | FlagValueType::Duration)
+        || flag.name == "auto-compaction-retention";
+    let integer = float_as_integer(text).filter(|_| is_number);
+    let text = integer.as_deref().unwrap_or(text);
     match (flag.value, text.to_lowercase().as_str()) {
         (FlagValueType::Bool, "yes" | "on") => "true".to_owned(),
         (FlagValueType::Bool, "no" | "off") => "false".to_owned(),

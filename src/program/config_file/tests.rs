@@ -6,10 +6,21 @@ use tempfile::NamedTempFile;
 /// Reads `bytes` as a configuration file. Returns the flag names and values, or the error message with the file's path
 /// replaced by `FILE`.
 fn read_bytes(bytes: &[u8]) -> Result<Vec<(String, String)>, String> {
+    read_with_warnings(bytes, &mut Vec::new())
+}
+
+/// Reads `bytes` like [`read_bytes`], and adds the warnings to `warnings`.
+fn read_with_warnings(
+    bytes: &[u8],
+    warnings: &mut Vec<String>,
+) -> Result<Vec<(String, String)>, String> {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, bytes).unwrap();
     let name = file.path().display().to_string();
-    let given = read(file.path()).map_err(|error| error.replace(&name, "FILE"))?;
+    let given = read(file.path(), warnings).map_err(|error| error.replace(&name, "FILE"))?;
+    for warning in warnings {
+        *warning = warning.replace(&name, "FILE");
+    }
     let pair = |given: GivenFlagValue| (given.name, given.value.into_string().unwrap());
     Ok(given.into_iter().map(pair).collect())
 }
@@ -171,7 +182,7 @@ fn config_file_accepts_utf8_and_utf16_and_rejects_invalid_text() {
     ] {
         assert_eq!(read_bytes(bytes), Err(format!("{prefix}: {reason}")));
     }
-    let missing = read(Path::new("/nowhere/etcd\u{1b}.yml")).unwrap_err();
+    let missing = read(Path::new("/nowhere/etcd\u{1b}.yml"), &mut Vec::new()).unwrap_err();
     assert!(
         missing.starts_with(
             "cannot read the configuration file /nowhere/etcd\\u{1b}.yml: No such file"
@@ -183,14 +194,6 @@ fn config_file_accepts_utf8_and_utf16_and_rejects_invalid_text() {
 #[test]
 fn config_file_errors_name_line_and_column() {
     for (text, expected) in [
-        (
-            "name: a\nnmae: b\n",
-            "unknown key 'nmae' (line 2, column 1 of FILE)",
-        ),
-        (
-            "config-file: b\n",
-            "unknown key 'config-file' (line 1, column 1 of FILE)",
-        ),
         (
             "name: a\nname: b\n",
             "duplicate key 'name', first set in line 1 (line 2, column 1 of FILE)",
@@ -212,8 +215,9 @@ fn config_file_errors_name_line_and_column() {
             "'peer-cert-file' must be nested under 'peer-transport-security' (line 1, column 1 of FILE)",
         ),
         (
-            "peer-transport-security:\n  name: a\n",
-            "unknown key 'name' (line 2, column 3 of FILE)",
+            "peer-transport-security:\n  trusted-ca-fiel: a\n",
+            "unknown key 'trusted-ca-fiel' looks like a security setting: did you mean 'trusted-ca-file'? \
+             (line 2, column 3 of FILE)",
         ),
         (
             "peer-transport-security: a\n",
@@ -221,7 +225,7 @@ fn config_file_errors_name_line_and_column() {
         ),
         (
             "log-outputs: [[a]]\n",
-            "a YAML list may contain only scalar values (line 1, column 15 of FILE)",
+            "a YAML list may contain only scalar values (line 1, column 14 of FILE)",
         ),
         (
             "name: a\n---\nname: b\n",
@@ -232,8 +236,8 @@ fn config_file_errors_name_line_and_column() {
             "the file must consist of lines such as 'name: value' (line 1, column 1 of FILE)",
         ),
         (
-            "name: &a b\ndata-dir: *a\n",
-            "YAML aliases ('*name') are not supported (line 2, column 11 of FILE)",
+            "a: &a [*a]\n",
+            "a YAML alias cannot be used inside its own anchor (line 1, column 8 of FILE)",
         ),
         // The following messages come from the YAML parser.
         (
@@ -251,5 +255,119 @@ fn config_file_errors_name_line_and_column() {
     ] {
         let error = read_bytes(text.as_bytes()).expect_err(text);
         assert_eq!(error, expected, "{text:?}");
+    }
+}
+
+#[test]
+fn anchors_aliases_and_merge_keys_are_resolved() {
+    assert_parses_to(
+        "name: &a b\ndata-dir: *a\nlog-outputs: [*a, c]\n",
+        &[("name", "b"), ("data-dir", "b"), ("log-outputs", "b,c")],
+    );
+    assert_parses_to(
+        "x-tls: &tls {cert-file: a, key-file: k}\nx-more: &more {key-file: other, auto-tls: true}\n\
+         client-transport-security: *tls\npeer-transport-security:\n  <<: [*tls, *more]\n  cert-file: b\n",
+        &[
+            ("cert-file", "a"),
+            ("key-file", "k"),
+            ("peer-cert-file", "b"),
+            ("peer-key-file", "k"),
+            ("peer-auto-tls", "true"),
+        ],
+    );
+}
+
+#[test]
+fn aliases_cannot_exhaust_memory_or_the_stack() {
+    for items in [1, 9] {
+        let level =
+            |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(items));
+        let text = "a0: &a0 x\n".to_owned() + &(1..100).map(level).collect::<String>();
+        let error = read_bytes(text.as_bytes()).unwrap_err();
+        assert!(error.starts_with("YAML aliases expand to too"), "{error}");
+    }
+    let error = read_bytes(format!("a:\n{}x", "- ".repeat(10_000)).as_bytes()).unwrap_err();
+    assert!(error.starts_with("values are nested too deeply"), "{error}");
+}
+
+#[test]
+fn whole_numbers_may_be_written_in_floating_point_notation() {
+    assert_parses_to(
+        "quota-backend-bytes: 8.589934592e+09\nsnapshot-count: 1E5\nmax-wals: 5.0\nmax-txn-ops: 1.5\n\
+         corrupt-check-time: 6e+10\nauto-compaction-retention: 1e+06\nname: 1e3\n",
+        &[
+            ("quota-backend-bytes", "8589934592"),
+            ("snapshot-count", "100000"),
+            ("max-wals", "5"),
+            ("max-txn-ops", "1.5"),
+            ("corrupt-check-time", "60000000000ns"),
+            ("auto-compaction-retention", "1000000"),
+            ("name", "1e3"),
+        ],
+    );
+}
+
+#[test]
+fn comment_may_directly_follow_a_quote_or_a_bracket() {
+    assert_parses_to(
+        "# größe\r\nname: 'mü'# one\r\ndata-dir: \"a'#b\"#two\r\nlog-outputs: [stderr]# three\r\nwal-dir: a'#b\r\n",
+        &[
+            ("name", "mü"),
+            ("data-dir", "a'#b"),
+            ("log-outputs", "stderr"),
+            ("wal-dir", "a'#b"),
+        ],
+    );
+}
+
+#[test]
+fn ca_file_is_ignored_only_beside_trusted_ca_file() {
+    assert_parses_to(
+        "client-transport-security: {ca-file: a, trusted-ca-file: b}\n\
+         peer-transport-security: {ca-file: c, trusted-ca-file: ''}\n",
+        &[
+            ("trusted-ca-file", "b"),
+            ("peer-ca-file", "c"),
+            ("peer-trusted-ca-file", ""),
+        ],
+    );
+}
+
+#[test]
+fn unknown_keys_are_ignored_with_a_warning() {
+    let text = "Name: a\ndata_dir: b\nfuture: {a: [{b: c}]}\nclient-cert-auth: false\n\
+                peer-transport-security:\n  debug: true\n  auto-tsl: false\n";
+    let mut warnings = Vec::new();
+    let given = read_with_warnings(text.as_bytes(), &mut warnings).unwrap();
+    assert_eq!(given, [("name".to_owned(), "a".to_owned())]);
+    assert_eq!(
+        warnings,
+        [
+            "ignoring unknown key 'data_dir': did you mean 'data-dir'? (line 2, column 1 of FILE)",
+            "ignoring unknown key 'future' (line 3, column 1 of FILE)",
+            "ignoring a key: 'client-cert-auth' must be nested under 'client-transport-security' \
+             (line 4, column 1 of FILE)",
+            "ignoring unknown key 'debug' (line 6, column 3 of FILE)",
+            "ignoring unknown key 'auto-tsl': did you mean 'auto-tls'? (line 7, column 3 of FILE)",
+        ]
+    );
+}
+
+#[test]
+fn unknown_keys_that_look_like_security_settings_are_errors() {
+    for text in [
+        "client-transport-security: {client-cert-auht: true}",
+        "client-transport-security: {clientCertAuth: true}",
+        "client-transport-security: {cipher-suites: [a]}",
+        "peer-transport-security: {alowed-cn: a}",
+        "client-transport-secruity: &tls {cert-file: a}",
+        "client_transport_security: {cert-file: a}",
+        "transport: {key-file: a}",
+        "host-whitelsit: a",
+        "allowed-cn: a",
+        "enable-auth: true",
+    ] {
+        let error = read_bytes(text.as_bytes()).expect_err(text);
+        assert!(error.contains("looks like a security setting"), "{error}");
     }
 }

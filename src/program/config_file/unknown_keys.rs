@@ -1,0 +1,85 @@
+//! Classifies the keys of a configuration file that name no flag.
+//!
+//! etcd ignores such keys, so files in use contain them. Ignoring a misspelt security setting, however, would silently
+//! leave a port unprotected.
+
+use super::blocks;
+use super::yaml::{YamlEntry, YamlValue};
+use crate::args::table;
+
+/// Words that mark a key as a security setting.
+const SECURITY_WORDS: [&str; 12] = [
+    "auth",
+    "authentication",
+    "ca",
+    "cert",
+    "certificate",
+    "certs",
+    "cipher",
+    "ciphers",
+    "crl",
+    "security",
+    "ssl",
+    "tls",
+];
+
+/// Number of characters of a known key for which one typing error is tolerated.
+const CHARACTERS_PER_ERROR: usize = 4;
+
+/// Maximum number of typing errors in a key that still resembles a known one.
+const ERRORS_MAX: usize = 2;
+
+/// Whether an unknown key seems meant to switch on a security setting, by its name or by the keys inside it.
+pub(super) fn looks_like_security_setting(entry: &YamlEntry) -> bool {
+    if is_off(&entry.value) {
+        return false;
+    }
+    let key = entry.key.to_lowercase();
+    if closest(&key, security_keys()).is_some() {
+        return true;
+    }
+    // A key such as `x-tls: &tls` only holds values for use elsewhere.
+    if entry.has_anchor {
+        return false;
+    }
+    let mut words = key.split(|c: char| !c.is_alphanumeric());
+    words.any(|word| SECURITY_WORDS.contains(&word))
+        || matches!(&entry.value, YamlValue::Mapping(inner) if inner.iter().any(looks_like_security_setting))
+}
+
+/// Whether `value` is empty or false, so that ignoring it switches no protection off.
+pub(super) fn is_off(value: &YamlValue) -> bool {
+    match value {
+        YamlValue::Null => true,
+        YamlValue::Scalar(text) => ["", "false", "no", "off"].contains(&&*text.to_lowercase()),
+        YamlValue::List(items) => items.iter().all(is_off),
+        YamlValue::Mapping(entries) => entries.iter().all(|entry| is_off(&entry.value)),
+    }
+}
+
+/// Returns the known key that the unknown `key` most resembles, if any.
+pub(super) fn suggestion(key: &str) -> Option<&'static str> {
+    let key = key.to_lowercase();
+    closest(&key, table::flag_names().chain(security_keys())).filter(|known| *known != key)
+}
+
+fn security_keys() -> impl Iterator<Item = &'static str> {
+    table::security_flag_names().chain(blocks::security_keys())
+}
+
+/// Returns the key in `known` with the fewest typing errors from `key`, if there are few enough. Separators are
+/// ignored, so that `certfile` and `cert_file` match `cert-file`.
+fn closest(key: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
+    let letters = |key: &str| key.replace(['-', '_', ' ', '.'], "");
+    let key = letters(key);
+    let similar = known.filter_map(|name| {
+        let other = letters(name);
+        let errors_max = ERRORS_MAX.min(other.len() / CHARACTERS_PER_ERROR);
+        if key.len().abs_diff(other.len()) > errors_max {
+            return None;
+        }
+        let errors = strsim::osa_distance(&key, &other);
+        (errors <= errors_max).then_some((errors, name))
+    });
+    similar.min().map(|(_, name)| name)
+}
