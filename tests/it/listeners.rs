@@ -47,7 +47,7 @@ fn members_and_clients_connect_over_unix_sockets() {
         let directory = cluster.directory().display().to_string();
         // The file name is the host name that the certificate must contain.
         let url = |port: usize| format!("{scheme}://{directory}/localhost:{port}");
-        let client = |at: usize| format!("unix://{directory}/client@{at}");
+        let client = |at: usize| format!("unix://{directory}/client{at}");
         let all = format!("m0={},m1={}", url(0), url(1));
         for (at, member) in cluster.members.iter_mut().enumerate() {
             let clients = format!("{},{}", client(at), url(10 + at));
@@ -61,13 +61,16 @@ fn members_and_clients_connect_over_unix_sockets() {
         }
         let socket = |name: &str| format!("{directory}/{name}");
         let put = r#"{"key":"Zm9v","value":"YmFy"}"#;
-        let (first, to_put) = (socket("client@0"), "http://localhost/v3/kv/put");
+        let (first, to_put) = (socket("client0"), "http://localhost/v3/kv/put");
         curl(&["--unix-socket", &first, to_put, "-d", put]);
         let call = |path: &str, body: &str| {
             let url = format!("{}://localhost/v3/{path}", scheme.replace("unix", "http"));
             curl_with_certificate(&["--unix-socket", &socket("localhost:11"), &url, "-d", body])
         };
         assert!(call("kv/range", r#"{"key":"Zm9v"}"#).contains("YmFy"));
+        // This client sends the path of the socket as the host name.
+        let etcdctl = EtcdctlRunner::anonymous(&client(1));
+        etcdctl.run("get foo").assert_stdout("foo\nbar\n");
         let members = call("cluster/member/list", "{}");
         assert!(members.contains(&format!("[\"{}\"]", url(0))), "{members}");
     }
@@ -76,7 +79,7 @@ fn members_and_clients_connect_over_unix_sockets() {
 #[test]
 fn member_joins_over_a_unix_socket_once_the_cluster_version_allows_it() {
     let mut cluster = GatehouseCluster::prepare(2, &[]);
-    let url = format!("unix://{}/peer", cluster.directory().display());
+    let url = format!("unix://{}/peer@1", cluster.directory().display());
     let [first, second] = &mut cluster.members[..] else {
         unreachable!()
     };

@@ -78,6 +78,11 @@ impl Listener {
         self.address
     }
 
+    pub(super) fn is_unix_socket(&self) -> bool {
+        // A bound TCP socket never has port 0.
+        self.address.port() == 0
+    }
+
     /// Splits the listener into one for its TLS clients and one for its plaintext clients, in that order. The socket is
     /// closed after one of them has been dropped.
     pub(crate) fn split_by_tls(self) -> (Listener, Listener) {

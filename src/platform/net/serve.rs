@@ -73,6 +73,8 @@ pub struct ServeOptions {
     pub http1: Option<axum::Router>,
     /// Counters for the bytes of all connections.
     pub traffic: Arc<TrafficCounters>,
+    /// Whether the listener is a Unix socket. The accept loop sets this field.
+    pub is_unix_socket: bool,
 }
 
 impl Default for ServeOptions {
@@ -87,6 +89,7 @@ impl Default for ServeOptions {
             max_frame_bytes: 16_384,
             http1: None,
             traffic: Arc::default(),
+            is_unix_socket: false,
         }
     }
 }
@@ -155,9 +158,10 @@ impl OpenConnections {
 async fn accept(
     listener: &mut Listener,
     app: axum::Router,
-    options: ServeOptions,
+    mut options: ServeOptions,
     mut stop: watch::Receiver<bool>,
 ) -> OpenConnections {
+    options.is_unix_socket = listener.is_unix_socket();
     // Setting the value makes the connections drain. Dropping the setter makes them close.
     let (drain, draining) = watched(false);
     // Each connection holds a sender, so the channel closes when the last connection ends.
@@ -271,9 +275,10 @@ async fn serve_connection(
     options: ServeOptions,
     drain: WatchedValue<bool>,
 ) -> Result<(), ServerConnectionError> {
+    let timeout = options.handshake_timeout;
     let detected = tokio::select! {
         biased;
-        detected = StreamWithKnownHttpVersion::detect_protocol(stream, options.handshake_timeout) => detected,
+        detected = StreamWithKnownHttpVersion::detect_protocol(stream, timeout, options.is_unix_socket) => detected,
         // A client that has not sent a request yet has nothing to drain.
         _ = drain.wait_for(|drain| *drain) => return Ok(()),
     };

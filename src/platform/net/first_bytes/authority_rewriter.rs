@@ -8,6 +8,10 @@
 //! The two prefixes have Huffman codes of the same length, so the rest of the frame is unchanged. The rewritten header
 //! is one byte shorter in h2's HPACK dynamic table than the original is in the client's, so h2 never evicts it earlier
 //! than the client does.
+//!
+//! On a Unix socket, clients send the socket's path as `:authority`, plain or percent-encoded, which h2 also rejects.
+//! There the whole value is overwritten with letters. Clients use the Huffman code only where it saves space, so the
+//! new value is not longer than the original in the dynamic table either.
 
 use std::ops::Range;
 use tokio::io::ReadBuf;
@@ -29,6 +33,9 @@ const PADDED_OR_PRIORITY: u8 = 0x28;
 
 /// Index of `:authority` in the HPACK static table.
 const AUTHORITY_HEADER_INDEX: usize = 1;
+
+/// Bit in the first byte of an HPACK string that says that the string is Huffman-coded.
+const HUFFMAN_FLAG: u8 = 0x80;
 
 /// The URL schemes that the rewriter replaces: `http://` becomes `http-@`, and `https://` becomes `https-@`. Each
 /// element holds three values: the length in bits, the Huffman code of the scheme, and the Huffman code of its
@@ -72,18 +79,21 @@ pub(super) struct Http2AuthorityRewriter {
     /// Whether the client has sent a URL scheme such as `http://` in an `:authority` header. If it has, the rewriter
     /// also inspects the client's later requests, and not only the first one.
     found_scheme: bool,
+    /// Whether the connection is on a Unix socket, where every `:authority` is overwritten.
+    is_unix_socket: bool,
     /// Whether the rewriter has stopped inspecting the stream, so that all further bytes pass through unchanged.
     done: bool,
 }
 
 impl Http2AuthorityRewriter {
-    pub(super) fn new() -> Http2AuthorityRewriter {
+    pub(super) fn new(is_unix_socket: bool) -> Http2AuthorityRewriter {
         Http2AuthorityRewriter {
             preface: PREFACE,
             bytes: Vec::new(),
             inspected: 0,
             to_skip: 0,
             found_scheme: false,
+            is_unix_socket,
             done: false,
         }
     }
@@ -160,9 +170,13 @@ impl Http2AuthorityRewriter {
             let Some(block) = payload.get_mut(..length) else {
                 return false;
             };
-            self.found_scheme |= flags & PADDED_OR_PRIORITY == 0 && replace_scheme(block);
+            match (flags & PADDED_OR_PRIORITY == 0, self.is_unix_socket) {
+                (true, true) => overwrite_authority(block),
+                (true, false) => self.found_scheme |= replace_scheme(block),
+                (false, _) => {}
+            }
         }
-        self.done = !self.found_scheme;
+        self.done = !self.found_scheme && !self.is_unix_socket;
         self.to_skip = FRAME_HEADER_BYTES + length;
         true
     }
@@ -171,9 +185,12 @@ impl Http2AuthorityRewriter {
 /// Rewrites the `:authority` value in an HTTP/2 header block if the value starts with `http://` or `https://`. The
 /// scheme is replaced in place by `http-@` or `https-@`, which h2 accepts. Returns whether a scheme was replaced.
 fn replace_scheme(block: &mut [u8]) -> bool {
-    let Some(value) = find_authority(block) else {
+    let Some((prefix, value)) = find_authority(block) else {
         return false;
     };
+    if block[prefix] & HUFFMAN_FLAG == 0 {
+        return false;
+    }
     // A scheme followed by a host and port takes at least 8 bytes.
     let Some(start) = block[value].first_chunk_mut::<8>() else {
         return false;
@@ -189,10 +206,18 @@ fn replace_scheme(block: &mut [u8]) -> bool {
     false
 }
 
-/// Returns the byte range of the `:authority` value in an HPACK header block (RFC 7541, section 6). Returns `None` if
-/// the block has no such value, or if the value is not Huffman-coded. The search does not need HPACK's dynamic table,
+/// Overwrites the `:authority` value in an HTTP/2 header block with a valid host name of the same encoded length.
+fn overwrite_authority(block: &mut [u8]) {
+    if let Some((prefix, value)) = find_authority(block) {
+        block[prefix] &= !HUFFMAN_FLAG;
+        block[value].fill(b'x');
+    }
+}
+
+/// Finds the `:authority` value in an HPACK header block (RFC 7541, section 6). Returns the position of its length
+/// prefix and its byte range, or `None` if the block has no such value. The search does not need HPACK's dynamic table,
 /// because each header field encodes its own length.
-fn find_authority(block: &[u8]) -> Option<Range<usize>> {
+fn find_authority(block: &[u8]) -> Option<(usize, Range<usize>)> {
     let mut rest = block;
     loop {
         let name = match *rest.first()? {
@@ -203,14 +228,17 @@ fn find_authority(block: &[u8]) -> Option<Range<usize>> {
             ..0x20 => read_integer(&mut rest, 0x0f).map(Some),
         }?;
         let Some(name) = name else { continue };
+        // gRPC's C library spells the name out.
+        let is_authority =
+            name == AUTHORITY_HEADER_INDEX || (name == 0 && rest.starts_with(b"\x0a:authority"));
         if name == 0 {
             skip_string(&mut rest)?;
         }
-        let is_coded = rest.first()? & 0x80 != 0;
+        let prefix = block.len() - rest.len();
         let length = skip_string(&mut rest)?;
-        if name == AUTHORITY_HEADER_INDEX {
+        if is_authority {
             let end = block.len() - rest.len();
-            return is_coded.then_some(end - length..end);
+            return Some((prefix, end - length..end));
         }
     }
 }
@@ -302,7 +330,7 @@ mod tests {
 
     /// Feeds the bytes `sent` to the rewriter, `part` bytes at a time, and returns the rewriter's output.
     fn rewrite_in_chunks(sent: &[u8], part: usize) -> Vec<u8> {
-        let (mut rewriter, mut output) = (Http2AuthorityRewriter::new(), Vec::new());
+        let (mut rewriter, mut output) = (Http2AuthorityRewriter::new(false), Vec::new());
         for part in sent.chunks(part).chain([&[][..]]) {
             rewriter.feed(part);
             let mut bytes = [0; 16];
@@ -335,6 +363,13 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn socket_path_in_an_authority_with_a_literal_name_is_overwritten() {
+        let mut block = *b"\x83\x40\x0a:authority\x05a%2Fb\x86";
+        overwrite_authority(&mut block);
+        assert_eq!(&block, b"\x83\x40\x0a:authority\x05xxxxx\x86");
     }
 
     proptest! {

@@ -35,8 +35,9 @@ impl<S: AsyncRead + Unpin> StreamWithKnownHttpVersion<S> {
     pub(super) async fn detect_protocol(
         mut stream: S,
         limit: Duration,
+        is_unix_socket: bool,
     ) -> Result<(HttpVersion, Self)> {
-        let mut rewriter = Http2AuthorityRewriter::new();
+        let mut rewriter = Http2AuthorityRewriter::new(is_unix_socket);
         let detection = tokio::time::timeout(limit, async {
             loop {
                 if let Some(protocol) = rewriter.protocol() {
