@@ -3,7 +3,9 @@
 //! A finding is only a warning, because the other side may trust a different CA than this member does.
 
 use crate::args::{CertificateSource, ServerSettings};
-use gatehouse::platform::{CertificatePolicy, CertificateRole, TlsFiles, address_in};
+use gatehouse::platform::{
+    CertificatePolicy, CertificateRole, TlsFiles, address_in, unix_socket_host, unix_socket_path,
+};
 
 /// Logs a warning for each reason why peers or clients would reject one of the member's certificates.
 pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
@@ -14,7 +16,7 @@ pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
         let urls = config
             .advertise_client
             .iter()
-            .filter(|url| url.starts_with("https://"));
+            .filter(|url| url.starts_with("https://") || url.starts_with("unixs://"));
         let hosts = hosts(urls.filter_map(|url| address_in(url)));
         let findings = files.self_check(&policy, CertificateRole::Server, &hosts);
         warn(
@@ -60,6 +62,9 @@ fn warn(files: &TlsFiles, message: &str, findings: Vec<String>) {
 
 /// Returns the host of each `host:port` address.
 fn hosts<'a>(addresses: impl Iterator<Item = &'a str>) -> Vec<String> {
-    let parts = addresses.filter_map(|address| address.rsplit_once(':'));
-    parts.map(|(host, _)| host.to_owned()).collect()
+    let hosts = addresses.filter_map(|address| match unix_socket_path(address) {
+        Some(path) => Some(unix_socket_host(path)),
+        None => address.rsplit_once(':').map(|(host, _)| host),
+    });
+    hosts.map(str::to_owned).collect()
 }

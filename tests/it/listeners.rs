@@ -58,6 +58,7 @@ fn members_and_clients_connect_over_unix_sockets() {
         }
         for member in &mut cluster.members {
             member.wait_until_ready(1);
+            assert!(!member.log().contains("may reject"));
         }
         let socket = |name: &str| format!("{directory}/{name}");
         let put = r#"{"key":"Zm9v","value":"YmFy"}"#;
