@@ -85,8 +85,8 @@ pub enum Bug {
     ProviderTokenA,
     /// A token from an identity provider may name the user `root`. Detected by property P6 (token invalidation).
     ProviderTokenB,
-    /// A token from an identity provider still authenticates after its user was deleted. Detected by property P6 (token
-    /// invalidation).
+    /// A token from an identity provider still authenticates after its user was deleted. Detected by properties P6
+    /// (token invalidation) and P1 (decision in log order).
     ProviderTokenC,
     /// The state machine rejects a key-value request if any auth change was applied between the lookup of the request's
     /// token and the request itself. It does so even if the change concerns another user. etcd behaves this way.
@@ -582,7 +582,8 @@ impl Bug {
             Bug::ClaimExpiryIgnored => &["P17"],
             Bug::ClaimIgnoredWhileOff => &["P8"],
             Bug::KeyRotationA => &["P6", "P13"],
-            Bug::ProviderTokenA | Bug::ProviderTokenB | Bug::ProviderTokenC => &["P6"],
+            Bug::ProviderTokenA | Bug::ProviderTokenB => &["P6"],
+            Bug::ProviderTokenC => &["P1", "P6"],
             Bug::KeyRotationB | Bug::KeyRotationC | Bug::KeyRotationD => &["P7"],
             Bug::KeyRotationE => &["P13"],
             Bug::StaleStampRefused => &["P18"],
