@@ -220,6 +220,20 @@ pub enum Bug {
     /// it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
     /// (administration).
     MaintenanceUnguardedC,
+    /// Each maintenance role allows the calls of all maintenance roles. Detected by property P16 (administration).
+    MaintenanceRoleA,
+    /// The holder of a maintenance role may manage users, roles and members like an administrator. Detected by property
+    /// P16 (administration).
+    MaintenanceRoleB,
+    /// Revoking a maintenance role does not update the permission cache. Detected by properties P2 (revocation) and P10
+    /// (derived data).
+    MaintenanceRoleC,
+    /// A member allows Defragment and MoveLeader to the holder of a maintenance role without a ReadIndex, and so misses
+    /// a revocation. Detected by property P2 (revocation).
+    MaintenanceRoleD,
+    /// The maintenance roles become ordinary roles when a member restarts or installs a snapshot. Detected by
+    /// properties P3 (granted access), P9 (member agreement) and P10 (derived data).
+    MaintenanceRoleE,
     /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
     /// property P17 (liveness and expiry).
     AutoCompactionA,
@@ -338,7 +352,7 @@ pub enum Bug {
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 103] = [
+    pub const ALL: [Bug; 108] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -407,6 +421,11 @@ impl Bug {
         Bug::MaintenanceUnguardedA,
         Bug::MaintenanceUnguardedB,
         Bug::MaintenanceUnguardedC,
+        Bug::MaintenanceRoleA,
+        Bug::MaintenanceRoleB,
+        Bug::MaintenanceRoleC,
+        Bug::MaintenanceRoleD,
+        Bug::MaintenanceRoleE,
         Bug::TokenKeeperLockCycle,
         Bug::AutoCompactionA,
         Bug::AutoCompactionB,
@@ -517,6 +536,11 @@ impl Bug {
             Bug::MaintenanceUnguardedA => "maintenance-unguarded/a",
             Bug::MaintenanceUnguardedB => "maintenance-unguarded/b",
             Bug::MaintenanceUnguardedC => "maintenance-unguarded/c",
+            Bug::MaintenanceRoleA => "maintenance-role/a",
+            Bug::MaintenanceRoleB => "maintenance-role/b",
+            Bug::MaintenanceRoleC => "maintenance-role/c",
+            Bug::MaintenanceRoleD => "maintenance-role/d",
+            Bug::MaintenanceRoleE => "maintenance-role/e",
             Bug::TokenKeeperLockCycle => "token-keeper-lock-cycle",
             Bug::AutoCompactionA => "auto-compaction/a",
             Bug::AutoCompactionB => "auto-compaction/b",
@@ -600,6 +624,10 @@ impl Bug {
             | Bug::RangeMergeEdgesD => &["P14"],
             Bug::RootUnprotected | Bug::MaintenanceUnguardedC => &["P16"],
             Bug::MaintenanceUnguardedA | Bug::MaintenanceUnguardedB => &["P2", "P16"],
+            Bug::MaintenanceRoleA | Bug::MaintenanceRoleB => &["P1", "P2", "P4", "P12", "P16"],
+            Bug::MaintenanceRoleC => &["P1", "P2", "P4", "P10", "P15"],
+            Bug::MaintenanceRoleD => &["LIN", "P2"],
+            Bug::MaintenanceRoleE => &["P3", "P4", "P9", "P10"],
             Bug::TokenLifetimeB
             | Bug::OldRevisionRetrySpin
             | Bug::TokenKeeperLockCycle

@@ -74,6 +74,8 @@ pub fn op_name(op: &Op) -> &'static str {
         Op::Status {} => "status",
         Op::Snapshot {} => "snapshot",
         Op::Health { .. } => "health",
+        Op::Hash {} => "hash",
+        Op::HashKv {} => "hash-kv",
     }
 }
 
@@ -184,6 +186,8 @@ fn describe_without_options(op: &Op) -> String {
         | Op::Alarms {}
         | Op::Status {}
         | Op::Snapshot {}
+        | Op::Hash {}
+        | Op::HashKv {}
         | Op::Defragment {} => kind.to_owned(),
     }
 }

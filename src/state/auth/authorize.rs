@@ -54,6 +54,12 @@ impl AuthStore {
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         match self.subject(caller)? {
             PermissionCheckSubject::Unchecked => Ok(()),
+            PermissionCheckSubject::User(user)
+                if planted(Bug::MaintenanceRoleB)
+                    && self.planted_holds_any_maintenance_role(user) =>
+            {
+                Ok(())
+            }
             PermissionCheckSubject::User(user) => self.check_root(user),
         }
     }
@@ -76,7 +82,15 @@ impl AuthStore {
     }
 
     fn holds_active(&self, user: &UserName, role: MaintenanceRole) -> bool {
+        if planted(Bug::MaintenanceRoleA) {
+            return self.planted_holds_any_maintenance_role(user);
+        }
         self.maintenance_roles.contains(role) && self.holds_role_named(user, role)
+    }
+
+    fn planted_holds_any_maintenance_role(&self, user: &UserName) -> bool {
+        let mut roles = MaintenanceRole::ALL.into_iter();
+        roles.any(|role| self.holds_role_named(user, role))
     }
 
     /// Checks that the caller is an admin or the user `name`.

@@ -69,7 +69,10 @@ impl AuthStore {
             epoch_floor: meta.epoch_floor,
             users: users.into_iter().collect(),
             roles: role::roles_from_rows(roles),
-            maintenance_roles: meta.maintenance_roles,
+            maintenance_roles: match planted(Bug::MaintenanceRoleE) {
+                true => MaintenanceRoleSet::default(),
+                false => meta.maintenance_roles,
+            },
             tokens: TokenTable::restore(if planted(Bug::TokenTableVolatile) {
                 BTreeMap::new()
             } else {

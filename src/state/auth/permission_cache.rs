@@ -4,6 +4,7 @@
 
 use super::super::command::{PermissionKind, RawRange};
 use super::super::key_range::KeyUpperBound;
+use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::record::UserRecord;
 use super::range_set::RangeSet;
@@ -64,7 +65,9 @@ impl PermissionCache {
         roles: &OrdMap<RoleName, Role>,
     ) {
         for role in before.into_iter().flat_map(|before| &before.roles) {
-            self.remove_holder(name, role);
+            if !(planted(Bug::MaintenanceRoleC) && MaintenanceRole::named(role).is_some()) {
+                self.remove_holder(name, role);
+            }
         }
         let Some(user) = user else {
             self.by_user.remove(name);

@@ -1,4 +1,4 @@
-//! Maintenance calls: status, snapshot, compaction, alarms, leader transfer, defragmentation and the member list.
+//! Maintenance calls: status, snapshot, hashes, compaction, alarms, leader transfer, defragmentation and the member list.
 
 use super::request::unsupported_op;
 use super::{CallContext, reply};
@@ -25,6 +25,7 @@ impl CallContext<'_> {
                 })
             }
             Op::Snapshot {} => self.snapshot().await,
+            Op::Hash {} | Op::HashKv {} => self.hash(op).await,
             Op::Compact { revision } => {
                 let message = pb::CompactionRequest {
                     revision: *revision,
@@ -68,6 +69,19 @@ impl CallContext<'_> {
             }
             other => Err(unsupported_op(other)),
         }
+    }
+
+    /// Calls Hash or HashKV, as `op` says, and discards the hash.
+    async fn hash(&self, op: &Op) -> Result<Reply, Status> {
+        let mut maintenance = self.maintenance.clone();
+        let header = if matches!(op, Op::Hash {}) {
+            let response = maintenance.hash(self.request(pb::HashRequest {}));
+            self.await_response(response).await?.header
+        } else {
+            let response = maintenance.hash_kv(self.request(pb::HashKvRequest::default()));
+            self.await_response(response).await?.header
+        };
+        Ok(reply::header(header.as_ref()))
     }
 
     async fn member_list(&self, serializable: bool) -> Result<Reply, Status> {

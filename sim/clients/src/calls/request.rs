@@ -58,6 +58,8 @@ impl CallContext<'_> {
             | Op::MoveLeader { .. }
             | Op::Status {}
             | Op::Snapshot {}
+            | Op::Hash {}
+            | Op::HashKv {}
             | Op::Defragment {} => self.maintenance(op).await.map(|reply| (reply, None)),
             Op::Watch { .. } | Op::WatchWith { .. } => {
                 self.watch(op).await.map(|reply| (reply, None))

@@ -62,6 +62,8 @@ fn is_idempotent(op: &Op) -> bool {
         | Op::MemberList { .. }
         | Op::Alarms {}
         | Op::Defragment {}
+        | Op::Hash {}
+        | Op::HashKv {}
         | Op::Watch { .. }
         | Op::WatchWith { .. } => true,
         Op::V2 { ask, .. } => ask.is_read(),

@@ -8,7 +8,8 @@ use super::focused_builder::FocusedPlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
-    auth, jwt, keys, leases, locks, maintenance, pollers, stale_reads, tokens, watches,
+    auth, jwt, keys, leases, locks, maintenance, maintenance_roles, pollers, stale_reads, tokens,
+    watches,
 };
 use crate::plan::{Plan, RandomRange};
 use crate::rng::Rng;
@@ -26,6 +27,7 @@ enum WorkloadTopic {
     Tokens,
     Maintenance,
     KeepAlives,
+    MaintenanceRoles,
 }
 
 const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
@@ -45,10 +47,25 @@ const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
 const JWT_SHARE: f64 = 0.3;
 
 /// Fills an empty plan with one random workload and one random fault scenario.
-pub(super) fn plan(profile: FuzzProfile, mut plan: Plan, rng: &mut Rng) -> Plan {
+pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
+    plan_about(None, profile, plan, rng)
+}
+
+/// Fills an empty plan with the workload for the maintenance roles and one random fault scenario.
+pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
+    plan_about(Some(WorkloadTopic::MaintenanceRoles), profile, plan, rng)
+}
+
+/// Fills an empty plan with the workload `topic`, or a random one if it is `None`, and one random fault scenario.
+fn plan_about(
+    topic: Option<WorkloadTopic>,
+    profile: FuzzProfile,
+    mut plan: Plan,
+    rng: &mut Rng,
+) -> Plan {
     let uses_jwt =
         profile == FuzzProfile::Jwt || profile == FuzzProfile::Default && rng.chance(JWT_SHARE);
-    let topic = WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng);
+    let topic = topic.unwrap_or_else(|| WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng));
     let nemesis = match topic {
         // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
         WorkloadTopic::Maintenance => Nemesis::None,
@@ -60,6 +77,8 @@ pub(super) fn plan(profile: FuzzProfile, mut plan: Plan, rng: &mut Rng) -> Plan 
         }
         // Installing a snapshot moves open watches past changes that their member never applied.
         WorkloadTopic::Watches if rng.chance(0.25) => Nemesis::Snapshot,
+        // Only a lagging member can decide a call without knowing of a revocation that has returned.
+        WorkloadTopic::MaintenanceRoles if rng.chance(0.3) => Nemesis::Lag,
         _ => Nemesis::choose(profile, rng),
     };
     let mut initial_state = InitialKeysAndPermissions::generate(rng);
@@ -78,6 +97,7 @@ pub(super) fn plan(profile: FuzzProfile, mut plan: Plan, rng: &mut Rng) -> Plan 
         WorkloadTopic::Tokens => tokens::add_focused(&mut builder, rng),
         WorkloadTopic::Maintenance => maintenance::add_focused(&mut builder, rng),
         WorkloadTopic::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
+        WorkloadTopic::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
     }
     pollers::add_focused(&mut builder, rng);
     if builder.plan.cluster.members > 1

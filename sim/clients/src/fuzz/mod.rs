@@ -92,8 +92,16 @@ fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
             NetworkSpec::default(),
         )
     };
+    let roles_rng = &mut part_rng(profile, seed, GeneratedPlanPart::MaintenanceRoles);
+    if roles_rng.chance(MAINTENANCE_ROLES_SHARE) {
+        return focused::maintenance_roles_plan(profile, base_plan, roles_rng);
+    }
     focused::plan(profile, base_plan, rng)
 }
 
 /// Fraction of the seeds that produce a focused plan: a short plan with one workload and one fault scenario.
 const FOCUSED_SHARE: f64 = 0.55;
+
+/// Fraction of the focused plans that test the maintenance roles. This topic is chosen with its own RNG, so that the
+/// plans of all other seeds do not depend on it.
+const MAINTENANCE_ROLES_SHARE: f64 = 0.07;

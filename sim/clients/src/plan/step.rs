@@ -309,6 +309,8 @@ mod tests {
             "defragment",
             "status",
             "snapshot",
+            "hash",
+            "hash-kv",
         ] {
             let text = format!("do = \"{name}\"\nexpcet = \"denied\"");
             let error = toml::from_str::<PlanStep>(&text).unwrap_err();

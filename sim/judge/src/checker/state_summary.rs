@@ -85,6 +85,8 @@ impl<'h> StateSummaryScope<'h> {
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {}
+            | Op::Hash {}
+            | Op::HashKv {}
             | Op::V2 { .. }
             | Op::Leases {}
             | Op::Observe { .. }

@@ -440,6 +440,8 @@ fn is_protected_read(op: &Op) -> bool {
             | Op::Resign { .. }
             | Op::MoveLeader { .. }
             | Op::Defragment {}
+            | Op::Hash {}
+            | Op::HashKv {}
             | Op::V2 { .. }
     );
     !is_write(op) && !is_other
@@ -496,6 +498,8 @@ fn changes_auth(op: &Op) -> bool {
         | Op::Alarms {}
         | Op::MoveLeader { .. }
         | Op::Defragment {}
+        | Op::Hash {}
+        | Op::HashKv {}
         | Op::V2 { .. }
         | Op::Watch { .. }
         | Op::WatchWith { .. } => false,

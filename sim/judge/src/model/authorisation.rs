@@ -78,6 +78,24 @@ fn needs_identity_only(op: &Op) -> bool {
     matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
+/// Returns the name of the built-in role that allows `op` to a user who is not an administrator, if there is one.
+///
+/// The model gives every role of that name this meaning. A history begins with an empty cluster, and a cluster that does
+/// not support the role yet must reject its creation.
+fn maintenance_role_for(op: &Op) -> Option<&'static str> {
+    match op {
+        Op::Compact { .. } => Some("gatehouse:compact"),
+        Op::Snapshot {} => Some("gatehouse:backup"),
+        Op::Defragment {}
+        | Op::AlarmRaise { .. }
+        | Op::AlarmDisarm { .. }
+        | Op::MoveLeader { .. }
+        | Op::Hash {}
+        | Op::HashKv {} => Some("gatehouse:maintain"),
+        _ => None,
+    }
+}
+
 impl AuthAccounts {
     /// Whether `user` has permission to execute `op`, assuming that auth is enabled.
     pub(crate) fn may(&self, user: &str, op: &Op) -> bool {
@@ -96,6 +114,7 @@ impl AuthAccounts {
                 self.allows(user, false, &KeyRange::new(key, range_end))
             }
             _ if op.is_data() => self.may_touch(user, op),
+            _ if maintenance_role_for(op).is_some_and(|role| self.holds(user, role)) => true,
             _ => self.is_admin(user),
         }
     }

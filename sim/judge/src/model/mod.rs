@@ -269,6 +269,8 @@ impl ReferenceModel {
             | Op::Alarms {}
             | Op::MoveLeader { .. }
             | Op::Defragment {}
+            | Op::Hash {}
+            | Op::HashKv {}
             | Op::V2 { .. }
             | Op::Observe { .. }
             | Op::Status {}

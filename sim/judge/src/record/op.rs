@@ -396,6 +396,10 @@ pub enum Op {
         /// Health endpoint to query.
         probe: HealthProbe,
     },
+    /// Hash: returns a hash of a member's state. The history stores only the response's revision.
+    Hash {},
+    /// HashKV: returns a hash of a member's keys at the newest revision. The history stores only that revision.
+    HashKv {},
 }
 
 /// An endpoint that reports a member's health.
@@ -534,6 +538,8 @@ impl Op {
                 | Op::Alarms {}
                 | Op::MoveLeader { .. }
                 | Op::Defragment {}
+                | Op::Hash {}
+                | Op::HashKv {}
                 | Op::Status {}
                 | Op::Snapshot {}
                 | Op::Health { .. }

@@ -121,7 +121,7 @@ const PROPERTIES: &[PropertyDescription] = &[
         id: "P16",
         name: "administration",
         headline: "a rule about administrators or administrative calls was broken",
-        rule: "only root makes administrative calls, and root exists while auth is enabled",
+        rule: "administrative calls need root or their maintenance role, and root exists while auth is enabled",
     },
     PropertyDescription {
         id: "P17",

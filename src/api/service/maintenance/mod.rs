@@ -90,6 +90,14 @@ impl Api {
         call: &CallContext,
         gate: AuthRequirement,
     ) -> Result<Arc<ReadView>, ApiError> {
+        if planted(Bug::MaintenanceRoleD)
+            && let Ok(ResolvedCaller { caller, view }) = self.resolve(call, self.node.view()).await
+            && view.state.check_admin(&caller).is_err()
+            && view.state.check_requirement(gate, &caller).is_ok()
+        {
+            self.report_served(call, &view);
+            return Ok(view);
+        }
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         if !planted(Bug::MaintenanceUnguardedA) {
             view.state.check_requirement(gate, &caller)?;

@@ -15,6 +15,7 @@ pub(super) mod keys;
 pub(super) mod leases;
 pub(super) mod locks;
 pub(super) mod maintenance;
+pub(super) mod maintenance_roles;
 pub(super) mod membership;
 pub(super) mod pollers;
 pub(super) mod stale_reads;
