@@ -8,7 +8,7 @@
 
 mod made;
 
-use gatehouse_judge::jepsen::Recording;
+use gatehouse_judge::jepsen::JepsenHistory;
 use gatehouse_judge::verdict::VerdictKind;
 use made::{HistoryGeneratorParams, history};
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     for group in &groups {
         let (mut calls, mut ours, mut explained) = (0, CheckResults::new(), Duration::ZERO);
         for file in &group.files {
-            let recording = Recording::read(file, std::fs::File::open(file)?, None)?;
+            let recording = JepsenHistory::read(file, std::fs::File::open(file)?, None)?;
             calls += recording.len();
             let (kind, time) = shortest(|| recording.judge_briefly());
             explained += shortest(|| recording.judge().kind).1;

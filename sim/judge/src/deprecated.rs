@@ -644,3 +644,138 @@ pub(crate) mod marks_aliases {
     #[deprecated(note = "renamed to `CoverageCounts`")]
     pub type Marks = crate::marks::CoverageCounts;
 }
+
+/// Frozen predecessors of the types in [`crate::jepsen`]. They know two formats and three models.
+pub(crate) mod jepsen {
+    use crate::history_file::HistoryError;
+    use crate::jepsen::{DataModel, HistoryFormat, JepsenHistory};
+    use crate::verdict::{Verdict, VerdictKind};
+    use std::io::Read;
+    use std::path::Path;
+
+    /// Frozen predecessor of [`HistoryFormat`].
+    #[deprecated(note = "use `HistoryFormat`")]
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Format {
+        /// See [`HistoryFormat::Edn`].
+        Edn,
+        /// See [`HistoryFormat::Log`].
+        Log,
+    }
+
+    impl Format {
+        const ALL: [Format; 2] = [Format::Edn, Format::Log];
+
+        fn successor(self) -> HistoryFormat {
+            match self {
+                Format::Edn => HistoryFormat::Edn,
+                Format::Log => HistoryFormat::Log,
+            }
+        }
+
+        /// Detects the format of a text. Returns `None` if it is neither EDN nor a Jepsen log.
+        pub fn of(text: &str) -> Option<Format> {
+            let format = HistoryFormat::of(text)?;
+            Format::ALL
+                .into_iter()
+                .find(|old| old.successor() == format)
+        }
+
+        /// Returns the format's name for display.
+        pub fn name(self) -> &'static str {
+            self.successor().name()
+        }
+    }
+
+    /// Frozen predecessor of [`DataModel`].
+    #[deprecated(note = "use `DataModel`")]
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Object {
+        /// See [`DataModel::Register`].
+        Register,
+        /// See [`DataModel::CasRegister`].
+        CasRegister,
+        /// See [`DataModel::KeyValue`].
+        KeyValue,
+    }
+
+    impl Object {
+        /// All variants.
+        pub const ALL: [Object; 3] = [Object::Register, Object::CasRegister, Object::KeyValue];
+
+        fn successor(self) -> DataModel {
+            match self {
+                Object::Register => DataModel::Register,
+                Object::CasRegister => DataModel::CasRegister,
+                Object::KeyValue => DataModel::KeyValue,
+            }
+        }
+
+        /// Returns the model's name on the command line.
+        pub fn name(self) -> &'static str {
+            self.successor().name()
+        }
+    }
+
+    /// Frozen predecessor of [`JepsenHistory`].
+    #[deprecated(note = "use `JepsenHistory`")]
+    pub struct Recording {
+        /// Format of the file.
+        pub format: Format,
+        /// The model against which the history is checked.
+        pub object: Object,
+        history: JepsenHistory,
+    }
+
+    impl Recording {
+        /// Reads a history like [`JepsenHistory::read`].
+        ///
+        /// # Errors
+        /// Also returns an error if [`Format`] or [`Object`] cannot represent the history.
+        pub fn read(
+            file: &Path,
+            input: impl Read,
+            object: Option<Object>,
+        ) -> Result<Recording, HistoryError> {
+            let history = JepsenHistory::read(file, input, object.map(Object::successor))?;
+            let format = Format::ALL
+                .into_iter()
+                .find(|old| old.successor() == history.format);
+            let object = Object::ALL
+                .into_iter()
+                .find(|old| old.successor() == history.model);
+            let (format, object) = format.zip(object).ok_or_else(|| HistoryError::Malformed {
+                file: file.to_owned(),
+                line: 1,
+                column: 1,
+                what: "`Recording` does not support this format or model; use `JepsenHistory`"
+                    .to_owned(),
+            })?;
+            Ok(Recording {
+                format,
+                object,
+                history,
+            })
+        }
+
+        /// See [`JepsenHistory::judge`].
+        pub fn judge(&self) -> Verdict {
+            self.history.judge()
+        }
+
+        /// See [`JepsenHistory::judge_briefly`].
+        pub fn judge_briefly(&self) -> VerdictKind {
+            self.history.judge_briefly()
+        }
+
+        /// Returns the number of calls.
+        pub fn len(&self) -> usize {
+            self.history.len()
+        }
+
+        /// Returns whether the history has no calls.
+        pub fn is_empty(&self) -> bool {
+            self.history.is_empty()
+        }
+    }
+}

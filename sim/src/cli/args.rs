@@ -6,7 +6,7 @@ use crate::cli::options::{
 };
 use crate::cli::run_name::RunName;
 use clap::{Parser, Subcommand};
-use gatehouse_judge::jepsen::Object;
+use gatehouse_judge::jepsen::DataModel;
 use gatehouse_sim::fuzz::FuzzProfile;
 use gatehouse_sim::plan::bug_names;
 use std::ops::RangeInclusive;
@@ -131,7 +131,7 @@ pub(crate) enum SimulatorCommand {
         #[arg(required = true, value_name = "HISTORY")]
         histories: Vec<PathBuf>,
         #[arg(long, value_name = "M", help = model_help(), value_parser = parse_model)]
-        model: Option<Object>,
+        model: Option<DataModel>,
         #[command(flatten)]
         output: OutputOptions,
     },
@@ -289,7 +289,7 @@ fn parse_profile(name: &str) -> Result<FuzzProfile, String> {
 
 /// Returns the names of the models with which a Jepsen history can be checked, separated by commas.
 fn model_names() -> String {
-    Object::ALL.map(Object::name).join(", ")
+    Vec::from_iter(DataModel::ALL.iter().map(|model| model.name())).join(", ")
 }
 
 fn model_help() -> String {
@@ -297,8 +297,11 @@ fn model_help() -> String {
     format!("Model for checking Jepsen histories, by default inferred from their calls: {names}")
 }
 
-fn parse_model(name: &str) -> Result<Object, String> {
-    let named = Object::ALL.into_iter().find(|object| object.name() == name);
+fn parse_model(name: &str) -> Result<DataModel, String> {
+    let named = DataModel::ALL
+        .iter()
+        .copied()
+        .find(|object| object.name() == name);
     named.ok_or_else(|| format!("unknown model; expected one of {}", model_names()))
 }
 

@@ -214,3 +214,34 @@ fn run_command_prefers_a_scenario_to_a_directory_of_the_same_name() {
     let run = run.current_dir(here.path()).output().unwrap();
     assert_eq!(run.status.code(), Some(0), "{}", stderr(&run));
 }
+
+#[test]
+fn check_command_takes_one_history_from_the_folder_of_a_jepsen_run() {
+    let store = tempfile::tempdir().unwrap();
+    let run = store.path().join("lin-kv/20260101T000000");
+    std::fs::create_dir_all(run.join("node-logs")).unwrap();
+    let files = [
+        ("history.txt", "0\t:invoke\t:read\tnil\n0\t:ok\t:read\t1\n"),
+        ("jepsen.log", "INFO jepsen.core: Running test\n"),
+        ("results.edn", "{:valid? false}"),
+        ("node-logs/n1.log", "started"),
+        ("../settings.json", "{}"),
+        (
+            "../other.json",
+            r#"{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","value":null}"#,
+        ),
+    ];
+    for (name, text) in files {
+        std::fs::write(run.join(name), text).unwrap();
+    }
+    let output = simulate(
+        store.path(),
+        &["check", store.path().to_str().unwrap(), "--format", "json"],
+    );
+    assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
+    let formats: Vec<_> = json_lines(&output)
+        .into_iter()
+        .map(|line| line["format"].clone())
+        .collect();
+    assert_eq!(formats, ["Jepsen's text", "JSON"]);
+}

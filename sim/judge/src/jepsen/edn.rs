@@ -1,4 +1,5 @@
-//! Parser for the subset of EDN, Clojure's data notation, that histories need.
+//! Parser for the subset of EDN, Clojure's data notation, that histories need. It also reads JSON, which differs only
+//! in its colons and in `null`.
 //!
 //! A library is not used for two reasons: each value must carry its position for error messages, and nesting must be
 //! limited so that no file can overflow the stack.
@@ -71,19 +72,44 @@ fn normalise_number(word: &str) -> &str {
     if is_number(digits) { digits } else { word }
 }
 
+/// Decodes the text that follows `\u` in a string. A character above U+FFFF is written as two such escapes.
+fn unicode_escape(chars: &mut impl Iterator<Item = char>) -> Option<char> {
+    let mut take = |count| String::from_iter(chars.take(count));
+    let mut units = vec![u16::from_str_radix(&take(4), 16).ok()?];
+    if (0xd800..0xdc00).contains(&units[0]) {
+        units.push(u16::from_str_radix(take(6).strip_prefix("\\u")?, 16).ok()?);
+    }
+    char::decode_utf16(units).next()?.ok()
+}
+
 /// Parses EDN values one after another from a text.
 pub(super) struct EdnReader<'t> {
     text: &'t str,
     at: usize,
     /// Number of EDN values that the reader is currently inside of, that is, the nesting depth.
     depth: usize,
+    /// Whether the text is JSON, in which a colon separates a key from its value.
+    is_json: bool,
 }
 
 impl<'t> EdnReader<'t> {
     /// Creates a reader that starts at byte offset `at` of `text`.
     pub(super) fn new(text: &'t str, at: usize) -> EdnReader<'t> {
         let depth = 0;
-        EdnReader { text, at, depth }
+        EdnReader {
+            text,
+            at,
+            depth,
+            is_json: false,
+        }
+    }
+
+    /// Creates a reader for the JSON text `text`.
+    pub(super) fn for_json(text: &'t str) -> EdnReader<'t> {
+        EdnReader {
+            is_json: true,
+            ..EdnReader::new(text, 0)
+        }
     }
 
     /// Returns the byte offset and the value of the next significant byte, without consuming that byte. To get there,
@@ -94,7 +120,9 @@ impl<'t> EdnReader<'t> {
     pub(super) fn peek(&mut self) -> Result<Option<(usize, u8)>, JepsenParseError> {
         loop {
             let rest = &self.text[self.at..];
-            let space = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
+            let space = rest.trim_start_matches(|c: char| {
+                c.is_whitespace() || c == ',' || (c == ':' && self.is_json)
+            });
             self.at += rest.len() - space.len();
             if space.starts_with(';') {
                 self.at += space.find('\n').unwrap_or(space.len());
@@ -150,7 +178,10 @@ impl<'t> EdnReader<'t> {
                 self.word();
                 return self.form();
             }
-            _ => EdnValue::Word(self.word()),
+            _ => match self.word() {
+                "null" if self.is_json => EdnValue::Word("nil"),
+                word => EdnValue::Word(word),
+            },
         };
         Ok(EdnValueWithOffset { at, kind })
     }
@@ -217,15 +248,10 @@ impl<'t> EdnReader<'t> {
                         Some('r') => '\r',
                         Some('b') => '\u{8}',
                         Some('f') => '\u{c}',
-                        Some('u') => {
-                            let digits = chars.by_ref().take(4).map(|(_, digit)| digit);
-                            let digits: String = digits.collect();
-                            let number = u32::from_str_radix(&digits, 16).ok();
-                            let ch = number.and_then(char::from_u32);
-                            ch.ok_or_else(|| {
+                        Some('u') => unicode_escape(&mut chars.by_ref().map(|(_, ch)| ch))
+                            .ok_or_else(|| {
                                 JepsenParseError::new(offset, "invalid Unicode escape")
-                            })?
-                        }
+                            })?,
                         Some(same) => same,
                         None => break,
                     };

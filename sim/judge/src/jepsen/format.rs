@@ -2,62 +2,64 @@
 
 use super::edn::EdnReader;
 use super::event::JepsenEvent;
-use super::log;
+use super::lines;
 use super::parse_error::JepsenParseError;
 
 /// File format of a Jepsen history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+#[non_exhaustive]
+pub enum HistoryFormat {
     /// The file contains one EDN map for each event. The maps either follow one another or are enclosed in one vector.
     Edn,
     /// The file is Jepsen's log output, with one event on each line.
     Log,
+    /// The file is Jepsen's `history.txt`, with one event on each line.
+    Text,
+    /// The file contains one JSON object for each event, with the keys of the EDN maps.
+    Json,
 }
 
-impl Format {
-    /// Detects the format from the start of a text. Returns `None` if it is neither EDN nor a Jepsen log.
-    pub fn of(text: &str) -> Option<Format> {
-        let begins_log = |line: &str| line.contains(log::LOGGER);
-        if text.lines().take(DETECTION_LINES).any(begins_log) {
-            return Some(Format::Log);
-        }
-        let (at, byte) = EdnReader::new(text, 0).peek().ok()??;
-        // A JSON object starts with a quoted name, which distinguishes it from an EDN map.
-        let mut chars = text[at..].chars().filter(|ch| !ch.is_whitespace());
-        let second = chars.nth(1);
-        let is_edn = match byte {
-            b'{' => matches!(second, Some(':' | '}')),
-            b'[' | b'(' => matches!(second, Some('{' | '#' | ';' | ']' | ')')),
+impl HistoryFormat {
+    /// Detects the format of a text. Returns `None` if the text has none of the formats.
+    pub fn of(text: &str) -> Option<HistoryFormat> {
+        let start = EdnReader::new(text, 0).peek().ok().flatten();
+        let rest = &text[start.map_or(0, |(at, _)| at)..];
+        let mut chars = rest.chars().filter(|ch| !ch.is_whitespace());
+        Some(match [chars.next(), chars.next(), chars.next()] {
+            [Some('{'), Some('"'), _] | [Some('['), Some('{'), Some('"')] => HistoryFormat::Json,
+            [Some('{'), Some(':' | '}'), _]
+            | [Some('[' | '('), Some('{' | '#' | ';' | ']' | ')'), _] => HistoryFormat::Edn,
+            _ if rest.lines().next().is_some_and(lines::is_event) => HistoryFormat::Text,
             // A tagged map, such as `#jepsen.history.Op{`.
-            b'#' => second.is_some_and(|ch| ch.is_ascii_alphabetic()),
-            _ => false,
-        };
-        is_edn.then_some(Format::Edn)
+            [Some('#'), Some('a'..='z' | 'A'..='Z'), _] => HistoryFormat::Edn,
+            _ if lines::LOGGERS.iter().any(|logger| text.contains(logger)) => HistoryFormat::Log,
+            _ => return None,
+        })
     }
 
     /// Returns the format's name for display.
     pub fn name(self) -> &'static str {
         match self {
-            Format::Edn => "EDN",
-            Format::Log => "Jepsen's log",
+            HistoryFormat::Edn => "EDN",
+            HistoryFormat::Log => "Jepsen's log",
+            HistoryFormat::Text => "Jepsen's text",
+            HistoryFormat::Json => "JSON",
         }
     }
 
     /// Parses `text`, which must be in this format, and returns the Jepsen events that it contains.
     pub(super) fn events(self, text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
         match self {
-            Format::Edn => edn_events(text),
-            Format::Log => log::events(text),
+            HistoryFormat::Edn => map_events(EdnReader::new(text, 0)),
+            HistoryFormat::Json => map_events(EdnReader::for_json(text)),
+            HistoryFormat::Log => lines::log_events(text),
+            HistoryFormat::Text => lines::text_events(text),
         }
     }
 }
 
-/// Number of lines at the start of a file that format detection searches for a Jepsen log line. More than one line is
-/// searched because other log output may come first.
-const DETECTION_LINES: usize = 100;
-
-fn edn_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
-    let mut reader = EdnReader::new(text, 0);
+/// Reads events that are maps. They follow one another, or are enclosed in a list.
+fn map_events(mut reader: EdnReader<'_>) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
     let mut events = Vec::new();
     // Start offset and closing bracket of the list that holds the events, if there is one.
     let mut list: Option<(usize, u8)> = None;

@@ -1,35 +1,39 @@
-//! Reads histories of other systems in Jepsen's formats: EDN with one map per event, and Jepsen's log lines. The
+//! Reads histories of other systems in Jepsen's formats: EDN, `history.txt`, the log, and JSON as elle-cli reads it. The
 //! examples of many other checkers use one of these formats.
 //!
 //! ```
-//! use gatehouse_judge::jepsen::Recording;
+//! use gatehouse_judge::jepsen::JepsenHistory;
 //! use std::path::Path;
 //!
 //! let text = "{:process 0, :type :invoke, :f :read, :value nil}
 //!             {:process 0, :type :ok, :f :read, :value 3}";
-//! let recording = Recording::read(Path::new("history.edn"), text.as_bytes(), None)?;
-//! assert_eq!(recording.object.name(), "register");
+//! let recording = JepsenHistory::read(Path::new("history.edn"), text.as_bytes(), None)?;
+//! assert_eq!(recording.model.name(), "register");
 //! let verdict = recording.judge();
-//! assert!(verdict.sentence.contains("read 3"), "nobody wrote it: {}", verdict.sentence);
+//! assert!(verdict.sentence.contains("read 3"), "no call wrote 3: {}", verdict.sentence);
 //! # Ok::<(), gatehouse_judge::history_file::HistoryError>(())
 //! ```
 
 mod calls;
+mod data_model;
 mod edn;
 mod event;
 mod format;
+mod history;
 mod key_value;
 mod keys;
-mod log;
-mod object;
+mod lines;
+mod multi_register;
+mod mutex;
 mod parse_error;
-mod recording;
 mod register;
 mod versions;
 
 #[cfg(test)]
 mod tests;
 
-pub use format::Format;
-pub use object::Object;
-pub use recording::Recording;
+pub use data_model::DataModel;
+pub use format::HistoryFormat;
+pub use history::JepsenHistory;
+
+pub use crate::deprecated::jepsen::*;

@@ -3,7 +3,7 @@
 use super::calls::{JepsenCallResult, JepsenEventDecoder};
 use super::edn::{EdnValue, EdnValueWithOffset};
 use super::event::{JepsenEvent, JepsenEventType, abbreviate};
-use super::format::Format;
+use super::format::HistoryFormat;
 use super::keys::key;
 use super::parse_error::JepsenParseError;
 use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
@@ -11,7 +11,7 @@ use crate::text::Text;
 
 /// Decodes Jepsen's `:read`, `:write` and `:cas` events as calls to a register. The field holds the file format of the
 /// history.
-pub(super) struct RegisterEventDecoder(pub(super) Format);
+pub(super) struct RegisterEventDecoder(pub(super) HistoryFormat);
 
 impl JepsenEventDecoder<Register> for RegisterEventDecoder {
     fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, JepsenParseError> {
@@ -38,7 +38,7 @@ impl JepsenEventDecoder<Register> for RegisterEventDecoder {
     ) -> Result<JepsenCallResult<RegisterAnswer>, JepsenParseError> {
         if ended.stage == JepsenEventType::Fail {
             // In a log, a failed `:cas` with only its two values means that the comparison failed.
-            let compared = self.0 == Format::Log && begun.f == "cas";
+            let compared = self.0 == HistoryFormat::Log && begun.f == "cas";
             return Ok(match pair(ended.value.as_ref()).filter(|_| compared) {
                 Some(_) => JepsenCallResult::Answer(RegisterAnswer::Other),
                 None => JepsenCallResult::Withdrawn,

@@ -3,10 +3,14 @@
 
 mod content;
 mod key_value;
+mod multi_register;
+mod mutex;
 mod register;
 mod versioned;
 
 pub use content::Content;
 pub use key_value::{KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall};
+pub(crate) use multi_register::{MultiRegister, MultiRegisterCall, RegisterAccess};
+pub(crate) use mutex::{Mutex, MutexCall};
 pub use register::{Register, RegisterAct, RegisterAnswer, RegisterCall};
 pub use versioned::{VersionedAnswer, VersionedRegister};

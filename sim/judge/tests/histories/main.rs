@@ -4,7 +4,7 @@
 //! histories, which are then checked too. That folder needs a `verdicts.tsv`, in which each line has a file name, a
 //! tab, and whether the history is linearizable.
 
-use gatehouse_judge::jepsen::{Format, Object, Recording};
+use gatehouse_judge::jepsen::{DataModel, HistoryFormat, JepsenHistory};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -14,53 +14,78 @@ use std::path::{Path, PathBuf};
 /// - the file format that must be detected;
 /// - the kind of object, such as a register, that must be detected;
 /// - text that the verdict must contain, which is empty if the history is linearizable.
-const EXAMPLES: [(&str, Format, Object, &str); 13] = [
+const EXAMPLES: [(&str, HistoryFormat, DataModel, &str); 13] = [
     (
         "stale-read.edn",
-        Format::Edn,
-        Object::Register,
+        HistoryFormat::Edn,
+        DataModel::Register,
         "process 2: read 1 (lines 9 to 10) has no place in the order: the state was 2 at that time",
     ),
-    ("late-write.edn", Format::Edn, Object::Register, ""),
+    (
+        "late-write.edn",
+        HistoryFormat::Edn,
+        DataModel::Register,
+        "",
+    ),
     (
         "flickering-write.edn",
-        Format::Edn,
-        Object::Register,
+        HistoryFormat::Edn,
+        DataModel::Register,
         "process 2: read 7 (lines 10 to 11) has no place in the order: the state was 3 at that time",
     ),
-    ("many-registers.edn", Format::Edn, Object::CasRegister, ""),
+    (
+        "many-registers.edn",
+        HistoryFormat::Edn,
+        DataModel::CasRegister,
+        "",
+    ),
     (
         "mixed-up-registers.edn",
-        Format::Edn,
-        Object::Register,
+        HistoryFormat::Edn,
+        DataModel::Register,
         "calls to 2 explains the responses: process 1: read \"a\"",
     ),
-    ("one-winner.log", Format::Log, Object::CasRegister, ""),
+    (
+        "one-winner.log",
+        HistoryFormat::Log,
+        DataModel::CasRegister,
+        "",
+    ),
     (
         "two-winners.log",
-        Format::Log,
-        Object::CasRegister,
+        HistoryFormat::Log,
+        DataModel::CasRegister,
         "process 2: cas from 1 to 3 (lines 4 to 6) has no place in the order: the state was 2 at that time",
     ),
     (
         "refused-for-nothing.log",
-        Format::Log,
-        Object::CasRegister,
+        HistoryFormat::Log,
+        DataModel::CasRegister,
         "process 1: cas from 1 to 2, refused (lines 3 to 4)",
     ),
-    ("never-sent.log", Format::Log, Object::CasRegister, ""),
-    ("versions.edn", Format::Edn, Object::CasRegister, ""),
+    (
+        "never-sent.log",
+        HistoryFormat::Log,
+        DataModel::CasRegister,
+        "",
+    ),
+    (
+        "versions.edn",
+        HistoryFormat::Edn,
+        DataModel::CasRegister,
+        "",
+    ),
     (
         "lost-version.edn",
-        Format::Edn,
-        Object::Register,
+        HistoryFormat::Edn,
+        DataModel::Register,
         "process 1: write 3 at version 1 (lines 3 to 4) has no place in the order: the state was 3 at version 1 at that time",
     ),
-    ("appended.txt", Format::Edn, Object::KeyValue, ""),
+    ("appended.txt", HistoryFormat::Edn, DataModel::KeyValue, ""),
     (
         "appended-twice.txt",
-        Format::Edn,
-        Object::KeyValue,
+        HistoryFormat::Edn,
+        DataModel::KeyValue,
         "process 0: get \"abb\" (lines 5 to 6) has no place in the order: the state was \"ab\" at that time",
     ),
 ];
@@ -69,8 +94,8 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories/examples")
 }
 
-fn check_history(name: &str, text: &[u8]) -> (Recording, Verdict) {
-    let recording = Recording::read(Path::new(name), text, None);
+fn check_history(name: &str, text: &[u8]) -> (JepsenHistory, Verdict) {
+    let recording = JepsenHistory::read(Path::new(name), text, None);
     let recording = recording.unwrap_or_else(|error| panic!("{error}"));
     let verdict = recording.judge();
     (recording, verdict)
@@ -82,7 +107,7 @@ fn each_example_history_gets_its_expected_verdict() {
         let text = std::fs::read(folder().join(name)).unwrap();
         let (recording, verdict) = check_history(name, &text);
         assert_eq!(
-            (recording.format, recording.object),
+            (recording.format, recording.model),
             (format, object),
             "{name}"
         );

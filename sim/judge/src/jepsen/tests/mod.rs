@@ -1,10 +1,12 @@
 //! Tests of invalid input: every defect is reported with its position, and no input causes a crash.
 
-use super::{Object, Recording};
+mod formats;
+
+use super::{DataModel, JepsenHistory};
 use std::path::Path;
 
-fn read_result(text: &[u8], object: Option<Object>) -> String {
-    match Recording::read(Path::new("file"), text, object) {
+fn read_result(text: &[u8], object: Option<DataModel>) -> String {
+    match JepsenHistory::read(Path::new("file"), text, object) {
         Ok(recording) => format!("{} calls", recording.len()),
         Err(error) => error.to_string(),
     }
@@ -135,10 +137,10 @@ fn each_syntax_or_content_error_is_reported_with_its_position() {
 fn jepsen_history_with_an_unsupported_operation_is_rejected() {
     let text = b"{:process 0 :type :invoke :f :cas :value [1 2]}";
     assert_eq!(
-        read_result(text, Some(Object::Register)),
+        read_result(text, Some(DataModel::Register)),
         "file:1:30: the model register does not support `:cas`, only :read, :write; the model cas-register does"
     );
-    assert_eq!(read_result(text, Some(Object::CasRegister)), "1 calls");
+    assert_eq!(read_result(text, Some(DataModel::CasRegister)), "1 calls");
 }
 
 #[test]

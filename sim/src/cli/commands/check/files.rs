@@ -1,7 +1,10 @@
 //! Finds the history files for the path arguments of `check`.
 
+use super::{FORMAT_PREFIX_BYTES, jepsen};
 use crate::cli::commands::CommandError;
 use crate::cli::file_error::with_path;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 /// File extensions of histories.
@@ -10,6 +13,17 @@ const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];
 /// File name suffix of the results files that the `fuzz` command writes. They are stored next to histories but are not
 /// histories.
 const RESULTS_SUFFIX: &str = ".runs.jsonl";
+
+/// Names of the files in which a run of Jepsen stores its history, in order of preference.
+const JEPSEN_HISTORIES: [&str; 4] = ["history.edn", "history.txt", "history.json", "jepsen.log"];
+
+/// Names of files that identify the folder of a run of Jepsen.
+const JEPSEN_MARKERS: [&str; 4] = [
+    "results.edn",
+    "test.jepsen",
+    "test.fressian",
+    "history.fressian",
+];
 
 /// Expands `paths` into a list of history files. A path to a file is kept as it is. A path to a directory is replaced
 /// by the history files below that directory, sorted by name.
@@ -40,13 +54,17 @@ pub(super) fn find_histories(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CommandE
 fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
     let (mut found, mut folders) = (Vec::new(), vec![folder.to_owned()]);
     while let Some(folder) = folders.pop() {
+        if let Some(history) = jepsen_history_in(&folder) {
+            found.push(history);
+            continue;
+        }
         for entry in std::fs::read_dir(&folder).map_err(with_path(&folder))? {
             let entry = entry.map_err(with_path(&folder))?;
             let path = entry.path();
             // Symlinks to directories are not followed, because they may form a cycle.
             if entry.file_type().map_err(with_path(&path))?.is_dir() {
                 folders.push(path);
-            } else if is_history(&path) && path.is_file() {
+            } else if path.is_file() && is_history(&path) {
                 found.push(path);
             }
         }
@@ -54,8 +72,26 @@ fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
     Ok(found)
 }
 
+/// If `folder` belongs to one run of Jepsen, returns the file with its history. The other files repeat that history, or
+/// are results and logs.
+fn jepsen_history_in(folder: &Path) -> Option<PathBuf> {
+    let exists = |name: &&str| folder.join(name).is_file();
+    let history = JEPSEN_HISTORIES.into_iter().find(exists)?;
+    // A run that was interrupted has no results, but it has the history and the log.
+    let is_run =
+        JEPSEN_MARKERS.iter().any(exists) || (history != "jepsen.log" && exists(&"jepsen.log"));
+    is_run.then(|| folder.join(history))
+}
+
 fn is_history(path: &Path) -> bool {
     let extension = path.extension().and_then(|extension| extension.to_str());
+    if extension == Some("json") {
+        // Most JSON files are not histories. One that cannot be read is included, so that the error is reported.
+        let mut prefix = Vec::new();
+        let read = File::open(path)
+            .and_then(|file| file.take(FORMAT_PREFIX_BYTES).read_to_end(&mut prefix));
+        return read.is_err() || jepsen::is_json(&prefix);
+    }
     let is_result = path.to_string_lossy().ends_with(RESULTS_SUFFIX);
     !is_result && extension.is_some_and(|extension| EXTENSIONS.contains(&extension))
 }

@@ -4,7 +4,7 @@ use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
-use gatehouse_judge::jepsen::{Object, Recording};
+use gatehouse_judge::jepsen::{DataModel, JepsenHistory};
 use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::Summary;
 use gatehouse_judge::verdict::VerdictKind;
@@ -26,17 +26,26 @@ struct JepsenVerdictJsonLine<'l> {
     explanation: &'l [String],
 }
 
+/// Whether a file that begins with `prefix` holds Jepsen's events as JSON.
+pub(super) fn is_json(prefix: &[u8]) -> bool {
+    let prefix = String::from_utf8_lossy(prefix);
+    let first_line = prefix.lines().next().unwrap_or_default();
+    !first_line.contains("gatehouse-history")
+        && prefix.contains("\"process\"")
+        && prefix.contains("\"type\"")
+}
+
 /// Checks the Jepsen history in `input`, which was opened from `file`, and prints the verdict.
 pub(super) fn check(
     file: &Path,
     input: impl Read,
-    object: Option<Object>,
+    object: Option<DataModel>,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
-    let recording = Recording::read(file, input, object)?;
+    let recording = JepsenHistory::read(file, input, object)?;
     let verdict = recording.judge();
-    let (format, model) = (recording.format.name(), recording.object.name());
+    let (format, model) = (recording.format.name(), recording.model.name());
     let (file, ops) = (file.display().to_string(), recording.len());
     match args.format {
         OutputFormat::Json => json_line(

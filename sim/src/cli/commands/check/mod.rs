@@ -10,7 +10,7 @@ use crate::cli::options::OutputFormat;
 use files::find_histories;
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::input_file;
-use gatehouse_judge::jepsen::Object;
+use gatehouse_judge::jepsen::DataModel;
 use gatehouse_judge::verdict::VerdictKind;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Write};
@@ -30,7 +30,7 @@ const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 /// checked.
 pub(crate) fn execute(
     paths: &[PathBuf],
-    object: Option<Object>,
+    object: Option<DataModel>,
     args: &ValidatedArgs,
     out: &mut impl Write,
 ) -> Result<ExitStatus, CommandError> {
@@ -69,7 +69,7 @@ pub(crate) fn execute(
 /// checks no other file. In that case the output has more detail and omits the file name.
 fn check_file(
     file: &Path,
-    object: Option<Object>,
+    object: Option<DataModel>,
     is_only_file: bool,
     args: &ValidatedArgs,
     out: &mut impl Write,
@@ -83,7 +83,7 @@ fn check_file(
     let mut prefix = Vec::new();
     let mut limited = (&input).take(FORMAT_PREFIX_BYTES);
     limited.read_to_end(&mut prefix).map_err(io_error)?;
-    let is_native = native::matches_prefix(&prefix);
+    let is_native = native::matches_prefix(&prefix) && !jepsen::is_json(&prefix);
     let input = prefix.as_slice().chain(BufReader::new(input));
     match object {
         None if is_native => native::check(file, input, is_only_file, args, out),

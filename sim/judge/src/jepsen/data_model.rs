@@ -1,51 +1,74 @@
 //! The types of object that a Jepsen history can describe, and their detection from the calls.
 
 use super::event::{JepsenEvent, JepsenEventType};
+use super::multi_register::is_transaction;
 use super::parse_error::JepsenParseError;
 
-/// The kind of data object that a Jepsen history tests: a register or a key-value store.
+/// The kind of data object that a Jepsen history tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Object {
+#[non_exhaustive]
+pub enum DataModel {
     /// A register with `:read` and `:write`.
     Register,
     /// A register that supports the operations `:read`, `:write` and `:cas` (compare-and-set).
     CasRegister,
     /// A key-value store that supports the operations `:get`, `:put` and `:append`.
     KeyValue,
+    /// A mutex with `:acquire` and `:release`.
+    Mutex,
+    /// A group of registers whose operations are transactions of reads and writes.
+    MultiRegister,
 }
 
-impl Object {
+impl DataModel {
     /// All kinds of data object that a Jepsen history can test.
-    pub const ALL: [Object; 3] = [Object::Register, Object::CasRegister, Object::KeyValue];
+    pub const ALL: &'static [DataModel] = &[
+        DataModel::Register,
+        DataModel::CasRegister,
+        DataModel::KeyValue,
+        DataModel::Mutex,
+        DataModel::MultiRegister,
+    ];
 
     /// Returns the name by which the command line selects this object type, such as `cas-register`.
     pub fn name(self) -> &'static str {
         match self {
-            Object::Register => "register",
-            Object::CasRegister => "cas-register",
-            Object::KeyValue => "kv",
+            DataModel::Register => "register",
+            DataModel::CasRegister => "cas-register",
+            DataModel::KeyValue => "kv",
+            DataModel::Mutex => "mutex",
+            DataModel::MultiRegister => "multi-register",
         }
     }
 
     /// Returns the names of the operations (values of Jepsen's `:f`) that this object type supports.
     fn functions(self) -> &'static [&'static str] {
         match self {
-            Object::Register => &["read", "write"],
-            Object::CasRegister => &["read", "write", "cas"],
-            Object::KeyValue => &["get", "put", "append"],
+            DataModel::Register => &["read", "write"],
+            DataModel::CasRegister => &["read", "write", "cas"],
+            DataModel::KeyValue => &["get", "put", "append"],
+            DataModel::Mutex => &["acquire", "release"],
+            DataModel::MultiRegister => &["txn", "read", "write"],
         }
     }
 
     /// Guesses which kind of data object the events test. Returns the kind that supports the largest number of the
     /// events' operations. If several kinds tie, the one that comes first in `ALL` is returned.
-    pub(super) fn guess(events: &[JepsenEvent<'_>]) -> Object {
-        let unknown = |object: &Object| {
+    pub(super) fn guess(events: &[JepsenEvent<'_>]) -> DataModel {
+        let mut invoked = events
+            .iter()
+            .filter(|event| event.stage == JepsenEventType::Invoke)
+            .peekable();
+        if invoked.peek().is_some() && invoked.all(is_transaction) {
+            return DataModel::MultiRegister;
+        }
+        let unknown = |object: &DataModel| {
             let functions = object.functions();
             let known = |event: &&JepsenEvent<'_>| functions.contains(&event.f.as_ref());
             events.len() - events.iter().filter(known).count()
         };
-        let best = Object::ALL.into_iter().min_by_key(unknown);
-        best.unwrap_or(Object::Register)
+        let best = DataModel::ALL.iter().copied().min_by_key(unknown);
+        best.unwrap_or(DataModel::Register)
     }
 
     /// Checks that this object type supports every operation that the events invoke.
@@ -61,7 +84,7 @@ impl Object {
             return Ok(());
         };
         let f = event.f.escape_debug();
-        let others = Object::ALL.into_iter();
+        let others = DataModel::ALL.iter();
         let mut others = others.filter(|other| other.functions().contains(&event.f.as_ref()));
         let hint = match others.next() {
             Some(other) => format!("; the model {} does", other.name()),

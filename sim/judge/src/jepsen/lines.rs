@@ -1,0 +1,114 @@
+//! Parses the formats that have one event on each line: Jepsen's `history.txt`, such as `3 :invoke :write 4` with tabs
+//! between the words, and its log, in which a prefix such as `INFO  jepsen.util - ` precedes the same text.
+
+use super::edn::EdnReader;
+use super::event::{JepsenEvent, JepsenEventType, abbreviate, name};
+use super::parse_error::JepsenParseError;
+use std::ops::Range;
+
+/// Names of the loggers that write the events. The name depends on the release of Jepsen.
+pub(super) const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
+
+/// Whether `line` begins like an event: with a process and then a type.
+pub(super) fn is_event(line: &str) -> bool {
+    let mut words = line.split_whitespace();
+    let Some((process, stage)) = words.next().zip(words.next()) else {
+        return false;
+    };
+    // After a number, any keyword counts, so that a damaged type is reported and not skipped.
+    let is_number = process.bytes().all(|byte| byte.is_ascii_digit());
+    matches!(stage, ":invoke" | ":ok" | ":fail" | ":info")
+        && process != ":type"
+        && process != "{:type"
+        || is_number && stage.starts_with(':')
+}
+
+/// Returns the byte range of each line of `text` that is not blank, without trailing whitespace.
+fn line_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let ranges = text.split_inclusive('\n').scan(0, |next, line| {
+        let at = std::mem::replace(next, *next + line.len());
+        Some(at..at + line.trim_end().len())
+    });
+    ranges.filter(|range| !range.is_empty())
+}
+
+/// Parses `text` as a Jepsen log. Other messages are skipped, including those that span several lines.
+pub(super) fn log_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
+    let mut events = Vec::new();
+    let mut follows_event = false;
+    for range in line_ranges(text) {
+        let line = &text[range.clone()];
+        let logged = LOGGERS.iter().find_map(|logger| line.split_once(logger));
+        let logged = logged.map(|(before, rest)| {
+            let rest = rest.trim_start();
+            (before, rest.strip_prefix(['-', ':']).unwrap_or(rest))
+        });
+        match logged.filter(|(_, message)| is_event(message)) {
+            Some((before, message)) => {
+                let (begin, at) = (range.end - message.len(), range.start + before.len());
+                events.extend(event(&text[..range.end], begin, at)?);
+                follows_event = true;
+            }
+            None if follows_event && is_event(line) => {
+                let what = format!("`{}` is not a log line", abbreviate(line));
+                return Err(JepsenParseError::new(range.start, what));
+            }
+            None => follows_event = false,
+        }
+    }
+    Ok(events)
+}
+
+/// Parses `text` in the format of `history.txt`.
+pub(super) fn text_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
+    let mut events = Vec::new();
+    // The error message of a failed call may continue on further lines.
+    let mut may_continue = false;
+    for range in line_ranges(text) {
+        let line = &text[range.clone()];
+        if is_event(line) {
+            let event = event(&text[..range.end], range.start, range.start)?;
+            let stage = event.as_ref().map(|event| event.stage);
+            may_continue = !matches!(stage, Some(JepsenEventType::Invoke | JepsenEventType::Ok));
+            events.extend(event);
+        } else if !may_continue {
+            let what = format!(
+                "expected a process, a type, an operation and a value, not `{}`",
+                abbreviate(line)
+            );
+            return Err(JepsenParseError::new(range.start, what));
+        }
+    }
+    Ok(events)
+}
+
+/// Parses one event from a line. Parsing starts at byte offset `begin` of `text`. `at` is the byte
+/// offset that is stored as the event's position. Returns `None` if the event comes from Jepsen's fault injector, the
+/// nemesis.
+fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>, JepsenParseError> {
+    let mut reader = EdnReader::new(text, begin);
+    let process = name(reader.form()?, "the process")?;
+    if process == "nemesis" {
+        return Ok(None);
+    }
+    let stage = JepsenEventType::of(reader.form()?)?;
+    let f = reader.form()?;
+    let value = match reader.peek()? {
+        Some(_) => Some(reader.form()?),
+        None => None,
+    };
+    // A failure with a trailing reason was not caused by a failed comparison, so its value is dropped.
+    let has_reason = stage == JepsenEventType::Fail && reader.peek()?.is_some();
+    let value = value.filter(|_| !has_reason);
+    Ok(Some(JepsenEvent {
+        at,
+        process,
+        stage,
+        f_at: f.at,
+        f: name(f, "the function")?,
+        key: None,
+        value,
+        version: None,
+        index: None,
+    }))
+}

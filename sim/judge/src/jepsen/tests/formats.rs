@@ -1,0 +1,158 @@
+//! Tests of the files that a run of Jepsen leaves behind, and of the models `mutex` and `multi-register`.
+
+use crate::jepsen::JepsenHistory;
+use std::path::Path;
+
+/// Returns the detected format, the detected model and the verdict for `text`, or the error.
+fn check(text: &str) -> String {
+    match JepsenHistory::read(Path::new("file"), text.as_bytes(), None) {
+        Ok(history) => format!(
+            "{}, {}: {}",
+            history.format.name(),
+            history.model.name(),
+            history.judge().kind.word()
+        ),
+        Err(error) => error.to_string(),
+    }
+}
+
+/// Returns a history in which register 0 is set to 1 and then 2, and is then read as `read`.
+fn register_events(read: u8) -> String {
+    format!(
+        "0\t:invoke\t:write\t[0 1]\n0\t:ok\t:write\t[0 1]\n:nemesis\t:info\t:start\tnil\n\
+         0\t:invoke\t:cas\t[0 [1 2]]\n0\t:ok\t:cas\t[0 [1 2]]\n\
+         2\t:invoke\t:cas\t[0 [2 3]]\n2\t:fail\t:cas\t[0 [2 3]]\t[:temporarily-unavailable no leader (\n\
+         1\t:invoke\t:read\t[0 nil]\n1\t:ok\t:read\t[0 {read}]\n"
+    )
+}
+
+#[test]
+fn history_txt_is_checked() {
+    assert_eq!(
+        check(&register_events(2)),
+        "Jepsen's text, cas-register: ok"
+    );
+    assert_eq!(
+        check(&register_events(1).replace('\n', "\r\n")),
+        "Jepsen's text, cas-register: violation"
+    );
+    assert_eq!(
+        check(&register_events(2).replace("(\n", "(\n\tat a stack trace\n")),
+        "Jepsen's text, cas-register: ok"
+    );
+    assert!(
+        check("0 :invoke :read nil\n0 ok read 1")
+            .starts_with("file:2:1: expected a process, a type")
+    );
+}
+
+#[test]
+fn log_with_multi_line_messages_is_checked() {
+    for prefix in [
+        "10:00:00{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ",
+        "INFO [10:00] jepsen worker 0 - jepsen.print ",
+    ] {
+        let log = |read: u8| {
+            let events = register_events(read);
+            let events = events.lines().map(|line| format!("{prefix}{line}\n"));
+            format!(
+                "INFO jepsen.core: Running test:\n{}{prefix}Relative time begins now\n{}\
+                 \tat jepsen.util$real_pmap.invoke(util.clj:70)\nINFO jepsen.core: {{:op\n {{:type :ok,\n :f :read}}}}\n",
+                " :option 1\n".repeat(200),
+                String::from_iter(events)
+            )
+        };
+        assert_eq!(check(&log(2)), "Jepsen's log, cas-register: ok");
+        assert_eq!(check(&log(1)), "Jepsen's log, cas-register: violation");
+    }
+}
+
+#[test]
+fn edn_that_mentions_the_logger_is_not_taken_for_a_log() {
+    let text = r#"{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 1 :note "jepsen.util"}"#;
+    assert_eq!(check(text), "EDN, register: violation");
+}
+
+#[test]
+fn json_is_checked_as_an_array_or_as_lines() {
+    let events = |read: &str| {
+        [
+            r#"{"process":0,"type":"invoke","f":"read","value":null}"#.to_owned(),
+            r#"{"process":0,"type":"ok","f":"read","value":null}"#.to_owned(),
+            r#"{"process":"nemesis","type":"info","f":"start","value":{"n1":["n2"]}}"#.to_owned(),
+            r#"{ "process": 0, "type": "invoke", "f": "write", "value": "a:\ud83d\ude00" }"#
+                .to_owned(),
+            r#"{"process":0,"type":"ok","f":"write","value":"a:\ud83d\ude00"}"#.to_owned(),
+            r#"{"process":1,"type":"invoke","f":"read","value":null}"#.to_owned(),
+            format!(r#"{{"process":1,"type":"ok","f":"read","value":{read}}}"#),
+        ]
+    };
+    assert_eq!(
+        check(&format!("[{}]", events("\"a:😀\"").join(","))),
+        "JSON, register: ok"
+    );
+    assert_eq!(
+        check(&events("null").join("\n")),
+        "JSON, register: violation"
+    );
+    assert_eq!(
+        check("[\n{\"process\":0,\"type\":\"invoke\"}]"),
+        "file:2:1: the event has no `:f`"
+    );
+}
+
+#[test]
+fn mutex_has_one_holder_at_a_time() {
+    let with_release = |end: &str| {
+        format!(
+            "0 :invoke :acquire nil\n0 :ok :acquire nil\n0 :invoke :release nil\n0 {end} :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil"
+        )
+    };
+    assert_eq!(check(&with_release(":ok")), "Jepsen's text, mutex: ok");
+    assert_eq!(check(&with_release(":info")), "Jepsen's text, mutex: ok");
+    assert_eq!(
+        check(&with_release(":fail")),
+        "Jepsen's text, mutex: violation"
+    );
+    assert_eq!(
+        check("0 :invoke :release nil\n0 :ok :release nil"),
+        "Jepsen's text, mutex: violation"
+    );
+    let two = "0 :invoke :acquire [1 nil]\n0 :ok :acquire [1 nil]\n1 :invoke :acquire [2 nil]\n1 :ok :acquire [2 nil]";
+    assert_eq!(check(two), "Jepsen's text, mutex: ok");
+}
+
+#[test]
+fn multi_register_transactions_are_atomic() {
+    let history = |x: &str, y: &str| {
+        format!(
+            "0 :invoke :txn [[:w :x 1] [:w :y 1]]\n1 :invoke :txn [[:r :x nil] [:r :y nil]]\n1 :ok :txn [[:r :x {x}] [:r :y {y}]]"
+        )
+    };
+    assert_eq!(
+        check(&history("1", "1")),
+        "Jepsen's text, multi-register: ok"
+    );
+    assert_eq!(
+        check(&history("nil", "nil")),
+        "Jepsen's text, multi-register: ok"
+    );
+    assert_eq!(
+        check(&history("1", "nil")),
+        "Jepsen's text, multi-register: violation"
+    );
+    let groups = "0 :invoke :write [7 [[:w 0 1]]]\n0 :ok :write [7 [[:w 0 1]]]\n1 :invoke :read [8 [[:r 0 nil]]]\n1 :ok :read [8 [[:r 0 1]]]";
+    assert_eq!(check(groups), "Jepsen's text, multi-register: violation");
+    assert_eq!(
+        check(&groups.replace('8', "7")),
+        "Jepsen's text, multi-register: ok"
+    );
+    assert!(
+        check("0 :invoke :txn [[:append 1 2]]")
+            .starts_with("file:1:17: a transaction must be a list")
+    );
+    assert!(
+        check("0 :invoke :txn [[:r 1 nil]]\n0 :ok :txn []")
+            .contains("completes with other registers")
+    );
+}
