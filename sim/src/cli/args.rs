@@ -391,9 +391,9 @@ fn parse_virtual_time(text: &str) -> Result<Duration, String> {
     let micros = units.iter().find_map(|(unit, micros)| {
         Some(text.strip_suffix(unit)?.trim().parse::<f64>().ok()? * micros)
     });
-    // Half a microsecond keeps the conversion from rounding down to the previous one.
+    // Histories truncate times to microseconds, so the time includes the whole of its last microsecond.
     let time =
-        micros.and_then(|micros| Duration::try_from_secs_f64((micros.round() + 0.5) / 1e6).ok());
+        micros.and_then(|micros| Duration::try_from_secs_f64((micros.round() + 0.999) / 1e6).ok());
     time.ok_or_else(|| {
         "expected a time since the start of the run, such as 2.5s or 2500ms".to_owned()
     })

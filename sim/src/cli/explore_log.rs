@@ -2,7 +2,6 @@
 //!
 //! The first line identifies the search. Each further line is a JSON array of a schedule and its number of delay points.
 
-use crate::cli::commands::CommandError;
 use crate::cli::file_error::with_path;
 use gatehouse_sim::explore::Schedule;
 use std::collections::BTreeMap;
@@ -23,21 +22,17 @@ impl ExploreLog {
     ///
     /// # Errors
     /// Returns an error if the file cannot be used, or if it is to be resumed but belongs to another search.
-    pub(crate) fn open(
-        path: &Path,
-        identity: &str,
-        resume: bool,
-    ) -> Result<ExploreLog, CommandError> {
+    pub(crate) fn open(path: &Path, identity: &str, resume: bool) -> io::Result<ExploreLog> {
         let text = match resume.then(|| std::fs::read_to_string(path)) {
             Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(with_path(path)(error).into());
+                return Err(with_path(path)(error));
             }
             Some(Ok(text)) => text,
             _ => String::new(),
         };
         let mut lines = text.lines();
         if lines.next().is_some_and(|first| first != identity) {
-            return Err(CommandError::Usage(format!(
+            return Err(io::Error::other(format!(
                 "{}: cannot resume a search of another plan, commit or --general setting; omit --resume to start again",
                 path.display()
             )));

@@ -7,8 +7,6 @@ mod story;
 #[cfg(test)]
 mod tests;
 
-use crate::run::FinishedRun;
-use crate::why::Explanation;
 use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
@@ -35,7 +33,7 @@ struct HtmlReportContent<'p> {
     plan: Option<&'p str>,
     /// The result of the `why` command, if it wrote the report.
     #[serde(skip_serializing_if = "Option::is_none")]
-    why: Option<&'p Explanation>,
+    why: Option<serde_json::Value>,
 }
 
 impl<'p> HtmlReportContent<'p> {
@@ -81,16 +79,16 @@ pub fn page_with_plan(
 }
 
 /// Returns the HTML report of a failing run, with a chart of the failure's probability over time. `replay` is the
-/// command line that repeats the run, and `plan` is the TOML text of its plan.
+/// command line that repeats the run, `plan` is the TOML text of its plan, and `why` is its explanation.
 pub fn page_with_explanation(
-    run: &FinishedRun,
+    history: &History,
+    verdict: &Verdict,
     replay: &str,
     plan: &str,
-    why: &Explanation,
+    why: &impl Serialize,
 ) -> String {
-    let mut content =
-        HtmlReportContent::of(&run.history, &run.verdict, &[replay.to_owned()], Some(plan));
-    content.why = Some(why);
+    let mut content = HtmlReportContent::of(history, verdict, &[replay.to_owned()], Some(plan));
+    content.why = serde_json::to_value(why).ok();
     content.to_html()
 }
 

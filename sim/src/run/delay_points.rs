@@ -1,7 +1,6 @@
 //! Numbers the delay points of a run, and delays those that the plan's variation names. Each raft message and each
 //! passage of a delay window inside the plan's race is a delay point.
 
-use super::context::RunContext;
 use super::recorder::HistoryRecorder;
 use gatehouse::message_hooks::{MessageFate, MessageFateFn, decide};
 use gatehouse_clients::labels::StepLabels;
@@ -21,11 +20,11 @@ thread_local! {
 }
 
 /// Starts numbering the delay points of the simulation on the current thread.
-pub(super) fn start(context: &RunContext) {
+pub(super) fn start(plan: &Arc<Plan>, labels: &StepLabels, recorder: &HistoryRecorder) {
     POINTS.set(Some(DelayPoints {
-        plan: Arc::clone(&context.plan),
-        labels: context.labels.clone(),
-        recorder: context.recorder.clone(),
+        plan: Arc::clone(plan),
+        labels: labels.clone(),
+        recorder: recorder.clone(),
     }));
     set_message_faults(None);
 }

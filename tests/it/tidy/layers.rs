@@ -170,6 +170,8 @@ const CLIENTS: &LayerTable = &[
 const SIMULATOR: &LayerTable = &[
     ("run", &[]),
     ("shrink", &["run"]),
+    ("why", &["run", "shrink"]),
+    ("explore", &["run"]),
     ("report", &[]),
     ("cli", &[]),
 ];

@@ -168,7 +168,7 @@ fn open_log(
     args: &ValidatedArgs,
     spec: &RunSpec,
     bug: Option<&str>,
-) -> Result<ExploreLog, CommandError> {
+) -> io::Result<ExploreLog> {
     let bug = bug
         .map(|slug| format!("-{}", slug.replace('/', "-")))
         .unwrap_or_default();

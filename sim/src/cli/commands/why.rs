@@ -82,7 +82,13 @@ pub(crate) fn execute(
         selected.replay_args(&run)
     );
     let page = plan_file.with_extension("html");
-    let html = report::page_with_explanation(&run, &replay, &plan::text(&spec.plan), &explanation);
+    let html = report::page_with_explanation(
+        &run.history,
+        &run.verdict,
+        &replay,
+        &plan::text(&spec.plan),
+        &explanation,
+    );
     std::fs::write(&page, html).map_err(with_path(&page))?;
     match args.format {
         OutputFormat::Json => json_line(

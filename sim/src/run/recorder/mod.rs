@@ -5,6 +5,7 @@
 mod lock_steps;
 mod members;
 mod messages;
+mod note_hooks;
 mod notes;
 mod stop_reason;
 mod trace;

@@ -1,9 +1,9 @@
 //! Facts about a run that are neither in its history nor in its trace hash: injected delays, the variation that took
 //! effect, and the members' states at a chosen time. The commands that explain a run print them.
 
-use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, now_us};
 use gatehouse::state::State;
 use gatehouse_clients::plan::{Branch, Variation};
+use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -53,8 +53,8 @@ pub struct MemberState {
 #[derive(Default)]
 pub(crate) struct NoteCollector {
     pub(crate) notes: RunNotes,
-    pending_branches: VecDeque<Branch>,
-    inspect_until_us: Option<u64>,
+    pub(super) pending_branches: VecDeque<Branch>,
+    pub(super) inspect_at: Option<Duration>,
 }
 
 impl NoteCollector {
@@ -78,56 +78,11 @@ impl NoteCollector {
 
     /// Applies `change` to the noted state of `member`, unless the time of inspection has passed or none was set.
     pub(super) fn update_member(&mut self, member: u64, change: impl FnOnce(&mut MemberState)) {
-        if self.inspect_until_us.is_some_and(|until| now_us() <= until) {
+        if self
+            .inspect_at
+            .is_some_and(|at| TimeHandle::current().elapsed() <= at)
+        {
             change(self.notes.members.entry(member).or_default());
         }
-    }
-}
-
-impl HistoryRecorder {
-    /// Sets the branches that the run takes, and the time at which the members' states are noted.
-    pub(crate) fn prepare_notes(&self, variation: &Variation, inspect_at: Option<Duration>) {
-        let collector = &mut self.record().collector;
-        collector.pending_branches = variation.branches.iter().copied().collect();
-        collector.inspect_until_us =
-            inspect_at.map(|at| u64::try_from(at.as_micros()).unwrap_or(u64::MAX));
-    }
-
-    /// Takes the branch that precedes the first event, if there is one. Must be called inside the simulation.
-    pub(crate) fn branch_at_start(&self) {
-        self.record().collector.branch_if_due(0);
-    }
-
-    /// Notes that `outage` has stopped a member, or no longer does. Ignores outages of the network.
-    pub(super) fn note_stopped(&self, outage: LinkOrMemberOutage, is_stopped: bool) {
-        if let LinkOrMemberOutage::DownOrPaused(member) = outage {
-            self.record()
-                .collector
-                .update_member(member, |member| member.is_stopped = is_stopped);
-        }
-    }
-
-    /// Counts one delay point, and returns whether its number is in `delayed`.
-    pub(crate) fn count_delay_point(&self, delayed: &[u64]) -> bool {
-        let notes = &mut self.record().collector.notes;
-        notes.delay_points += 1;
-        let is_delayed = delayed.contains(&notes.delay_points);
-        if is_delayed {
-            notes.variation.delays.push(notes.delay_points);
-        }
-        is_delayed
-    }
-
-    /// Notes that `subject` is delayed from now on.
-    pub(crate) fn note_delay(&self, subject: &str, delay: Duration, is_scheduled: bool) {
-        let RecordedRun {
-            events, collector, ..
-        } = &mut *self.record();
-        collector.notes.delays.push(InjectedDelay {
-            after_events: events.len(),
-            at_us: now_us(),
-            is_scheduled,
-            description: format!("{subject} is delayed by {} ms", delay.as_millis()),
-        });
     }
 }
