@@ -271,6 +271,37 @@ pub struct ExtraConfig {
     /// Version settings for rolling upgrades: the version that the member advertises, and whether its peers may run
     /// another one.
     pub age: VersionConfig,
+    /// Settings of the audit log. `None` disables it.
+    pub audit: Option<AuditConfig>,
+}
+
+/// Settings of the audit log, which `docs/audit.md` describes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AuditConfig {
+    /// File to which the records are appended. The member installs a handler for SIGHUP, which reopens the file.
+    pub path: PathBuf,
+    /// Selects the calls that are recorded.
+    pub level: AuditLevel,
+}
+
+impl AuditConfig {
+    /// Creates the settings for an audit log at `path`.
+    pub fn new(path: PathBuf, level: AuditLevel) -> AuditConfig {
+        AuditConfig { path, level }
+    }
+}
+
+/// Amount of detail in the audit log. Each level includes the records of the levels before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum AuditLevel {
+    /// Records auth changes, logins and refusals.
+    Auth,
+    /// Also records writes.
+    Writes,
+    /// Also records reads, and thus every call.
+    Reads,
 }
 
 /// Version settings of a member, for rolling upgrades.

@@ -34,6 +34,7 @@
 extern crate simulated_tokio as tokio;
 
 mod api;
+mod audit;
 #[doc(hidden)]
 pub mod bolt;
 pub mod config;

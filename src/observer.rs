@@ -116,6 +116,10 @@ pub trait Observer: Send + Sync + 'static {
     /// Called with each state that the member publishes to its readers.
     #[doc(hidden)]
     fn published_state(&self, _state: &crate::state::State) {}
+
+    /// Called when the member syncs its store although it could not sync the audit records of the log entries from
+    /// `first` to `last`. A crash can then lose those records.
+    fn audit_log_lagged(&self, _first: u64, _last: u64) {}
 }
 
 /// An [`Observer`] that ignores all events.

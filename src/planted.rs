@@ -348,11 +348,23 @@ pub enum Bug {
     /// If a snapshot arrives before the previous one is installed, its data is written on top of the previous one's
     /// instead of replacing it (modelled on etcd #18055). Detected by property P9 (member agreement).
     SnapshotStagingKept,
+    /// A member syncs its store without first syncing the audit records of the auth changes in it, so a power cut can
+    /// lose records of entries that are never applied again. Detected by property P24 (audit log).
+    AuditSyncedAfterStore,
+    /// A member that installs a snapshot does not mark the gap in its audit log. Detected by property P24 (audit log).
+    AuditGapUnmarked,
+    /// Only the member that received an auth change records it. Detected by property P24 (audit log).
+    AuditOnlyOwnChanges,
+    /// The record of an auth change overtakes the records that wait to be written. Detected by property P24 (audit
+    /// log).
+    AuditChangesReordered,
+    /// An auth change that was rejected is recorded as applied. Detected by property P24 (audit log).
+    AuditRecordsRejectedChange,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 108] = [
+    pub const ALL: [Bug; 113] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -461,6 +473,11 @@ impl Bug {
         Bug::DefragmentStoresIndexOnly,
         Bug::RevisionFromLiveVersions,
         Bug::SnapshotStagingKept,
+        Bug::AuditSyncedAfterStore,
+        Bug::AuditGapUnmarked,
+        Bug::AuditOnlyOwnChanges,
+        Bug::AuditChangesReordered,
+        Bug::AuditRecordsRejectedChange,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -576,6 +593,11 @@ impl Bug {
             Bug::DefragmentStoresIndexOnly => "defragment-stores-index-only",
             Bug::RevisionFromLiveVersions => "revision-from-live-versions",
             Bug::SnapshotStagingKept => "snapshot-staging-kept",
+            Bug::AuditSyncedAfterStore => "audit-log/a",
+            Bug::AuditGapUnmarked => "audit-log/b",
+            Bug::AuditOnlyOwnChanges => "audit-log/c",
+            Bug::AuditChangesReordered => "audit-log/d",
+            Bug::AuditRecordsRejectedChange => "audit-log/e",
         }
     }
 
@@ -680,6 +702,11 @@ impl Bug {
             Bug::DefragmentStoresIndexOnly => &["LIN", "P9", "P11"],
             Bug::RevisionFromLiveVersions => &["P9", "P10", "P11"],
             Bug::SnapshotStagingKept => &["P9"],
+            Bug::AuditSyncedAfterStore
+            | Bug::AuditGapUnmarked
+            | Bug::AuditOnlyOwnChanges
+            | Bug::AuditChangesReordered
+            | Bug::AuditRecordsRejectedChange => &["P24"],
         }
     }
 

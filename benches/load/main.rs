@@ -25,6 +25,9 @@ mod client;
 #[path = "../../tests/it/harness.rs"]
 mod harness;
 
+/// Benchmark of the cost of the audit log.
+#[cfg(not(simulated))]
+mod audit;
 /// Benchmark of saving and restoring a snapshot of a large store.
 #[cfg(not(simulated))]
 mod backups;
@@ -70,8 +73,9 @@ fn main() -> ExitCode {
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&String> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
-    let benchmarks: [(&str, BenchmarkFn); 7] = [
+    let benchmarks: [(&str, BenchmarkFn); 8] = [
         ("puts", puts::run),
+        ("audit", audit::run),
         ("watchers", watchers::run),
         ("grants", grants::run),
         ("logins", logins::run),

@@ -8,6 +8,7 @@ mod service;
 #[cfg(all(test, simulated))]
 mod tests;
 
+use crate::audit::AuditLog;
 use crate::node::Node;
 use crate::platform::{TrafficCounters, WatchedValue};
 use crate::state::v2::V2Auth;
@@ -34,6 +35,7 @@ pub(crate) struct ApiOptions {
     pub(crate) v2: Option<V2Auth>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     pub(crate) closing: WatchedValue<bool>,
+    pub(crate) audit: AuditLog,
 }
 
 /// HTTP and gRPC routers of one member, one for each kind of listener.
@@ -45,6 +47,8 @@ pub(crate) struct ApiRouters {
     pub(crate) monitoring: Router,
     /// Byte counters for the connections of gRPC clients.
     pub(crate) traffic: Arc<TrafficCounters>,
+    /// Whether the listeners must attach the address of the client to each request.
+    pub(crate) needs_client_address: bool,
     http: Router,
     rules: Arc<BrowserAccessRules>,
 }
@@ -62,6 +66,7 @@ impl ApiRouters {
             traffic: Arc::clone(&traffic),
             not_serving_during_defrag: options.not_serving_during_defrag,
             closing: options.closing,
+            audit: options.audit.clone(),
         };
         let api = service::Api::new(node, credentials, monitoring_options);
         let api = Arc::new(api.skipping_reconfig_check(options.skips_reconfig_check));
@@ -72,6 +77,7 @@ impl ApiRouters {
             http: http::router(Arc::clone(&api), gateway_services, options.v2),
             monitoring: http::monitoring_router(api),
             traffic,
+            needs_client_address: options.audit.is_on(),
             rules: Arc::new(options.browsers),
         }
     }

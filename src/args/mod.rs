@@ -4,6 +4,7 @@
 //! flags is handled, and [`Args`] declares the supported ones. The input is validated into [`ServerSettings`] once, here. No
 //! other module of the server reads arguments or the environment.
 
+mod audit;
 mod auth_token;
 mod clients;
 mod cluster;
@@ -20,6 +21,7 @@ mod tls;
 mod url;
 pub(crate) mod usage;
 
+use audit::AuditArgs;
 pub(crate) use auth_token::AuthTokenFlagValue;
 use clap::builder::RangedU64ValueParser;
 use clap::{Parser, ValueEnum};
@@ -215,6 +217,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     log: LogArgs,
+
+    #[command(flatten)]
+    audit: AuditArgs,
 }
 
 /// The `--config-file` and `--feature-gates` flags. Gatehouse processes both itself before clap parses the other flags.
@@ -383,6 +388,7 @@ impl Args {
         extras.lease_checkpoints = self.experimental_enable_lease_checkpoint;
         extras.retention = self.compaction.retention()?;
         self.observation.add_to(&mut extras);
+        extras.audit = self.audit.config()?;
         extras.age.version = self.emulated_version.unwrap_or(Version::CURRENT);
         Ok(extras)
     }

@@ -9,6 +9,7 @@ use super::log::RaftLogStore;
 use super::proposal::{ProposalReply, ProposalTracker};
 use super::versions::check_readable;
 use super::watch::AppliedEntryEffects;
+use crate::audit::AuditLog;
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
@@ -86,6 +87,9 @@ pub(super) struct LogEntryApplier {
     pub(super) digests: Arc<StateHashHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
+    /// The audit log. Its records of auth changes must be synced before each sync of the store, because the member
+    /// never applies those entries again.
+    pub(super) audit: AuditLog,
 }
 
 impl LogEntryApplier {
@@ -104,6 +108,9 @@ impl LogEntryApplier {
     ) -> Result<AppliedBatchResults, MemberError> {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(snapshot.index);
+        self.audit
+            .skipping(self.state.meta().applied_index + 1, snapshot.index);
+        self.audit.sync_changes().await;
         let (image, number) = self.commit(|| {
             let transaction = self.storage.begin(CommitDurability::Synced)?;
             let image = transaction.tables().install(snapshot)?;
@@ -214,6 +221,7 @@ impl LogEntryApplier {
     ) -> Result<(), MemberError> {
         log.request_truncation(index);
         self.truncate(false, u64::MAX, log, observer)?;
+        self.audit.sync_changes().await;
         let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
         self.wait_until_durable(number).await
     }
@@ -234,6 +242,9 @@ impl LogEntryApplier {
         let mut hard_state = hard_state.unwrap_or_else(|| log.hard_state().clone());
         hard_state.commit = hard_state.commit.max(log.hard_state().commit);
         if must_sync && !planted(Bug::VoteNotStored) || !entries.is_empty() {
+            if self.audit.is_on() && self.storage.is_sync_due() {
+                self.audit.sync_changes().await;
+            }
             let started = self.clock.mono();
             let (number, is_journaled) =
                 self.write_entries(&entries, &hard_state, log, observer)?;
@@ -299,6 +310,9 @@ impl LogEntryApplier {
             false if writes.is_empty() => return Ok(()),
             false => CommitDurability::Deferred,
         };
+        if sync {
+            self.audit.sync_changes().await;
+        }
         let number = self.commit(|| {
             let transaction = self.storage.begin(durability)?;
             transaction.tables().put_writes(writes)?;
@@ -315,6 +329,7 @@ impl LogEntryApplier {
     /// # Errors
     /// Every error is fatal: the member must stop.
     pub(super) async fn sync_store(&self) -> Result<(), MemberError> {
+        self.audit.sync_changes().await;
         if planted(Bug::DefragmentStoresIndexOnly) {
             return self
                 .wait_until_durable(self.storage.planted_sync_without_writes()?)
@@ -464,6 +479,7 @@ impl LogEntryApplier {
         if let Some(command) = &observed {
             let is_own = || proposals.is_waiting(command.request_id);
             self.metrics.entries.applied(&command.op, &applied, is_own);
+            self.audit.applied(command, &applied, &meta, is_own);
         }
         results.leases.extend(leases_in(&applied.writes));
         let mut writes = applied.writes.iter();
@@ -489,11 +505,14 @@ impl LogEntryApplier {
         });
         if let Some(answer) = observed.and_then(|command| proposals.applied(command.request_id)) {
             let (revision, result) = (applied.revision, applied.result);
+            let explains = result.is_err() && self.audit.is_on();
             let outcome = ProposalOutcome {
                 index,
                 term,
                 revision,
                 result,
+                auth_revision: meta.auth_revision,
+                rejected_in: explains.then(|| Box::new(self.state.clone())),
             };
             results.answers.push((answer, outcome));
         }

@@ -20,6 +20,7 @@ use super::ticker::RaftTicker;
 use super::token::TokenLifetimeManager;
 use super::versions::keeper::ClusterVersionUpgrader;
 use super::{Node, NodeStatus, PeerService, ReadView};
+use crate::audit::AuditLog;
 use crate::config::{Config, VersionConfig};
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
@@ -124,6 +125,20 @@ impl RunningMember {
     /// newer than the member's version.
     pub async fn start_as(
         options: impl Into<StartOptions>,
+        config: Config,
+        disk: Disk,
+        clock: Clock,
+        observer: Arc<dyn Observer>,
+        peer_tls: Option<ClientTls>,
+        stop: watch::Receiver<bool>,
+    ) -> Result<RunningMember, MemberError> {
+        let options = (options.into(), AuditLog::default());
+        RunningMember::start_audited(options, config, disk, clock, observer, peer_tls, stop).await
+    }
+
+    /// Starts a member like [`RunningMember::start_as`]. The member records its auth changes in `audit`.
+    pub(crate) async fn start_audited(
+        (options, audit): (StartOptions, AuditLog),
         mut config: Config,
         disk: Disk,
         clock: Clock,
@@ -131,7 +146,7 @@ impl RunningMember {
         peer_tls: Option<ClientTls>,
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
-        let (options, tls) = (options.into(), peer_tls.as_ref());
+        let tls = peer_tls.as_ref();
         let (version_config, is_unknown) = (options.version_config, options.is_unknown);
         let (storage, loaded, commits) =
             open_or_create_store(&mut config, version_config, tls, &disk, is_unknown).await?;
@@ -159,6 +174,7 @@ impl RunningMember {
         peers.set_cluster_version(state.version());
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
         let (status, statuses) = watch::channel(status);
+        audit.started(&config, &state.meta());
         let applier = LogEntryApplier {
             storage,
             disk,
@@ -168,6 +184,7 @@ impl RunningMember {
             digests: Arc::clone(&common.digests),
             clock: clock.clone(),
             metrics: Arc::clone(&common.metrics),
+            audit,
         };
         applier.compare_derived(observer.as_ref())?;
         let event_loop = EventLoop {

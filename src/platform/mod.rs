@@ -11,6 +11,7 @@ mod blocking;
 mod cost;
 mod dedicated_thread;
 mod disk;
+mod hangup;
 mod memory;
 mod net;
 #[cfg(not(simulated))]
@@ -80,7 +81,10 @@ pub use watched_value::{WatchedValue, WatchedValueSetter, watched};
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 
 pub(crate) use cost::charge_rows;
+pub(crate) use disk::AppendFile;
+pub(crate) use hangup::HangupSignal;
 pub(crate) use memory::release_memory;
+pub(crate) use net::ClientAddress;
 pub(crate) use net::bind_unix;
 #[cfg(all(test, simulated))]
 pub(crate) use tests::simulate;

@@ -48,6 +48,7 @@ impl Listeners {
             calls_max,
             keepalive: pings.map(|(interval, timeout)| Keepalive { interval, timeout }),
             http1: http1.cloned(),
+            attaches_address: routers.needs_client_address,
             ..ServeOptions::default()
         };
         let shares_port_with_http = self.http.is_empty();

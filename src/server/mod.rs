@@ -8,6 +8,7 @@ mod parts;
 pub use parts::{Parts, ServerError, Tls, WaitCallback};
 
 use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers};
+use crate::audit::AuditLog;
 use crate::config::{Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
@@ -57,10 +58,35 @@ pub async fn run_with(
 pub async fn run_with_wait_callback(
     config: Config,
     extras: ExtraConfig,
+    parts: Parts,
+    stop: watch::Receiver<bool>,
+    ready: Option<oneshot::Sender<()>>,
+    on_wait: WaitCallback<'_>,
+) -> Result<(), ServerError> {
+    let open = |audit| {
+        AuditLog::open(
+            audit,
+            &parts.disk,
+            parts.clock.clone(),
+            Arc::clone(&parts.observer),
+        )
+    };
+    let opened = extras.audit.as_ref().map(open).transpose();
+    let (audit, _writer) = opened.map_err(MemberError::Disk)?.unzip();
+    let audit = audit.unwrap_or_default();
+    let ended = run_member(config, extras, parts, stop, ready, on_wait, &audit).await;
+    audit.close().await;
+    ended
+}
+
+async fn run_member(
+    config: Config,
+    extras: ExtraConfig,
     mut parts: Parts,
     mut stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
     on_wait: WaitCallback<'_>,
+    audit: &AuditLog,
 ) -> Result<(), ServerError> {
     // Bind the ports first: a second server with the same flags must fail before it touches the disk.
     let (plain, unix) = (&extras.listen_peer_plain, &extras.listen_unix.peers);
@@ -73,7 +99,7 @@ pub async fn run_with_wait_callback(
     };
     let (stop_member, member_stopped) = watch::channel(false);
     let (stop_clients, clients_stopped) = watch::channel(false);
-    let options = (&extras, on_wait);
+    let options = (&extras, on_wait, audit);
     let started = start_member(options, config, &parts, member_stopped, ports, &mut stop).await?;
     let Some((mut member, (peer_listeners, listeners))) = started else {
         return Ok(());
@@ -91,7 +117,7 @@ pub async fn run_with_wait_callback(
     let answers = ApiRouters::new(
         member.node.clone(),
         credentials,
-        api_rules(&extras, closing),
+        api_rules(&extras, closing, audit),
     );
     let CorruptionCheckConfig { at_start, every } = member.node.config().comparisons;
     let checks_corruption = at_start || !every.is_zero();
@@ -148,7 +174,7 @@ pub async fn run_with_wait_callback(
 /// A member that has no data first waits until its peers confirm that it is really new. Otherwise it could be a former
 /// member that has lost its data. Returns `None` if `stop` is signalled during that wait.
 async fn start_member(
-    (extras, on_wait): (&ExtraConfig, WaitCallback<'_>),
+    (extras, on_wait, audit): (&ExtraConfig, WaitCallback<'_>, &AuditLog),
     config: Config,
     parts: &Parts,
     stop_member: watch::Receiver<bool>,
@@ -162,8 +188,8 @@ async fn start_member(
         ..StartOptions::default()
     };
     loop {
-        let member = RunningMember::start_as(
-            options,
+        let member = RunningMember::start_audited(
+            (options, audit.clone()),
             config.clone(),
             parts.disk.clone(),
             parts.clock.clone(),
@@ -185,7 +211,7 @@ async fn start_member(
     }
 }
 
-fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>) -> ApiOptions {
+fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>, audit: &AuditLog) -> ApiOptions {
     let HttpRules {
         gateway,
         origins,
@@ -201,6 +227,7 @@ fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>) -> ApiOptions {
         not_serving_during_defrag: extras.yields_to_defragment,
         v2,
         closing,
+        audit: audit.clone(),
     }
 }
 

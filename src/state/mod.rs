@@ -20,6 +20,7 @@ mod command;
 mod digest;
 mod effects;
 mod fingerprint;
+mod key_permissions;
 mod key_range;
 mod kv;
 mod kv_hash;

@@ -262,6 +262,11 @@ impl Storage {
         self.health.guard(read)
     }
 
+    /// Whether the next [`CommitDurability::Journaled`] transaction syncs the store.
+    pub(crate) fn is_sync_due(&self) -> bool {
+        self.shared.is_sync_due()
+    }
+
     /// Returns the total size in bytes of all stored versions of all keys. It may be a slight underestimate.
     pub(crate) fn kv_bytes(&self) -> u64 {
         self.shared.kv_bytes.load(Ordering::Relaxed)

@@ -52,6 +52,10 @@ mod permissions;
 #[cfg(not(simulated))]
 mod access_table;
 
+/// Tests of the audit log.
+#[cfg(not(simulated))]
+mod audit;
+
 /// Tests of JWT authentication.
 #[cfg(not(simulated))]
 mod jwt;

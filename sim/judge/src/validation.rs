@@ -119,6 +119,8 @@ impl EventValidator {
             | What::Compared { member, .. }
             | What::Clock { member, .. }
             | What::KeysLoaded { member, .. }
+            | What::AuditLog { member, .. }
+            | What::AuditLagged { member, .. }
             | What::Role { member, .. }
             | What::Probe { member, .. } => *member,
             What::Applied(applied) => applied.member,

@@ -292,6 +292,9 @@ async fn run_phases(
     } else {
         Ok(())
     };
+    if setup.is_ok() && liveness.is_ok() {
+        context.cluster.record_audit_logs(&context.plan).await;
+    }
     context
         .recorder
         .add_to_trace(&context.cluster.io_counters());

@@ -54,6 +54,7 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
             &|plan| plan.cluster.compare_ms = 0,
             &|plan| plan.cluster.compare_at_start = false,
             &|plan| plan.cluster.retention = None,
+            &|plan| plan.cluster.audit = None,
             &|plan| {
                 plan.cluster.heartbeat_ms = defaults.heartbeat_ms;
                 plan.cluster.election_ms = defaults.election_ms;

@@ -13,9 +13,10 @@ use super::service::call::{CallContext, CallFailure, CallMetadata};
 use super::service::error::ApiError;
 use super::service::keep_alive::keep_alive_responses;
 use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, WatchStreamHandler};
+use crate::audit::CallOrigin;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use crate::platform::{CommonName, deadline};
+use crate::platform::{ClientAddress, CommonName, deadline};
 use crate::state::AuthRequirement;
 use call_metrics::{ResponseStream, record_end, record_requests, record_start, record_stream_end};
 use futures_util::future::pending;
@@ -81,7 +82,17 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
         token,
         certificate: request.extensions().get::<CommonName>().cloned(),
         needs_leader: text(LEADER_KEY) == Some("true"),
+        origin: call_origin(request.extensions()),
     }
+}
+
+/// Returns the origin that the JSON gateway has attached to a request, or else that of a gRPC client.
+fn call_origin(extensions: &tonic::Extensions) -> CallOrigin {
+    let forwarded = extensions.get::<CallOrigin>().cloned();
+    forwarded.unwrap_or_else(|| CallOrigin {
+        client: extensions.get::<ClientAddress>().cloned(),
+        ..CallOrigin::default()
+    })
 }
 
 /// Logs the outcome of a call and converts its error to a gRPC status.

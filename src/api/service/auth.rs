@@ -6,6 +6,7 @@ use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
 use super::identity::ResolvedCaller;
+use crate::audit::{CredentialKind, Subject};
 use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
@@ -154,6 +155,7 @@ impl Api {
         call: &CallContext,
         message: pb::AuthUserChangePasswordRequest,
     ) -> Result<pb::AuthUserChangePasswordResponse, ApiError> {
+        call.audit().describe(|| Subject::user(&message.name));
         let name = UserName(message.name);
         let password = PlainPassword::new(message.password);
         // If the password is empty, the hash sent by the client is used. If that is empty too, the user can no longer
@@ -178,6 +180,8 @@ impl Api {
         // Any token in the metadata is ignored, because a client that logs in has no token or a stale one.
         let user = UserName(message.name);
         call.set_user(&user);
+        call.audit()
+            .identify((Some(&user), CredentialKind::Password));
         let attempt = PendingLogin {
             node: &self.node,
             passwords: &self.passwords,
@@ -189,6 +193,7 @@ impl Api {
             deadline: call.deadline(),
         };
         let SuccessfulLogin { token, outcome } = attempt.run().await?;
+        outcome.note_in(call.audit());
         Ok(pb::AuthenticateResponse {
             header: Some(self.header(outcome.revision, outcome.term)),
             token,
@@ -216,6 +221,7 @@ impl Api {
         call: &CallContext,
         message: pb::AuthUserGetRequest,
     ) -> Result<pb::AuthUserGetResponse, ApiError> {
+        call.audit().describe(|| Subject::user(&message.name));
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let roles = view.state.user_get(&caller, &UserName(message.name))?;
         let roles = roles.into_iter().map(|role| role.0).collect();
@@ -248,6 +254,7 @@ impl Api {
         call: &CallContext,
         message: pb::AuthRoleGetRequest,
     ) -> Result<pb::AuthRoleGetResponse, ApiError> {
+        call.audit().describe(|| Subject::role(&message.role));
         let ResolvedCaller { caller, view } = self.resolve_linearizable(call).await?;
         let permissions: Vec<Permission> = view.state.role_get(&caller, &RoleName(message.role))?;
         let perm = permissions

@@ -2,6 +2,7 @@
 //! logged, because some contain passwords.
 
 use super::error::ApiError;
+use crate::audit::{AuditLog, CallAudit, CallOrigin};
 use crate::credential::jwt::KeyRemoval;
 use crate::platform::CommonName;
 use crate::state::UserName;
@@ -26,6 +27,7 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) certificate: Option<CommonName>,
     /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
+    pub(in crate::api) origin: CallOrigin,
 }
 
 /// Context of one client call, including its RPC name, credentials and deadline. The type does not implement `Debug`,
@@ -48,6 +50,7 @@ pub(in crate::api) struct CallContext {
     user: OnceLock<UserName>,
     /// Reports the removal of the key that signed the call's JWT, once the JWT has been verified.
     key_removal: OnceLock<KeyRemoval>,
+    audit: CallAudit,
 }
 
 impl CallContext {
@@ -106,6 +109,11 @@ impl CallContext {
         self.user.get()
     }
 
+    /// Returns the call's record for the audit log.
+    pub(super) fn audit(&self) -> &CallAudit {
+        &self.audit
+    }
+
     /// Remembers the caller's user name, so that it appears in the line that is logged when the call ends.
     pub(in crate::api) fn set_user(&self, user: &UserName) {
         // A call is normally resolved once. If it is resolved again, the first name is good enough for the log.
@@ -125,6 +133,7 @@ impl CallContext {
         rpc: &'static str,
         metadata: CallMetadata,
         timeout: Duration,
+        audit: &AuditLog,
     ) -> CallContext {
         let id = metadata.id.unwrap_or_default();
         CallContext {
@@ -140,6 +149,7 @@ impl CallContext {
             deadline: Instant::now() + timeout,
             user: OnceLock::new(),
             key_removal: OnceLock::new(),
+            audit: audit.begin_call(rpc, metadata.origin),
         }
     }
 

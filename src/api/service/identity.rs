@@ -7,6 +7,7 @@
 use super::Api;
 use super::call::CallContext;
 use super::error::ApiError;
+use crate::audit::CredentialKind;
 use crate::credential::jwt::JwtClaims;
 use crate::credential::simple_token;
 use crate::node::{NodeError, ReadView};
@@ -34,6 +35,22 @@ impl Api {
     /// Returns [`ApplyError::InvalidAuthToken`] for an invalid token while auth is enabled. Returns a [`NodeError`] if
     /// the member must catch up and cannot do so in time.
     pub(in crate::api) async fn resolve(
+        &self,
+        call: &CallContext,
+        view: Arc<ReadView>,
+    ) -> Result<ResolvedCaller, ApiError> {
+        let resolved = self.resolve_credential(call, view).await;
+        match &resolved {
+            Ok(resolved) => call.audit().identify(CredentialKind::of(&resolved.caller)),
+            Err(ApiError::Refused(_)) => {
+                call.audit().identify((None, CredentialKind::InvalidToken))
+            }
+            Err(_) => {}
+        }
+        resolved
+    }
+
+    async fn resolve_credential(
         &self,
         call: &CallContext,
         view: Arc<ReadView>,
@@ -204,9 +221,10 @@ impl Api {
         self.node.wait_applied(index, deadline).await.map(Some)
     }
 
-    /// Reports to the observer (the simulator's event hook) that the state `view` is used to authorise and answer
-    /// `call`.
+    /// Reports to the observer (the simulator's event hook) and to the audit log that the state `view` is used to
+    /// authorise and answer `call`.
     pub(in crate::api) fn report_served(&self, call: &CallContext, view: &ReadView) {
+        call.audit().decided_in(&view.state);
         self.report_served_at(call, view.applied_index());
     }
 

@@ -3,6 +3,7 @@
 //! raft or answered from a read view, which is the member's immutable state at one applied index.
 
 mod admission;
+mod audit;
 mod auth;
 pub(super) mod call;
 mod cluster;
@@ -23,6 +24,7 @@ pub(super) mod v2;
 mod validate;
 pub(super) mod watch;
 
+use crate::audit::{AuditLog, Subject};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::metrics::{HealthCheckMetrics, RpcMetrics};
@@ -61,7 +63,7 @@ pub(crate) struct CredentialVerifiers {
     pub(crate) clock: Clock,
 }
 
-/// Settings and shared handles that the API needs for three purposes: to export metrics, to report its health, and to
+/// Settings and shared handles that the API needs to export metrics, to report its health, to audit calls, and to
 /// notice a shutdown.
 pub(super) struct MonitoringOptions {
     /// Whether the metrics include histograms of call durations.
@@ -72,6 +74,7 @@ pub(super) struct MonitoringOptions {
     pub(super) not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down.
     pub(super) closing: WatchedValue<bool>,
+    pub(super) audit: AuditLog,
 }
 
 /// A member's implementation of etcd's API, with the state that all calls share.
@@ -103,6 +106,7 @@ pub(super) struct Api {
     not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: WatchedValue<bool>,
+    audit: AuditLog,
     /// One caller identity that all calls share. Only the planted bugs `shared-identity-slot` use it, to make a call
     /// run as the wrong user.
     planted_identity_slot: PlantedBugSharedIdentity,
@@ -134,6 +138,7 @@ impl Api {
             traffic: monitoring.traffic,
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
             closing: monitoring.closing,
+            audit: monitoring.audit,
             planted_identity_slot: PlantedBugSharedIdentity::default(),
         }
     }
@@ -156,7 +161,12 @@ impl Api {
 
     /// Creates the context for a new call of `rpc`. The call's request timeout starts now.
     pub(super) fn begin(&self, rpc: &'static str, metadata: CallMetadata) -> CallContext {
-        CallContext::begin(rpc, metadata, self.node.config().request_timeout())
+        CallContext::begin(
+            rpc,
+            metadata,
+            self.node.config().request_timeout(),
+            &self.audit,
+        )
     }
 
     /// Logs the outcome of a call. If the call failed, returns the error together with the call's request id.
@@ -168,6 +178,7 @@ impl Api {
         if let Err(error) = &result {
             self.warn_about_inactive_role(call, error);
         }
+        self.audit_end(call.audit(), result.as_ref().err());
         call.finish(result, || self.node.next_request_id())
     }
 
@@ -177,6 +188,7 @@ impl Api {
         call: &CallContext,
         op: Op,
     ) -> Result<(pb::ResponseHeader, ApplyResponse), ApiError> {
+        call.audit().describe(|| Subject::of(&op));
         // Without planted bugs, the two `planted_` steps just return the current view and `resolved.caller`.
         let view = self.planted_read_index_before_write(call, &op).await?;
         let resolved = self.resolve(call, view).await?;
@@ -192,6 +204,7 @@ impl Api {
         window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
         let request_id = self.node.next_request_id();
         self.report_proposed(call, request_id, &op);
+        call.audit().proposing();
         let outcome = self
             .node
             .propose(
@@ -203,6 +216,7 @@ impl Api {
                 call.deadline(),
             )
             .await?;
+        outcome.note_in(call.audit());
         let header = self.header(outcome.revision, outcome.term);
         match outcome.result {
             // Report that the token is invalid. Otherwise the client would never log in again.

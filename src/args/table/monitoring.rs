@@ -1,6 +1,8 @@
 //! Flags for logs, metrics and traces.
 
-use super::flag::{ALL, FlagDefinition, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported};
+use super::flag::{
+    ALL, FlagDefinition, GATEHOUSE_ONLY, SINCE_5, SINCE_6, UNTIL_4, ignored, renamed, supported,
+};
 use super::value::FlagValueType::{Bool, Count, Duration, List, Text, Urls};
 
 const TRACING_REASON: &str = "no traces are sent";
@@ -22,6 +24,8 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     renamed("experimental-warning-apply-duration", ALL, "warning-apply-duration"),
     ignored("warning-unary-request-duration", SINCE_6, Duration, &["300ms"], SLOW_REQUEST_REASON),
     renamed("experimental-warning-unary-request-duration", SINCE_6, "warning-unary-request-duration"),
+    supported("audit-log", GATEHOUSE_ONLY, Text),
+    supported("audit-level", GATEHOUSE_ONLY, Text),
     supported("listen-metrics-urls", ALL, Urls),
     supported("metrics", ALL, Text),
     supported("enable-grpc-gateway", ALL, Bool),

@@ -104,6 +104,15 @@ impl EventLoop {
     /// # Errors
     /// Returns the fatal error that stopped the member.
     pub(super) async fn run(mut self) -> Result<(), MemberError> {
+        let ended = self.run_until_stopped().await;
+        // Closing the store syncs it, even after an error.
+        if ended.is_err() {
+            self.applier.audit.sync_changes().await;
+        }
+        ended
+    }
+
+    async fn run_until_stopped(&mut self) -> Result<(), MemberError> {
         self.observer
             .recalled(self.raft.raft.term, self.raft.raft.vote);
         if self.raft.store().voters() == [self.raft.raft.id] {

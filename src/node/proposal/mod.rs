@@ -8,9 +8,10 @@
 pub(in crate::node) mod internal;
 pub(in crate::node) mod send_state;
 
+use crate::audit::CallAudit;
 use crate::node::conf_change::ProposalRejection;
 use crate::node::proposal::send_state::ProposalSendState;
-use crate::state::{ApplyError, ApplyResponse, Version};
+use crate::state::{ApplyError, ApplyResponse, State, Version};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -44,6 +45,18 @@ pub struct ProposalOutcome {
     pub revision: i64,
     /// Response of the state machine, or the error with which the state machine rejected the entry.
     pub result: Result<ApplyResponse, ApplyError>,
+    /// Auth revision after this log entry has been applied.
+    pub(super) auth_revision: u64,
+    /// State in which the entry was rejected, from which the audit log explains a denial. It is `None` if the entry was
+    /// accepted or the audit log is off.
+    pub(super) rejected_in: Option<Box<State>>,
+}
+
+impl ProposalOutcome {
+    /// Notes in the audit record of a call that this log entry has decided the call.
+    pub(crate) fn note_in(&self, audit: &CallAudit) {
+        audit.applied(self.index, self.auth_revision, self.rejected_in.as_deref());
+    }
 }
 
 /// The reply that the caller of a proposal receives. It is the outcome of applying the proposal's log entry, or the

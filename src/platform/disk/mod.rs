@@ -1,5 +1,6 @@
 //! The disk that holds a member's store: real files or a simulated disk.
 
+mod append_file;
 mod backend;
 #[cfg(simulated)]
 mod batch;
@@ -23,6 +24,7 @@ mod slot;
 #[cfg(simulated)]
 mod space;
 
+pub(crate) use append_file::AppendFile;
 pub use backend::DiskFile;
 pub use file::REPLACE;
 #[cfg(simulated)]

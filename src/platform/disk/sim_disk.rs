@@ -63,6 +63,9 @@ pub(super) const JOURNAL: FileNumber = 1;
 /// File number of the blob file, which holds large values.
 pub(super) const BLOBS: FileNumber = 2;
 
+/// File number of the file that is only appended to, which is the audit log.
+pub(super) const APPENDED: FileNumber = 3;
+
 /// A file sync or rename that has been issued but is not durable yet.
 #[derive(Debug)]
 enum PendingDiskChange {
@@ -288,6 +291,11 @@ impl SimDisk {
         self.state().counters
     }
 
+    /// Returns the contents of the member's audit log, as a read would see them. This is no disk operation.
+    pub fn audit_log(&self) -> Vec<u8> {
+        self.state().files[APPENDED].visible.clone()
+    }
+
     /// Returns a hash of the durable contents of three files: the database, the write-ahead log (journal), and the blob
     /// file that holds large values.
     pub fn fingerprint(&self) -> u64 {
@@ -479,9 +487,9 @@ impl SimDiskState {
     }
 
     /// Frees the contents of temporary files. If `which` is set, only that file is freed, and otherwise all temporary
-    /// files are freed. The database, the journal and the blob file are not temporary, so they are never freed.
+    /// files are freed. The database, the journal, the blob file and the audit log are never freed.
     fn free_unnamed_files(&mut self, which: Option<FileNumber>) {
-        let named = [self.store, self.durable_store, JOURNAL, BLOBS];
+        let named = [self.store, self.durable_store, JOURNAL, BLOBS, APPENDED];
         for (number, file) in self.files.iter_mut().enumerate() {
             if !named.contains(&number) && which.is_none_or(|which| which == number) {
                 *file = SimFileContent::default();
@@ -606,7 +614,7 @@ impl SimDiskState {
 }
 
 fn empty_files() -> Vec<SimFileContent> {
-    (0..=BLOBS).map(|_| SimFileContent::default()).collect()
+    (0..=APPENDED).map(|_| SimFileContent::default()).collect()
 }
 
 fn position(offset: u64) -> io::Result<usize> {

@@ -2,6 +2,7 @@
 
 mod abortable_stream;
 mod channel;
+mod client_address;
 mod deadline;
 mod dial;
 mod first_bytes;
@@ -17,6 +18,7 @@ mod tls;
 mod unsent_status;
 
 pub use channel::Channel;
+pub(crate) use client_address::ClientAddress;
 pub use deadline::{deadline, grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
 pub use io::FlushFilterStream;

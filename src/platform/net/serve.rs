@@ -2,6 +2,7 @@
 //!
 //! The first bytes of a connection select the protocol: HTTP/2, or HTTP/1.1 if [`ServeOptions::http1`] is set.
 
+use super::client_address;
 use super::first_bytes::{HttpVersion, StreamWithKnownHttpVersion};
 use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
@@ -75,6 +76,8 @@ pub struct ServeOptions {
     pub traffic: Arc<TrafficCounters>,
     /// Whether the listener is a Unix socket. The accept loop sets this field.
     pub is_unix_socket: bool,
+    /// Whether requests carry the address of their client as an extension. The audit log needs it.
+    pub attaches_address: bool,
 }
 
 impl Default for ServeOptions {
@@ -90,6 +93,7 @@ impl Default for ServeOptions {
             http1: None,
             traffic: Arc::default(),
             is_unix_socket: false,
+            attaches_address: false,
         }
     }
 }
@@ -172,7 +176,15 @@ async fn accept(
             () = stopped(&mut stop) => break,
             accepted = listener.accept() => match accepted {
                 Ok((stream, peer)) => {
-                    let (app, options) = (app.clone(), options.clone());
+                    let (mut app, mut options) = (app.clone(), options.clone());
+                    if options.attaches_address {
+                        // A client of a Unix socket has no address.
+                        let address = match options.is_unix_socket {
+                            true => format!("unix:{listener}"),
+                            false => peer.to_string(),
+                        };
+                        app = client_address::attach(&address, app, &mut options.http1);
+                    }
                     let connection = serve_stream(stream, peer, app, options, draining.clone());
                     let open = open.clone();
                     tokio::spawn(async move {

@@ -215,7 +215,7 @@ impl AuthStore {
     }
 
     /// Returns the keys that `user` may access, without checking any credential.
-    fn access_of(&self, user: &UserName) -> KeyAccess<'_> {
+    pub(in crate::state) fn access_of(&self, user: &UserName) -> KeyAccess<'_> {
         match self.permissions.of(user) {
             Some(rights) if rights.root => KeyAccess::Unrestricted,
             Some(rights) => KeyAccess::Limited(rights),

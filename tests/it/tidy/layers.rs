@@ -101,12 +101,17 @@ const SERVER: &LayerTable = &[
     ("metrics", &["platform", "state"]),
     ("wire", &["pb", "state"]),
     (
+        "audit",
+        &["config", "observer", "planted", "platform", "state"],
+    ),
+    (
         "storage",
         &["bolt", "pb", "planted", "platform", "state", "wire"],
     ),
     (
         "node",
         &[
+            "audit",
             "config",
             "message_hooks",
             "metrics",
@@ -127,6 +132,7 @@ const SERVER: &LayerTable = &[
     (
         "api",
         &[
+            "audit",
             "credential",
             "metrics",
             "node",
@@ -143,6 +149,7 @@ const SERVER: &LayerTable = &[
         "server",
         &[
             "api",
+            "audit",
             "config",
             "credential",
             "node",

@@ -40,6 +40,7 @@ pub(super) enum GeneratedPlanPart {
     Costs = 40,
     MaintenanceRoles = 47,
     KeyRotation = 57,
+    Audit = 67,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

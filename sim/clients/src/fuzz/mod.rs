@@ -53,6 +53,11 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
     }
     let mut plan = plan_without_costs(profile, seed);
     costs::add_moderate(&mut plan, rng);
+    topics::audit::add(
+        profile,
+        &mut plan,
+        &mut part_rng(profile, seed, GeneratedPlanPart::Audit),
+    );
     plan
 }
 

@@ -70,6 +70,11 @@ impl FuzzProfile {
             | Bug::DefragmentStoresIndexOnly
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
+            | Bug::AuditSyncedAfterStore
+            | Bug::AuditGapUnmarked
+            | Bug::AuditOnlyOwnChanges
+            | Bug::AuditChangesReordered
+            | Bug::AuditRecordsRejectedChange
             | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
             // These bugs concern the claims of JWTs.
             Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {

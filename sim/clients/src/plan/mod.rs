@@ -5,6 +5,7 @@
 //! Parsing rejects unknown fields and reports their line. [`Plan::check`] rejects values that cannot be run. This
 //! module does not run plans.
 
+mod audit;
 mod check;
 mod cost;
 mod fault;
@@ -18,6 +19,7 @@ mod suggestions;
 mod variation;
 mod write;
 
+pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::WorkEstimate;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
@@ -164,6 +166,9 @@ pub struct ClusterSpec {
     /// JWT settings. If set, logins return JWTs instead of simple tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signed_tokens: Option<JwtConfig>,
+    /// Level of the audit log that every member writes to its disk. `None` disables the audit log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audit: Option<AuditLevel>,
 }
 
 #[expect(
@@ -200,6 +205,7 @@ impl Default for ClusterSpec {
             tls: false,
             retention: None,
             signed_tokens: None,
+            audit: None,
         }
     }
 }

@@ -14,13 +14,14 @@
 //!    [`key_rotation`] checks JWTs against the keys that each member has loaded.
 //!    [`staleness`] measures how long revocations took to reach all members. [`retention`] checks automatic compaction.
 //!    If a serializable read does not match the state at its reported log index, [`serializable_reads`] looks for
-//!    another index that it matches.
+//!    another index that it matches. [`audit_log`] checks the members' audit logs.
 //!
 //! [`attribution`] determines which property a wrong decision violates. All checks report to [`findings`], which keeps
 //! the problem that occurs first in the history. [`state_summary`] adds the expected state before and after a violation
 //! to the verdict.
 
 mod attribution;
+mod audit_log;
 mod disturbances;
 mod evidence;
 mod findings;
@@ -114,6 +115,7 @@ impl<'h> ParsedHistory<'h> {
         key_rotation::check(&evidence, uses, &mut findings);
         lease_expiry::check(&pass, &mut findings);
         retention::check(&pass, &mut findings);
+        audit_log::check(&evidence, &mut findings);
         let staleness = staleness::measure(&evidence, &view_reads.stale, &mut findings);
         serializable_reads::recheck(&evidence, view_reads.mismatches, &mut findings);
         let mut verdict = findings.verdict();

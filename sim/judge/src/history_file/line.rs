@@ -33,6 +33,8 @@ enum EventKind {
     Healed,
     Probe,
     Messages,
+    AuditLog,
+    AuditLagged,
     Over,
 }
 
@@ -79,6 +81,7 @@ pub(super) struct EventLine {
     ahead_us: Option<i64>,
     drift_ppm: Option<i64>,
     messages: Option<Box<[Messages]>>,
+    lines: Option<Box<[String]>>,
     failure: Option<Box<Failure>>,
 }
 
@@ -169,6 +172,8 @@ impl EventLine {
             EventKind::Messages => What::Messages {
                 messages: take_required("messages", &mut self.messages)?,
             },
+            EventKind::AuditLog => self.take_audit_log()?,
+            EventKind::AuditLagged => self.take_audit_lagged()?,
             EventKind::Over => What::Over {
                 failure: self.failure.take(),
             },
@@ -177,6 +182,21 @@ impl EventLine {
 
     fn take_member(&mut self) -> Result<u64, String> {
         take_required("member", &mut self.member)
+    }
+
+    fn take_audit_log(&mut self) -> Result<What, String> {
+        Ok(What::AuditLog {
+            member: self.take_member()?,
+            lines: take_required("lines", &mut self.lines)?,
+        })
+    }
+
+    fn take_audit_lagged(&mut self) -> Result<What, String> {
+        Ok(What::AuditLagged {
+            member: self.take_member()?,
+            first_index: take_required("first_index", &mut self.first_index)?,
+            index: take_required("index", &mut self.index)?,
+        })
     }
 
     fn take_probe(&mut self) -> Result<What, String> {
@@ -297,6 +317,7 @@ impl EventLine {
             ("ahead_us", self.ahead_us.is_some()),
             ("drift_ppm", self.drift_ppm.is_some()),
             ("messages", self.messages.is_some()),
+            ("lines", self.lines.is_some()),
             ("failure", self.failure.is_some()),
         ];
         fields

@@ -1,4 +1,6 @@
 //! Tests of the history reader: valid files round-trip, and each defect is reported with its position.
+//!
+//! The file is long because it has an example of every kind of event and of every defect.
 
 use super::line_error::column_of;
 use super::*;
@@ -200,6 +202,15 @@ fn snapshot_events() -> Vec<What> {
             member: 3,
             index: 9,
             equal: false,
+        },
+        What::AuditLagged {
+            member: 3,
+            first_index: 4,
+            index: 9,
+        },
+        What::AuditLog {
+            member: 3,
+            lines: [r#"{"event":"gap"}"#.to_owned(), "\0torn".to_owned()].into(),
         },
     ]
 }

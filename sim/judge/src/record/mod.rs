@@ -359,6 +359,23 @@ pub enum What {
         /// sorted by the send time of their first message.
         messages: Box<[Messages]>,
     },
+    /// A batch of consecutive lines of a member's audit log, which was read at the end of the run. The batches of one
+    /// member together are the whole file.
+    AuditLog {
+        /// Member that wrote the audit log.
+        member: u64,
+        /// The lines, without their line breaks. A line that a power cut has damaged is not valid JSON.
+        lines: Box<[String]>,
+    },
+    /// A member synced its store although it could not sync the audit records of some log entries.
+    AuditLagged {
+        /// Member whose audit log could not be synced.
+        member: u64,
+        /// Index of the first log entry whose record may not be durable.
+        first_index: u64,
+        /// Index of the last such entry.
+        index: u64,
+    },
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
     /// the history does not record this event.
     Over {

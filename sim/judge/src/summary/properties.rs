@@ -167,6 +167,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "neither a compaction nor the defragmentation of a follower causes a leader election",
     },
     PropertyDescription {
+        id: "P24",
+        name: "audit log",
+        headline: "an audit log is incomplete or wrong",
+        rule: "each member's audit log has every auth change that the member applied, in log order, and marks gaps",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

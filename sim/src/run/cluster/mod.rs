@@ -1,13 +1,16 @@
 //! The simulated cluster of a run: one machine per member, with a disk and a clock that survive reboots, and one
 //! machine for all clients. Every fault is injected through a method of [`SimulatedCluster`].
 
+mod audit_logs;
 mod costs;
 mod disks;
 
 use crate::run::credentials::key_files::SimulatedJwtKeys;
 use crate::run::credentials::tls;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
-use gatehouse::config::{Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth};
+use gatehouse::config::{
+    AuditConfig, Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth,
+};
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Clock, Disk, Keepalive, SimClock, SimDisk,
@@ -523,6 +526,10 @@ fn retention(planned: record::Retention) -> Retention {
 fn extras(plan: &Plan) -> ExtraConfig {
     let mut extras = ExtraConfig::default();
     extras.http.v2 = Some(V2Auth::Apply);
+    extras.audit = plan
+        .cluster
+        .audit
+        .map(|level| AuditConfig::new("audit.log".into(), level.into()));
     extras.age.beside_others = !plan.cluster.versions.is_empty();
     if let Some(planned) = plan.cluster.retention {
         extras.retention = retention(planned);

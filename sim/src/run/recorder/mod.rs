@@ -317,6 +317,14 @@ impl Observer for MemberEventRecorder {
         collector.update_member(self.member, |member| member.state = Some(state.clone()));
     }
 
+    fn audit_log_lagged(&self, first_index: u64, index: u64) {
+        self.recorder.event(What::AuditLagged {
+            member: self.member,
+            first_index,
+            index,
+        });
+    }
+
     fn observe(&self, event: ObservedEvent<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();

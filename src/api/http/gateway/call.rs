@@ -1,6 +1,8 @@
 //! A gateway request that is ready to be forwarded to a gRPC service.
 
 use super::codec::DynamicMessageCodec;
+use crate::audit::{CallOrigin, Protocol};
+use crate::platform::ClientAddress;
 use axum::Router;
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName};
@@ -23,14 +25,17 @@ pub(super) struct JsonGatewayCall {
     pub(super) body_bytes_max: usize,
     services: Router,
     metadata: MetadataMap,
+    extensions: Extensions,
 }
 
 impl JsonGatewayCall {
-    /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`.
+    /// Creates a call, taking its gRPC metadata from the HTTP request's `headers`. The address `client` is known only
+    /// while the audit log is on.
     pub(super) fn new(
         method: MethodDescriptor,
         services: Router,
         headers: &HeaderMap,
+        client: Option<ClientAddress>,
         body_bytes_max: usize,
     ) -> JsonGatewayCall {
         let mut forwarded = HeaderMap::new();
@@ -46,11 +51,17 @@ impl JsonGatewayCall {
                 forwarded.append(name, value.clone());
             }
         }
+        let mut extensions = Extensions::default();
+        if client.is_some() {
+            let protocol = Protocol::Json;
+            extensions.insert(CallOrigin { client, protocol });
+        }
         JsonGatewayCall {
             method,
             body_bytes_max,
             services,
             metadata: MetadataMap::from_headers(forwarded),
+            extensions,
         }
     }
 
@@ -65,7 +76,7 @@ impl JsonGatewayCall {
         (
             // Responses come from the member's own services, so their size is not limited.
             Grpc::new(self.services).max_decoding_message_size(usize::MAX),
-            Request::from_parts(self.metadata, Extensions::default(), message),
+            Request::from_parts(self.metadata, self.extensions, message),
             path.parse()
                 .expect("service and method names form a valid URI path"),
             DynamicMessageCodec::of(&self.method),

@@ -6,7 +6,7 @@ use crate::api::service::Api;
 use crate::api::service::v2::{V2Credentials, V2Error, V2RequestContext};
 use crate::credential::passwords::PlainPassword;
 use crate::planted::{Bug, planted};
-use crate::platform::CommonName;
+use crate::platform::{ClientAddress, CommonName};
 use crate::state::v2::V2Auth;
 use axum::response::Response;
 use base64::Engine as _;
@@ -33,8 +33,9 @@ impl V2HandlerState {
             true => V2Auth::Receiver,
             false => self.auth,
         };
+        let client = head.extensions.get::<ClientAddress>().cloned();
         self.api
-            .v2_request_context(auth, parse_credentials(head), id.to_owned())
+            .v2_request_context(auth, parse_credentials(head), id.to_owned(), client)
     }
 
     /// Adds the `x-etcd-cluster-id` header, which clients check.

@@ -174,6 +174,7 @@ impl Api {
         // Check again, because the backup may be newer than the view of the first check and holds data that the
         // caller may no longer see.
         self.report_served_at(call, state.meta().applied_index);
+        call.audit().decided_in(&state);
         state.check_requirement(const { AuthRequirement::of("Snapshot") }, &caller)?;
         let chunks = BackupChunkStream {
             header: self.header(state.meta().kv_revision, view.term),

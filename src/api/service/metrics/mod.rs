@@ -1,6 +1,7 @@
 //! The contents of `/metrics`. Metrics have etcd's names, so dashboards and alerts made for etcd work unchanged.
 //! `docs/metrics.md` describes each metric. Labels never contain user-supplied values.
 
+mod audit;
 mod data;
 mod grpc;
 mod jwt;
@@ -26,6 +27,7 @@ impl Api {
         self.add_watch_and_lease_metrics(&mut page);
         self.add_network_metrics(&mut page);
         self.add_grpc_metrics(&mut page);
+        audit::add_audit_metrics(&mut page, self.audit.counts());
         #[cfg(not(simulated))]
         process::add_process_metrics(&mut page);
         page.text()

@@ -18,6 +18,16 @@ impl Api {
         context: &V2RequestContext,
         view: &ReadView,
     ) -> Result<Caller, V2Error> {
+        let caller = self.v2_verify_credentials(context, view).await;
+        self.audit_v2_caller(context, view, &caller);
+        caller
+    }
+
+    async fn v2_verify_credentials(
+        &self,
+        context: &V2RequestContext,
+        view: &ReadView,
+    ) -> Result<Caller, V2Error> {
         let v2 = view.state.v2();
         let (name, password) = match &context.credentials {
             V2Credentials::Anonymous => return Ok(Caller::Guest),

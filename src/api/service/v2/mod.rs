@@ -7,6 +7,7 @@
 //! - [`V2Auth::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
 //!   not affect the request. This is how etcd works.
 
+mod audit;
 mod authorise;
 mod identify;
 mod request;
@@ -14,16 +15,19 @@ pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
+use crate::audit::{CallOrigin, Protocol, Subject, v2_call_name};
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
-use crate::platform::rfc3339;
+use crate::platform::{ClientAddress, rfc3339};
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{
     AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, NodeListing, Op as V2Op,
     V2KeyEvent, V2KeyScope, V2Rejection, V2Response, V2State,
 };
-use crate::state::{ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash};
+use crate::state::{
+    ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash, PermissionKind,
+};
 use crate::window::{self, DelayWindow};
 pub(in crate::api) use request::{
     V2Credentials, V2Error, V2RequestContext, V2ResponseHeaderValues,
@@ -46,12 +50,18 @@ impl Api {
         auth: V2Auth,
         credentials: V2Credentials,
         id: String,
+        client: Option<ClientAddress>,
     ) -> V2RequestContext {
+        let protocol = Protocol::V2;
         V2RequestContext {
             auth,
             credentials,
             id,
             deadline: self.v2_deadline(),
+            // Requests other than queries of users and roles rename their record.
+            audit: self
+                .audit
+                .begin_call("V2AuthGet", CallOrigin { client, protocol }),
         }
     }
 
@@ -100,6 +110,20 @@ impl Api {
         scope: &V2KeyScope,
         quorum: bool,
     ) -> Result<(NodeListing, V2ResponseHeaderValues), V2Error> {
+        context.audit.rename("V2Get");
+        context
+            .audit
+            .describe(|| Subject::v2_keys(PermissionKind::Read, scope));
+        self.audit_v2(context, self.v2_read_keys(context, scope, quorum))
+            .await
+    }
+
+    async fn v2_read_keys(
+        &self,
+        context: &V2RequestContext,
+        scope: &V2KeyScope,
+        quorum: bool,
+    ) -> Result<(NodeListing, V2ResponseHeaderValues), V2Error> {
         let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
         if context.auth == V2Auth::Receiver {
             view = match quorum {
@@ -121,10 +145,13 @@ impl Api {
         context: &V2RequestContext,
         read: impl Fn(&V2State, &V2Caller) -> Result<T, V2Rejection>,
     ) -> Result<T, V2Error> {
-        let view = self.v2_view(context).await?;
-        let caller = self.v2_identify(context, &view).await?;
-        self.v2_report_served(context, &view);
-        Ok(read(view.state.v2(), &caller)?)
+        let request = async move {
+            let view = self.v2_view(context).await?;
+            let caller = self.v2_identify(context, &view).await?;
+            self.v2_report_served(context, &view);
+            Ok(read(view.state.v2(), &caller)?)
+        };
+        self.audit_v2(context, request).await
     }
 
     /// Returns the cluster id.
@@ -207,6 +234,17 @@ impl Api {
         context: &V2RequestContext,
         op: V2Op,
     ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
+        context.audit.rename(v2_call_name(&op));
+        context.audit.describe(|| Subject::of_v2(&op));
+        self.audit_v2(context, self.v2_propose_with_retries(context, op))
+            .await
+    }
+
+    async fn v2_propose_with_retries(
+        &self,
+        context: &V2RequestContext,
+        op: V2Op,
+    ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
         for _ in 0..ATTEMPTS_MAX {
             match self.v2_propose_once(context, op.clone()).await {
                 Err(V2Error::Refused(V2Rejection::Again)) => {}
@@ -246,7 +284,9 @@ impl Api {
             caller: Caller::ANONYMOUS,
             op: Op::V2(Box::new(command)),
         };
+        context.audit.proposing();
         let outcome = self.node.propose(command, context.deadline).await?;
+        outcome.note_in(&context.audit);
         let done = match outcome.result? {
             ApplyResponse::V2(result) => result?,
             other => unreachable!("unexpected result for a v2 request: {other:?}"),
@@ -265,6 +305,7 @@ impl Api {
     }
 
     fn v2_report_served(&self, context: &V2RequestContext, view: &ReadView) {
+        context.audit.decided_in(&view.state);
         self.node.observer().observe(ObservedEvent::Served {
             call: &context.id,
             index: view.applied_index(),

@@ -1,6 +1,7 @@
 //! Types shared by all v2 requests: credentials, request context, errors and response indexes.
 
 use crate::api::service::error::ApiError;
+use crate::audit::CallAudit;
 use crate::credential::passwords::PlainPassword;
 use crate::node::ReadView;
 use crate::state::UserName;
@@ -32,6 +33,8 @@ pub(in crate::api) struct V2RequestContext {
     pub(in crate::api) id: String,
     /// Time at which the request fails with a timeout.
     pub(in crate::api) deadline: Instant,
+    /// The request's record for the audit log.
+    pub(in crate::api) audit: CallAudit,
 }
 
 /// Error of a v2 request.

@@ -3,8 +3,10 @@
 
 use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
+use crate::audit::Subject;
 use crate::node::Node;
 use crate::platform::WatchedValue;
+use crate::state::PermissionKind;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
 
@@ -25,6 +27,20 @@ impl Api {
     /// Opens a watch of the v2 API. `index` is a value of the v2 API's change counter, and the watch reports changes
     /// from that value on. If `index` is `None`, the watch starts with the next change.
     pub(in crate::api) async fn v2_watch(
+        &self,
+        context: &V2RequestContext,
+        scope: V2KeyScope,
+        index: Option<u64>,
+    ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
+        context.audit.rename("V2Watch");
+        context
+            .audit
+            .describe(|| Subject::v2_keys(PermissionKind::Read, &scope));
+        self.audit_v2(context, self.v2_open_watch(context, scope, index))
+            .await
+    }
+
+    async fn v2_open_watch(
         &self,
         context: &V2RequestContext,
         scope: V2KeyScope,

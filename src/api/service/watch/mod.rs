@@ -8,6 +8,7 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
+use crate::audit::{CallAudit, Subject};
 use crate::credential::jwt::KeyRemoval;
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
@@ -69,6 +70,8 @@ struct ActiveWatch {
     /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
     /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
     pending_cancellation: Option<(i64, ApplyError)>,
+    /// Audit record of the request that created the watch. It is recorded again if the watch loses its permission.
+    audit: CallAudit,
 }
 
 impl<M, B> WatchStreamHandler<M, B>
@@ -200,8 +203,6 @@ where
             let text = "etcdserver: mvcc: required revision has been compacted";
             return Ok(self.reject_create(WatchCancelReason::Text(text)));
         }
-        // Resolve the caller first. The permission is then checked on a view that is at least as recent.
-        let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let key = if message.key.is_empty() {
             Bytes::from_static(b"\0")
         } else {
@@ -211,6 +212,9 @@ where
             key,
             range_end: message.range_end.clone(),
         };
+        call.audit().describe(|| Subject::range(&range));
+        // Resolve the caller first. The permission is then checked on a view that is at least as recent.
+        let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let start = message.start_revision;
         let (view, opened) = self.stream.open(resolved.caller, range.clone(), start);
         self.api.report_served(call, &view);
@@ -230,6 +234,7 @@ where
             progress_notify: message.progress_notify,
             has_sent_events: false,
             pending_cancellation: None,
+            audit: call.audit().clone(),
         };
         if let Some(removal) = call.key_removal()
             && self.api.node.config().watch.rechecks
@@ -365,13 +370,15 @@ where
         let ended = self
             .watches
             .get_mut(&id)
-            .and_then(|watch| watch.pending_cancellation.take());
-        if let Some((_, reason)) = ended {
+            .and_then(|watch| Some((watch.pending_cancellation.take()?, watch.audit.clone())));
+        if let Some(((_, reason), audit)) = ended {
             self.close(id);
             let failure = CallFailure {
                 error: reason.into(),
                 request_id: String::new(),
             };
+            audit.decided_in(&view.state);
+            self.api.audit_end(&audit, Some(&failure.error));
             let reason = WatchCancelReason::Error(Box::new(failure));
             let header = self.api.view_header(view);
             self.ready.push_back(cancelled(header, id, Some(reason)));

@@ -1,0 +1,46 @@
+//! Switches the audit log on in some generated plans, and adds auth changes that are spread over the plan's faults.
+
+use crate::fuzz::ops::{grant_role, revoke_role};
+use crate::fuzz::profile::FuzzProfile;
+use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
+use crate::plan::{AuditLevel, ClientSpec, Plan};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Name of a role without permissions, and of the only user who gets it. No other topic uses either.
+const NAME: &str = "audited";
+
+/// Longest pause before an auth change, in milliseconds.
+const PAUSE_MS_MAX: u64 = 250;
+
+/// Switches the audit log on for some seeds, most often in the profile that has the most power cuts and snapshots.
+pub(in crate::fuzz) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
+    let share = match profile {
+        FuzzProfile::Disk => 0.3,
+        _ => 0.1,
+    };
+    if !rng.chance(share) {
+        return;
+    }
+    plan.cluster.audit =
+        Some(rng.one_of(&[AuditLevel::Auth, AuditLevel::Writes, AuditLevel::Reads]));
+    if profile == FuzzProfile::V2 {
+        return;
+    }
+    let add_user = Op::UserAdd {
+        user: NAME.into(),
+        password: format!("{NAME}-1").into(),
+    };
+    let mut ops = vec![Op::RoleAdd { role: NAME.into() }, add_user];
+    // A revocation is rejected if the user does not have the role at that moment.
+    ops.extend((0..rng.between(4, 12)).map(|_| match rng.chance(0.5) {
+        true => grant_role(NAME, NAME),
+        false => revoke_role(NAME, NAME),
+    }));
+    let mut steps = vec![login_step("root")];
+    steps.extend(ops.into_iter().map(|op| after(0, PAUSE_MS_MAX, op)));
+    plan.clients.push(ClientSpec {
+        retry: true,
+        ..new_client("audited-admin", ANY_MEMBER, steps)
+    });
+}

@@ -1,0 +1,103 @@
+//! Tests of the check of audit logs (P24).
+
+use super::script::*;
+use super::{assert_passes, assert_violates};
+use crate::record::{History, What};
+
+/// Builds a history in which the users `a` and `b` are added at the indices 2 and 3, by the calls 1 and 2. If
+/// `installs_snapshot` is set, member 3 skips both.
+fn two_changes(installs_snapshot: bool) -> TestHistoryBuilder {
+    let mut script = TestHistoryBuilder::new();
+    script.lagging.extend(installs_snapshot.then_some(3));
+    script.execute("admin", 1, None, user_add("a", "p"));
+    script.execute("admin", 1, None, user_add("b", "p"));
+    if installs_snapshot {
+        script.install(3);
+    }
+    script
+}
+
+/// Ends the history with `lines` as the audit log of member 3.
+fn with_log(mut script: TestHistoryBuilder, lines: &[&str]) -> History {
+    script.wait_ms(1_000);
+    let lines = lines.iter().map(|line| (*line).to_owned()).collect();
+    script.push(What::AuditLog { member: 3, lines });
+    script.history()
+}
+
+const START: &str = r#"{"event":"start"}"#;
+const FIRST: &str = r#"{"event":"change","call":"UserAdd","index":2,"auth_revision":2}"#;
+const SECOND: &str = r#"{"event":"change","call":"UserAdd","index":3,"auth_revision":3}"#;
+
+#[test]
+fn audit_log_needs_every_auth_change_in_order_and_may_repeat_them_after_a_restart() {
+    let history = |lines: &[&str]| with_log(two_changes(false), lines);
+    assert_passes(&history(&[START, FIRST, SECOND]));
+    assert_passes(&history(&[FIRST, "{\"eve", START, FIRST, SECOND]));
+    assert_violates(&history(&[SECOND]), "P24", &[1], &["n3 lacks", "index 2"]);
+    assert_violates(&history(&[SECOND, FIRST]), "P24", &[1], &["after index 3"]);
+    assert_violates(
+        &history(&[FIRST, FIRST, SECOND]),
+        "P24",
+        &[1],
+        &["after index 2"],
+    );
+}
+
+#[test]
+fn audit_record_must_agree_with_its_log_entry() {
+    for (from, to, words) in [
+        ("UserAdd", "RoleAdd", "kind `user-add`"),
+        (
+            "\"auth_revision\":3",
+            "\"auth_revision\":4",
+            "is 3 and not 4",
+        ),
+        ("\"call\"", "\"user\":\"eve\",\"call\"", "not \"eve\""),
+    ] {
+        let history = with_log(two_changes(false), &[FIRST, &SECOND.replace(from, to)]);
+        assert_violates(&history, "P24", &[2], &[words]);
+    }
+}
+
+#[test]
+fn audit_gap_is_needed_for_a_snapshot_and_excuses_no_applied_change() {
+    let gap = r#"{"event":"gap","first_index":2,"last_index":3}"#;
+    assert_passes(&with_log(two_changes(true), &[gap]));
+    assert_violates(
+        &with_log(two_changes(true), &[START]),
+        "P24",
+        &[2],
+        &["indices 2 to 3"],
+    );
+    assert_violates(
+        &with_log(two_changes(false), &[gap]),
+        "P24",
+        &[1],
+        &["lacks"],
+    );
+}
+
+#[test]
+fn unsynced_audit_record_is_excused_only_by_a_disk_fault_and_until_its_entry_is_applied_again() {
+    for (has_fault, restart_index, is_excused) in
+        [(true, 3, true), (false, 3, false), (true, 2, false)]
+    {
+        let mut script = two_changes(false);
+        if has_fault {
+            let what = "disk of n3 stalls".to_owned();
+            script.push(What::Fault { what });
+        }
+        script.push(What::AuditLagged {
+            member: 3,
+            first_index: 3,
+            index: 3,
+        });
+        script.restart(3, restart_index);
+        let history = with_log(script, &[FIRST]);
+        match is_excused {
+            true => assert_passes(&history),
+            false => assert_violates(&history, "P24", &[2], &["lacks"]),
+        }
+    }
+}

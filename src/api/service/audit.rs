@@ -1,0 +1,28 @@
+//! Passes the outcome of a call to its audit record.
+
+use super::Api;
+use super::error::ApiError;
+use crate::audit::{CallAudit, CallOutcome};
+use crate::node::NodeError;
+
+impl Api {
+    /// Records the end of a call, which has failed if there is an `error`.
+    pub(super) fn audit_end(&self, audit: &CallAudit, error: Option<&ApiError>) {
+        self.audit_outcome(audit, || error.map_or(CallOutcome::Allowed, outcome_of));
+    }
+
+    /// Records the end of a call with the result of `outcome`.
+    pub(super) fn audit_outcome(&self, audit: &CallAudit, outcome: impl FnOnce() -> CallOutcome) {
+        audit.finish(outcome, || self.node.view().state.clone());
+    }
+}
+
+fn outcome_of(error: &ApiError) -> CallOutcome {
+    match error {
+        ApiError::Refused(error) => CallOutcome::Rejected(error.clone()),
+        ApiError::Node(NodeError::Timeout | NodeError::WaitTimeout | NodeError::Stopped) => {
+            CallOutcome::Unknown(error.to_string())
+        }
+        _ => CallOutcome::Failed(error.to_string()),
+    }
+}

@@ -1,0 +1,220 @@
+//! The audit log: a file of JSON lines that says who did what, and what was refused. `docs/audit.md` describes it.
+//!
+//! Every member records the auth changes that it applies. The member that receives a call records the call ([`call`]).
+//! The task that causes a record formats it and adds it to a bounded [`queue`], and never waits. One task, the
+//! [`writer`], moves the queue to the file and syncs it about once a second.
+//!
+//! A member applies an entry again after a crash unless its store was synced after that entry. The record of an auth
+//! change therefore survives every crash if it is durable before the store's next sync, which
+//! [`AuditLog::sync_changes`] ensures. No request waits for a sync of the audit log otherwise.
+//!
+//! This module never sees a password or a token, and copies no hash and no value ([`subject`]).
+
+mod call;
+mod line;
+mod missing;
+mod queue;
+mod subject;
+mod writer;
+
+pub(crate) use call::{CallAudit, CallOrigin, CallOutcome, CredentialKind, Protocol};
+pub(crate) use queue::AuditCounts;
+pub(crate) use subject::{Subject, v2_call_name};
+
+use crate::config::{AuditConfig, AuditLevel, Config};
+use crate::observer::Observer;
+use crate::planted::{Bug, planted};
+use crate::platform::{Clock, Disk, HangupSignal, WatchedValue, watched};
+use crate::state::{AppliedEntry, ApplyResponse, Command, Op, StateMeta};
+use queue::RecordQueue;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use writer::AuditWriter;
+
+/// Maximum time for which a member waits for the audit log's disk, before it syncs its store or exits.
+const SYNC_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Handle to a member's audit log. Clones refer to the same log. The default value is a log that is switched off.
+#[derive(Clone, Default)]
+pub(crate) struct AuditLog(Option<Arc<OpenAuditLog>>);
+
+struct OpenAuditLog {
+    level: AuditLevel,
+    queue: Arc<RecordQueue>,
+    /// Number of the latest sync request that the writer has carried out, successfully or not.
+    answered: WatchedValue<u64>,
+    observer: Arc<dyn Observer>,
+}
+
+/// The task that writes the audit log. Dropping it ends the task.
+pub(crate) struct AuditWriterTask(JoinHandle<()>);
+
+impl Drop for AuditWriterTask {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl AuditLog {
+    /// Opens the file and starts the task that writes it. Nothing is written before [`AuditLog::started`].
+    ///
+    /// # Errors
+    /// Returns an I/O error that names the file.
+    pub(crate) fn open(
+        config: &AuditConfig,
+        disk: &Disk,
+        clock: Clock,
+        observer: Arc<dyn Observer>,
+    ) -> io::Result<(AuditLog, AuditWriterTask)> {
+        let file = disk.append_file(&config.path).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot open the audit log {error}"))
+        })?;
+        let queue = Arc::new(RecordQueue::new(clock));
+        let (answer, answered) = watched(0);
+        let writer = AuditWriter::new(file, config.path.clone(), Arc::clone(&queue), answer);
+        let task = AuditWriterTask(tokio::spawn(writer.run(HangupSignal::listen()?)));
+        let open = OpenAuditLog {
+            level: config.level,
+            queue,
+            answered,
+            observer,
+        };
+        Ok((AuditLog(Some(Arc::new(open))), task))
+    }
+
+    /// Whether the member keeps an audit log.
+    pub(crate) fn is_on(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Returns the figures for `/metrics`.
+    pub(crate) fn counts(&self) -> AuditCounts {
+        let counts = self.0.as_ref().map(|log| log.queue.counts());
+        counts.unwrap_or_default()
+    }
+
+    /// Begins the record of a call named `call`.
+    pub(crate) fn begin_call(&self, call: &'static str, origin: CallOrigin) -> CallAudit {
+        match &self.0 {
+            Some(log) => CallAudit::begin(&log.queue, log.level, call, origin),
+            None => CallAudit::default(),
+        }
+    }
+
+    /// Records that the member has loaded its store, whose state is described by `meta`.
+    pub(crate) fn started(&self, config: &Config, meta: &StateMeta) {
+        let Some(log) = &self.0 else { return };
+        log.queue.set_member(config.member_id);
+        let mut line = log.queue.begin("start");
+        line.bytes("name", config.name.as_bytes());
+        line.id("cluster", config.cluster_id);
+        line.text("level", level_name(log.level));
+        line.position(meta.applied_index, meta.auth_revision);
+        log.queue.push(line);
+    }
+
+    /// Records an applied log entry if it has changed users, roles or whether auth is enabled. `is_own` says whether a
+    /// call on this member waits for the entry.
+    pub(crate) fn applied(
+        &self,
+        command: &Command,
+        applied: &AppliedEntry,
+        meta: &StateMeta,
+        is_own: impl FnOnce() -> bool,
+    ) {
+        let Some(log) = &self.0 else { return };
+        let Some(name) = subject::auth_change_name(&command.op) else {
+            return;
+        };
+        let is_rejected = matches!(applied.result, Err(_) | Ok(ApplyResponse::V2(Err(_))));
+        if is_rejected && !planted(Bug::AuditRecordsRejectedChange)
+            || planted(Bug::AuditOnlyOwnChanges) && !is_own()
+        {
+            return;
+        }
+        let mut line = log.queue.begin("change");
+        let (user, credential) = match &command.op {
+            Op::V2(command) => CredentialKind::of_v2(&command.caller),
+            _ => CredentialKind::of(&command.caller),
+        };
+        call::write_identity(&mut line, user, credential);
+        line.text("call", name);
+        Subject::of(&command.op).write_to(&mut line);
+        line.text("decision", "allowed");
+        line.position(applied.index, meta.auth_revision);
+        log.queue.push_change(line, applied.index, applied.index);
+    }
+
+    /// Records that the member is about to skip the log entries from `first` to `last` by installing a snapshot.
+    pub(crate) fn skipping(&self, first: u64, last: u64) {
+        let Some(log) = &self.0 else { return };
+        if planted(Bug::AuditGapUnmarked) {
+            return;
+        }
+        let mut line = log.queue.begin("gap");
+        line.text("reason", "snapshot");
+        line.number("first_index", first);
+        line.number("last_index", last);
+        log.queue.push_change(line, first, last);
+    }
+
+    /// Waits until the records of all auth changes and gaps are durable. Call this before the store is synced.
+    ///
+    /// If the file cannot be synced within [`SYNC_WAIT_MAX`], the member continues: anybody can fill the audit log with
+    /// refusals, and that must not stop the cluster. The records stay in the queue, and an error names their indices.
+    pub(crate) async fn sync_changes(&self) {
+        let Some(log) = &self.0 else { return };
+        if log.queue.unsynced_changes().is_none() || planted(Bug::AuditSyncedAfterStore) {
+            return;
+        }
+        log.sync().await;
+        if let Some((first_index, last_index)) = log.queue.unsynced_changes() {
+            tracing::error!(
+                first_index,
+                last_index,
+                "cannot sync the audit log; its records of these log entries are lost if the member stops now"
+            );
+            log.observer.audit_log_lagged(first_index, last_index);
+        }
+    }
+
+    /// Records that the member stops, and waits for at most [`SYNC_WAIT_MAX`] until all records are durable.
+    pub(crate) async fn close(&self) {
+        let Some(log) = self.0.as_ref().filter(|log| log.queue.has_member()) else {
+            return;
+        };
+        log.queue.push(log.queue.begin("stop"));
+        log.sync().await;
+        let records = log.queue.counts().pending;
+        if records > 0 {
+            tracing::error!(
+                records,
+                "cannot sync the audit log; its last records are lost"
+            );
+        }
+    }
+}
+
+impl OpenAuditLog {
+    /// Asks the writer to sync all records, and waits until it has tried or the time is up.
+    async fn sync(&self) {
+        let request = self.queue.request_sync();
+        // If an earlier request is still unanswered, the disk hangs and has already had its time.
+        if self.answered.get() + 1 >= request {
+            let answered = self.answered.wait_for(|answered| *answered >= request);
+            // The caller looks at the queue for the result.
+            let _ = timeout(SYNC_WAIT_MAX, answered).await;
+        }
+    }
+}
+
+fn level_name(level: AuditLevel) -> &'static str {
+    match level {
+        AuditLevel::Auth => "auth",
+        AuditLevel::Writes => "writes",
+        AuditLevel::Reads => "reads",
+    }
+}

@@ -1,0 +1,352 @@
+//! Extracts from a request the keys, leases, users, roles and members that it concerns. Nothing else of a request
+//! reaches the audit log, so this file is the place that keeps values and password hashes out of it.
+
+use super::line::Line;
+use crate::state::v2::{self, AuthChange, AuthWrite, RecordChange, V2KeyScope, V2WriteMethod};
+use crate::state::{
+    DeleteRange, MemberOp, Op, PermissionKind, Put, RawRange, RoleName, Txn, TxnOp, UserName,
+};
+use bytes::Bytes;
+
+/// The objects that a request concerns.
+#[derive(Default)]
+pub(crate) struct Subject {
+    /// Keys that the request uses, or that the permission in it covers. A revocation names no kind of access.
+    pub(super) keys: Vec<(Option<PermissionKind>, RawRange)>,
+    /// Leases that the request uses, each with the access to the attached keys that this requires.
+    pub(super) leases: Vec<(Option<PermissionKind>, i64)>,
+    /// Whether the request lists all leases.
+    pub(super) lists_leases: bool,
+    pub(super) user: Option<UserName>,
+    role: Option<RoleName>,
+    member: Option<u64>,
+    /// Whether a v2 request covers everything below its key.
+    is_recursive: bool,
+    /// Whether a v2 request sets a password.
+    sets_password: bool,
+    /// Roles or key patterns that a v2 request grants.
+    granted: Vec<V2Grant>,
+    /// Roles or key patterns that a v2 request revokes.
+    revoked: Vec<V2Grant>,
+    /// All roles or key patterns of a v2 user or role whose record is replaced (`--v2-auth=receiver`).
+    holds: Vec<V2Grant>,
+}
+
+enum V2Grant {
+    Role(RoleName),
+    Pattern(PermissionKind, String),
+}
+
+impl Subject {
+    /// Describes the operation of a log entry.
+    pub(crate) fn of(op: &Op) -> Subject {
+        let mut subject = Subject::default();
+        match op {
+            Op::Put(put) => subject.add_put(put),
+            Op::DeleteRange(delete) => subject.add_delete(delete),
+            Op::Txn(txn) => subject.add_txn(txn),
+            Op::LeaseGrant(grant) => subject.leases.push((None, grant.id)),
+            Op::LeaseRevoke(id) | Op::LeaseRenew(id) => {
+                subject.leases.push((Some(PermissionKind::Write), *id));
+            }
+            Op::UserAdd(add) => subject.user = Some(add.name.clone()),
+            Op::UserDelete(user) | Op::UserChangePassword(user, _) => {
+                subject.user = Some(user.clone());
+            }
+            Op::UserGrantRole(user, role) | Op::UserRevokeRole(user, role) => {
+                (subject.user, subject.role) = (Some(user.clone()), Some(role.clone()));
+            }
+            Op::RoleAdd(role) | Op::RoleDelete(role) => subject.role = Some(role.clone()),
+            Op::RoleGrantPermission(role, permission) => {
+                subject.role = Some(role.clone());
+                let granted = permission.iter();
+                subject.keys = granted
+                    .map(|it| (Some(it.kind), it.range.clone()))
+                    .collect();
+            }
+            Op::RoleRevokePermission(role, range) => {
+                subject.role = Some(role.clone());
+                subject.keys.push((None, range.clone()));
+            }
+            Op::Member(op) => subject.member = Some(member_of(op)),
+            Op::V2(command) => return Subject::of_v2(&command.op),
+            _ => {}
+        }
+        subject
+    }
+
+    /// Describes a read or a watch of `range`.
+    pub(crate) fn range(range: &RawRange) -> Subject {
+        Subject {
+            keys: vec![(Some(PermissionKind::Read), range.clone())],
+            ..Subject::default()
+        }
+    }
+
+    /// Describes a transaction, with its comparisons and both branches.
+    pub(crate) fn txn(txn: &Txn) -> Subject {
+        let mut subject = Subject::default();
+        subject.add_txn(txn);
+        subject
+    }
+
+    /// Describes a query of the lease `id`, which may also read the attached keys.
+    pub(crate) fn lease(id: i64, reads_keys: bool) -> Subject {
+        Subject {
+            leases: vec![(reads_keys.then_some(PermissionKind::Read), id)],
+            ..Subject::default()
+        }
+    }
+
+    /// Describes a request for the list of all leases.
+    pub(crate) fn all_leases() -> Subject {
+        Subject {
+            lists_leases: true,
+            ..Subject::default()
+        }
+    }
+
+    /// Describes a query of the user `name`.
+    pub(crate) fn user(name: &str) -> Subject {
+        Subject {
+            user: Some(name.into()),
+            ..Subject::default()
+        }
+    }
+
+    /// Describes a query of the role `name`.
+    pub(crate) fn role(name: &str) -> Subject {
+        Subject {
+            role: Some(name.into()),
+            ..Subject::default()
+        }
+    }
+
+    /// Describes an access to v2 keys.
+    pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyScope) -> Subject {
+        let key = Bytes::copy_from_slice(scope.path.as_bytes());
+        Subject {
+            keys: vec![(Some(kind), RawRange::single(&key))],
+            is_recursive: scope.recursive,
+            ..Subject::default()
+        }
+    }
+
+    /// Describes the operation of a v2 request.
+    pub(crate) fn of_v2(op: &v2::Op) -> Subject {
+        let mut subject = Subject::default();
+        match op {
+            v2::Op::Write(write) => return Subject::v2_keys(PermissionKind::Write, &write.scope()),
+            v2::Op::Change(change) => subject.add_v2_change(change),
+            v2::Op::Store(writes) => writes.iter().for_each(|write| subject.add_v2_write(write)),
+            v2::Op::Expire(_) => {}
+        }
+        subject
+    }
+
+    fn add_put(&mut self, put: &Put) {
+        self.add_write(RawRange::single(&put.key), put.prev_kv);
+        if put.lease != 0 {
+            self.leases.push((Some(PermissionKind::Write), put.lease));
+        }
+    }
+
+    fn add_delete(&mut self, delete: &DeleteRange) {
+        self.add_write(delete.range.clone(), delete.prev_kv);
+    }
+
+    fn add_write(&mut self, range: RawRange, returns_previous: bool) {
+        let kind = match returns_previous {
+            true => PermissionKind::ReadWrite,
+            false => PermissionKind::Write,
+        };
+        self.keys.push((Some(kind), range));
+    }
+
+    fn add_txn(&mut self, txn: &Txn) {
+        let read = |range: &RawRange| (Some(PermissionKind::Read), range.clone());
+        let compared = txn.compares.iter().map(|compare| read(&compare.range));
+        self.keys.extend(compared);
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                TxnOp::Range(range) => self.keys.push(read(&range.range)),
+                TxnOp::Put(put) => self.add_put(put),
+                TxnOp::DeleteRange(delete) => self.add_delete(delete),
+                TxnOp::Txn(nested) => self.add_txn(nested),
+            }
+        }
+    }
+
+    fn add_v2_change(&mut self, change: &AuthChange) {
+        match change {
+            AuthChange::Enable | AuthChange::Disable => {}
+            AuthChange::PutUser(change) => {
+                self.user = Some(change.name.clone());
+                self.sets_password = change.password.is_some();
+                self.granted = v2_roles(change.roles.iter().flatten().chain(&change.grant));
+                self.revoked = v2_roles(&change.revoke);
+            }
+            AuthChange::DeleteUser(name) => self.user = Some(name.clone()),
+            AuthChange::PutRole(change) => {
+                self.role = Some(change.name.clone());
+                self.granted = v2_patterns([&change.patterns].into_iter().chain(&change.grant));
+                self.revoked = v2_patterns(&change.revoke);
+            }
+            AuthChange::DeleteRole(name) => self.role = Some(name.clone()),
+        }
+    }
+
+    fn add_v2_write(&mut self, write: &AuthWrite) {
+        match write {
+            AuthWrite::Enabled(_) => {}
+            AuthWrite::User(name, change) => {
+                self.user = Some(name.clone());
+                if let RecordChange::Create(user) | RecordChange::Update(user) = change {
+                    self.holds = v2_roles(user.roles.iter().flatten());
+                }
+            }
+            AuthWrite::Role(name, change) => {
+                self.role = Some(name.clone());
+                if let RecordChange::Create(role) | RecordChange::Update(role) = change {
+                    self.holds = v2_patterns([role]);
+                }
+            }
+        }
+    }
+
+    pub(super) fn write_to(&self, line: &mut Line) {
+        if let Some(user) = &self.user {
+            line.bytes("target_user", user.as_str().as_bytes());
+        }
+        if let Some(role) = &self.role {
+            line.bytes("target_role", role.as_str().as_bytes());
+        }
+        if let Some(member) = self.member {
+            line.id("target_member", member);
+        }
+        line.list("keys", &self.keys, |(kind, range), line| {
+            write_range(line, *kind, range);
+        });
+        line.list("leases", &self.leases, |(_, id), line| {
+            line.id("id", id.cast_unsigned());
+        });
+        if self.is_recursive {
+            line.flag("recursive");
+        }
+        if self.sets_password {
+            line.flag("sets_password");
+        }
+        line.list("granted", &self.granted, V2Grant::write_to);
+        line.list("revoked", &self.revoked, V2Grant::write_to);
+        line.list("holds", &self.holds, V2Grant::write_to);
+    }
+}
+
+impl V2Grant {
+    fn write_to(&self, line: &mut Line) {
+        match self {
+            V2Grant::Role(role) => line.bytes("role", role.as_str().as_bytes()),
+            V2Grant::Pattern(kind, pattern) => {
+                line.text("access", access_name(*kind));
+                line.bytes("key", pattern.as_bytes());
+            }
+        }
+    }
+}
+
+fn member_of(op: &MemberOp) -> u64 {
+    match op {
+        MemberOp::Publish(publish) => publish.id,
+        MemberOp::Add(add) => add.id,
+        MemberOp::Remove(id) | MemberOp::Update(id, _) | MemberOp::Promote(id) => *id,
+        MemberOp::Alarm(change) => change.id,
+        MemberOp::Unchecked(op) => member_of(op.change()),
+    }
+}
+
+fn v2_roles<'a>(roles: impl IntoIterator<Item = &'a RoleName>) -> Vec<V2Grant> {
+    roles.into_iter().cloned().map(V2Grant::Role).collect()
+}
+
+fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2Grant> {
+    let mut grants = Vec::new();
+    for role in roles {
+        for (kind, patterns) in [
+            (PermissionKind::Read, &role.read),
+            (PermissionKind::Write, &role.write),
+        ] {
+            let patterns = patterns.iter().flatten().cloned();
+            grants.extend(patterns.map(|pattern| V2Grant::Pattern(kind, pattern)));
+        }
+    }
+    grants
+}
+
+/// Adds the fields that describe an access to `range`.
+pub(super) fn write_range(line: &mut Line, kind: Option<PermissionKind>, range: &RawRange) {
+    if let Some(kind) = kind {
+        line.text("access", access_name(kind));
+    }
+    line.bytes("key", &range.key);
+    if !range.range_end.is_empty() {
+        line.bytes("range_end", &range.range_end);
+    }
+}
+
+/// Returns the word for `kind` that `etcdctl role grant-permission` takes.
+fn access_name(kind: PermissionKind) -> &'static str {
+    match kind {
+        PermissionKind::Read => "read",
+        PermissionKind::Write => "write",
+        PermissionKind::ReadWrite => "readwrite",
+        PermissionKind::Unknown(_) => "unknown",
+    }
+}
+
+/// Returns the name of the call if `op` changes users, roles or whether auth is enabled.
+pub(super) fn auth_change_name(op: &Op) -> Option<&'static str> {
+    Some(match op {
+        Op::AuthEnable => "AuthEnable",
+        Op::AuthDisable => "AuthDisable",
+        Op::UserAdd(_) => "UserAdd",
+        Op::UserDelete(_) => "UserDelete",
+        Op::UserChangePassword(..) => "UserChangePassword",
+        Op::UserGrantRole(..) => "UserGrantRole",
+        Op::UserRevokeRole(..) => "UserRevokeRole",
+        Op::RoleAdd(_) => "RoleAdd",
+        Op::RoleDelete(_) => "RoleDelete",
+        Op::RoleGrantPermission(..) => "RoleGrantPermission",
+        Op::RoleRevokePermission(..) => "RoleRevokePermission",
+        Op::V2(command) if matches!(command.op, v2::Op::Change(_) | v2::Op::Store(_)) => {
+            v2_call_name(&command.op)
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the name under which a v2 operation is recorded. The v2 API has no names for its calls.
+pub(crate) fn v2_call_name(op: &v2::Op) -> &'static str {
+    match op {
+        v2::Op::Write(write) => match write.method {
+            V2WriteMethod::Put => "V2Put",
+            V2WriteMethod::Post => "V2Post",
+            V2WriteMethod::Delete => "V2Delete",
+        },
+        v2::Op::Expire(_) => "V2Expire",
+        v2::Op::Change(AuthChange::Enable) => "V2AuthEnable",
+        v2::Op::Change(AuthChange::Disable) => "V2AuthDisable",
+        v2::Op::Change(AuthChange::PutUser(_)) => "V2UserPut",
+        v2::Op::Change(AuthChange::DeleteUser(_)) => "V2UserDelete",
+        v2::Op::Change(AuthChange::PutRole(_)) => "V2RolePut",
+        v2::Op::Change(AuthChange::DeleteRole(_)) => "V2RoleDelete",
+        // Enabling auth may also create the role `guest`.
+        v2::Op::Store(writes) if writes.contains(&AuthWrite::Enabled(true)) => "V2AuthEnable",
+        v2::Op::Store(writes) => match writes.first() {
+            Some(AuthWrite::User(_, RecordChange::Delete)) => "V2UserDelete",
+            Some(AuthWrite::User(..)) => "V2UserPut",
+            Some(AuthWrite::Role(_, RecordChange::Delete)) => "V2RoleDelete",
+            Some(AuthWrite::Role(..)) => "V2RolePut",
+            Some(AuthWrite::Enabled(_)) | None => "V2AuthDisable",
+        },
+    }
+}

@@ -1,0 +1,198 @@
+//! The task that moves audit records from the queue to the file. It keeps every record until a sync has made it
+//! durable, so a write or sync that fails loses nothing and is repeated.
+
+use super::queue::RecordQueue;
+use crate::platform::{AppendFile, HangupSignal, WatchedValueSetter};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Time for which records are collected, so that many share one write.
+const WRITE_DELAY: Duration = Duration::from_millis(50);
+
+/// Time after which a written record is synced.
+const SYNC_DELAY: Duration = Duration::from_secs(1);
+
+/// Size of the unsynced records, in bytes, at which they are synced early to free their room in the queue.
+const UNSYNCED_BYTES_MAX: usize = 4 << 20;
+
+/// Time between two attempts while the file cannot be written.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+pub(super) struct AuditWriter {
+    file: AppendFile,
+    path: PathBuf,
+    queue: Arc<RecordQueue>,
+    /// Publishes the number of the latest sync request that has been carried out.
+    answer: WatchedValueSetter<u64>,
+    last_request: u64,
+    /// Whole lines that were taken from the queue and are not durable yet.
+    unsynced: Vec<u8>,
+    /// Time at which the first line of `unsynced` was taken.
+    unsynced_since: Instant,
+    /// Length of the lines at the start of `unsynced` that are in the file.
+    written: usize,
+    /// Sequence number of the last record that was taken from the queue.
+    taken: u64,
+    /// Whether the file may end in the middle of a line.
+    may_be_torn: bool,
+    /// Whether a sync has failed, so that the next lines may already be in the file.
+    is_rewriting: bool,
+    is_failing: bool,
+}
+
+impl AuditWriter {
+    pub(super) fn new(
+        file: AppendFile,
+        path: PathBuf,
+        queue: Arc<RecordQueue>,
+        answer: WatchedValueSetter<u64>,
+    ) -> AuditWriter {
+        AuditWriter {
+            file,
+            path,
+            queue,
+            answer,
+            last_request: 0,
+            unsynced: Vec::new(),
+            unsynced_since: Instant::now(),
+            written: 0,
+            taken: 0,
+            may_be_torn: true,
+            is_rewriting: false,
+            is_failing: false,
+        }
+    }
+
+    /// Writes records until the task is aborted.
+    pub(super) async fn run(mut self, mut hangup: HangupSignal) {
+        loop {
+            let must_reopen = tokio::select! {
+                biased;
+                () = hangup.next() => true,
+                () = self.queue.urgent.notified() => false,
+                () = self.wait_for_batch() => false,
+            };
+            if must_reopen {
+                self.reopen().await;
+            }
+            let request = self.queue.sync_requests();
+            let result = self.write_queue(request > self.last_request).await;
+            self.report(result);
+            if request > self.last_request {
+                self.last_request = request;
+                self.answer.set(request);
+            }
+        }
+    }
+
+    async fn wait_for_batch(&self) {
+        if self.queue.counts().pending == 0 {
+            self.queue.filled.notified().await;
+        }
+        let delay = match self.is_failing {
+            true => RETRY_DELAY,
+            false => WRITE_DELAY,
+        };
+        sleep(delay).await;
+    }
+
+    async fn write_queue(&mut self, must_sync: bool) -> io::Result<()> {
+        if self.is_failing {
+            self.flush(true).await?;
+        }
+        let (lines, sequence) = self.queue.take();
+        if self.unsynced.is_empty() {
+            self.unsynced_since = Instant::now();
+        }
+        self.unsynced.extend(lines);
+        self.taken = sequence;
+        let is_due = self.unsynced_since.elapsed() >= SYNC_DELAY
+            || self.unsynced.len() >= UNSYNCED_BYTES_MAX;
+        self.flush(must_sync || is_due).await
+    }
+
+    /// Writes the lines that have been taken from the queue, and syncs them if `must_sync` is set.
+    async fn flush(&mut self, must_sync: bool) -> io::Result<()> {
+        let result = self.write().await;
+        // On a full disk, the lines that still fitted are synced, so that a new file need not repeat them.
+        if self.written > 0 && (must_sync || result.is_err()) {
+            self.sync().await?;
+        }
+        result
+    }
+
+    async fn write(&mut self) -> io::Result<()> {
+        if self.written == self.unsynced.len() {
+            return Ok(());
+        }
+        let mut preface = Vec::new();
+        if self.may_be_torn && self.file.has_partial_line().await? {
+            preface.push(b'\n');
+        }
+        if self.is_rewriting {
+            // This line also keeps the next record apart from the damaged end of the lines that failed.
+            preface.extend(self.queue.begin("rewrite").finish());
+        }
+        self.may_be_torn = true;
+        if !preface.is_empty() {
+            self.file.append(&preface).await.1?;
+        }
+        self.is_rewriting = false;
+        let lines = &self.unsynced[self.written..];
+        let (count, result) = self.file.append(lines).await;
+        let last_break = lines[..count].iter().rposition(|byte| *byte == b'\n');
+        self.written += last_break.map_or(0, |at| at + 1);
+        self.may_be_torn = result.is_err();
+        result
+    }
+
+    async fn sync(&mut self) -> io::Result<()> {
+        let written = std::mem::take(&mut self.written);
+        // A second sync would not bring back the pages that a failed one has lost, so the lines are written again.
+        self.is_rewriting = true;
+        self.file.sync().await?;
+        self.is_rewriting = false;
+        self.unsynced.drain(..written);
+        self.queue.release(written);
+        if self.unsynced.is_empty() {
+            self.queue.synced(self.taken);
+        }
+        Ok(())
+    }
+
+    async fn reopen(&mut self) {
+        // Lines that the old file does not take go to the new one.
+        let result = self.write_queue(true).await;
+        self.report(result);
+        match self.file.reopen().await {
+            Ok(()) => {
+                self.may_be_torn = true;
+                tracing::info!(path = %self.path.display(), "reopened the audit log");
+            }
+            Err(error) => {
+                self.queue.count_error();
+                tracing::error!(%error, "cannot reopen the audit log; the previous file stays in use");
+            }
+        }
+    }
+
+    /// Counts a failure, and logs the first failure and the recovery.
+    fn report(&mut self, result: io::Result<()>) {
+        let path = self.path.display();
+        match (&result, self.is_failing) {
+            (Err(error), false) => tracing::error!(
+                %path, %error,
+                "cannot write the audit log; records wait in memory and are dropped once that is full"
+            ),
+            (Ok(()), true) => tracing::info!(%path, "the audit log can be written again"),
+            (Err(_), true) | (Ok(()), false) => {}
+        }
+        self.is_failing = result.is_err();
+        if self.is_failing {
+            self.queue.count_error();
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! A file of text lines that is only appended to, such as the audit log. It is real or on a simulated disk.
+//!
+//! Operations on a real file run on a thread that nothing waits for at exit, so a device that hangs blocks neither the
+//! runtime nor the shutdown.
+
+#[cfg(simulated)]
+use super::SimDisk;
+use super::file::with_path_context;
+#[cfg(simulated)]
+use super::sim_disk::APPENDED;
+use super::{Disk, RealOrSimulatedDisk};
+use crate::platform::BackgroundPool;
+use std::fs::{File, OpenOptions, TryLockError};
+use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// An open file to which one task appends lines.
+pub(crate) struct AppendFile(RealOrSimulatedAppendFile);
+
+enum RealOrSimulatedAppendFile {
+    Real(RealAppendFile),
+    #[cfg(simulated)]
+    Simulated {
+        disk: SimDisk,
+        /// Number of power cuts before the file was opened.
+        epoch: u64,
+    },
+}
+
+struct RealAppendFile {
+    path: PathBuf,
+    file: Arc<File>,
+    threads: BackgroundPool,
+}
+
+impl Disk {
+    /// Opens or creates the file at `path` for appending. A simulated disk has one such file and ignores `path`.
+    ///
+    /// # Errors
+    /// Returns an I/O error that names the file. Its kind is `ResourceBusy` if the file is already in use.
+    pub(crate) fn append_file(&self, path: &Path) -> io::Result<AppendFile> {
+        Ok(AppendFile(match &self.0 {
+            RealOrSimulatedDisk::File(_) => RealOrSimulatedAppendFile::Real(RealAppendFile {
+                file: Arc::new(open(path)?),
+                path: path.to_owned(),
+                threads: BackgroundPool::default(),
+            }),
+            #[cfg(simulated)]
+            RealOrSimulatedDisk::Simulated(disk) => RealOrSimulatedAppendFile::Simulated {
+                epoch: disk.state().current_epoch(),
+                disk: disk.clone(),
+            },
+        }))
+    }
+}
+
+impl AppendFile {
+    /// Appends `bytes`. Returns the number of bytes that were written, and the error if that is not all of them.
+    pub(crate) async fn append(&self, bytes: &[u8]) -> (usize, io::Result<()>) {
+        match &self.0 {
+            RealOrSimulatedAppendFile::Real(real) => {
+                let bytes = bytes.to_vec();
+                let written = real.run(move |file| Ok(write_counting(file, &bytes)));
+                written.await.unwrap_or_else(|error| (0, Err(error)))
+            }
+            #[cfg(simulated)]
+            RealOrSimulatedAppendFile::Simulated { disk, epoch } => {
+                let end = disk.len(APPENDED, *epoch);
+                match end.and_then(|end| disk.write(APPENDED, *epoch, end, bytes)) {
+                    Ok(()) => (bytes.len(), Ok(())),
+                    Err(error) => (0, Err(error)),
+                }
+            }
+        }
+    }
+
+    /// Whether the file ends in the middle of a line, as it can after a power cut or a failed write.
+    pub(crate) async fn has_partial_line(&self) -> io::Result<bool> {
+        match &self.0 {
+            RealOrSimulatedAppendFile::Real(real) => real.run(ends_inside_line).await,
+            #[cfg(simulated)]
+            RealOrSimulatedAppendFile::Simulated { disk, epoch } => {
+                let mut last = [b'\n'];
+                if let Some(offset) = disk.len(APPENDED, *epoch)?.checked_sub(1) {
+                    disk.read(APPENDED, *epoch, offset, &mut last)?;
+                }
+                Ok(last != [b'\n'])
+            }
+        }
+    }
+
+    /// Makes all appended bytes durable. After an error, any bytes since the previous sync may be lost.
+    pub(crate) async fn sync(&self) -> io::Result<()> {
+        match &self.0 {
+            RealOrSimulatedAppendFile::Real(real) => real.run(sync).await,
+            #[cfg(simulated)]
+            RealOrSimulatedAppendFile::Simulated { disk, epoch } => {
+                disk.sync(APPENDED, *epoch)?;
+                disk.barrier().await
+            }
+        }
+    }
+
+    /// Opens the path again, because the file may have been renamed. After an error, the old file stays in use.
+    pub(crate) async fn reopen(&mut self) -> io::Result<()> {
+        match &mut self.0 {
+            RealOrSimulatedAppendFile::Real(real) => {
+                let path = real.path.clone();
+                real.file = Arc::new(real.run(move |old| reopen(old, &path)).await?);
+                Ok(())
+            }
+            #[cfg(simulated)]
+            RealOrSimulatedAppendFile::Simulated { .. } => Ok(()),
+        }
+    }
+}
+
+impl RealAppendFile {
+    async fn run<T: Send + 'static>(
+        &self,
+        operation: impl FnOnce(&File) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let file = Arc::clone(&self.file);
+        let done = self.threads.run(move || operation(&file)).await;
+        done.map_err(io::Error::other)?
+    }
+}
+
+/// Opens `path`, which may also be a pipe or a device. Only the owner may read a new file.
+fn open(path: &Path) -> io::Result<File> {
+    with_path_context(path, || {
+        let mut options = OpenOptions::new();
+        // Read access serves to find a partial line. It also lets a named pipe open before its reader has started.
+        options.read(true).append(true).create(true).mode(0o600);
+        let file = options.open(path)?;
+        if !file.metadata()?.is_file() {
+            return Ok(file);
+        }
+        // The lock keeps out a second member. A file system without locks is still usable.
+        if let Err(TryLockError::WouldBlock) = file.try_lock() {
+            let text = "in use by another process";
+            return Err(io::Error::new(ErrorKind::ResourceBusy, text));
+        }
+        // The name of a new file must be durable too. A directory of logs may forbid the read access that this needs.
+        if let Ok(directory) = File::open(super::file::directory(path)) {
+            sync(&directory)?;
+        }
+        Ok(file)
+    })
+}
+
+fn reopen(old: &File, path: &Path) -> io::Result<File> {
+    // The path may still name the old file, whose lock would then be in the way. Not every file can be locked.
+    let _ = old.unlock();
+    open(path).inspect_err(|_| drop(old.try_lock()))
+}
+
+fn write_counting(mut file: &File, bytes: &[u8]) -> (usize, io::Result<()>) {
+    let mut written = 0;
+    while written < bytes.len() {
+        match file.write(&bytes[written..]) {
+            Ok(0) => return (written, Err(ErrorKind::WriteZero.into())),
+            Ok(count) => written += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return (written, Err(error)),
+        }
+    }
+    (written, Ok(()))
+}
+
+fn ends_inside_line(file: &File) -> io::Result<bool> {
+    let metadata = file.metadata()?;
+    let mut last = [b'\n'];
+    if metadata.is_file() && metadata.len() > 0 {
+        file.read_at(&mut last, metadata.len() - 1)?;
+    }
+    Ok(last != [b'\n'])
+}
+
+fn sync(file: &File) -> io::Result<()> {
+    match file.sync_data() {
+        // Pipes, terminals and some file systems cannot be synced.
+        Err(error)
+            if matches!(
+                error.kind(),
+                ErrorKind::InvalidInput | ErrorKind::Unsupported
+            ) =>
+        {
+            Ok(())
+        }
+        synced => synced,
+    }
+}

@@ -1,0 +1,15 @@
+//! The address of a client, as an extension of the requests on its connection.
+
+use axum::{Extension, Router};
+use std::sync::Arc;
+
+/// The remote address of a connection, as text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClientAddress(pub(crate) Arc<str>);
+
+/// Attaches the address `peer` to every request that the routers `app` and `http1` of one connection serve.
+pub(super) fn attach(peer: &str, app: Router, http1: &mut Option<Router>) -> Router {
+    let address = Extension(ClientAddress(peer.into()));
+    *http1 = http1.take().map(|http1| http1.layer(address.clone()));
+    app.layer(address)
+}

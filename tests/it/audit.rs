@@ -1,0 +1,561 @@
+//! Tests of the audit log (`--audit-log`).
+
+use crate::client::{GrpcTestClient, block_on};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse, run_to_exit};
+use crate::http::http_request;
+use gatehouse::pb::etcdserverpb as pb;
+use serde_json::{Value, json};
+use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::path::PathBuf;
+use std::process::Command;
+
+fn log_path(member: &GatehouseMember) -> PathBuf {
+    member.data_dir.with_extension("audit")
+}
+
+/// Configures `size` members, each with an audit log of its own at `level`.
+fn prepare(size: usize, level: &str) -> GatehouseCluster {
+    let level = format!("--audit-level={level}");
+    let mut cluster = GatehouseCluster::prepare(size, &["--bcrypt-cost=4", "--enable-v2", &level]);
+    for member in &mut cluster.members {
+        let flag = format!("--audit-log={}", log_path(member).display());
+        member.flags.push(flag);
+    }
+    cluster
+}
+
+fn start(mut cluster: GatehouseCluster) -> GatehouseCluster {
+    cluster.members.iter_mut().for_each(GatehouseMember::start);
+    for member in &mut cluster.members {
+        member.wait_until_ready(1);
+    }
+    cluster
+}
+
+fn parse(text: &str) -> Vec<Value> {
+    let parse = |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
+    text.lines().map(parse).collect()
+}
+
+/// Stops `member` and returns the text of its audit log.
+fn stop_and_read(member: &mut GatehouseMember) -> String {
+    assert!(member.terminate().success());
+    fs::read_to_string(log_path(member)).unwrap()
+}
+
+/// Returns the records that have all fields of `pattern`.
+fn matching<'r>(records: &'r [Value], pattern: &Value) -> Vec<&'r Value> {
+    let fields = pattern.as_object().unwrap();
+    let matches = |record: &&Value| fields.iter().all(|(name, value)| record[name] == *value);
+    records.iter().filter(matches).collect()
+}
+
+/// Asserts that exactly one record has all fields of `pattern`, and returns it.
+#[track_caller]
+fn only<'r>(records: &'r [Value], pattern: &Value) -> &'r Value {
+    let found = matching(records, pattern);
+    assert_eq!(found.len(), 1, "{pattern} in {records:#?}");
+    found[0]
+}
+
+fn metric(member: &GatehouseMember, name: &str) -> u64 {
+    let text = http_request(&member.address(), "GET /metrics", &[], "").body;
+    let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
+    text.lines().find_map(value).unwrap()
+}
+
+fn hang_up(member: &GatehouseMember) {
+    let sent = Command::new("kill")
+        .args(["-HUP", &member.pid().to_string()])
+        .status();
+    assert!(sent.unwrap().success());
+}
+
+fn put(member: &GatehouseMember, key: &str) {
+    block_on(GrpcTestClient::anonymous(&member.address()).set(key, "v")).unwrap();
+}
+
+#[test]
+fn every_member_records_auth_changes_and_the_receiver_records_the_client() {
+    let mut cluster = start(prepare(3, "auth"));
+    set_up_auth(&cluster.members[0].address());
+    for member in &cluster.members {
+        // A linearizable read makes the member apply all changes.
+        let root = EtcdctlRunner::user(&member.address(), "root:rootpw");
+        root.run("get foo").assert_stdout("");
+    }
+    let logs = cluster
+        .members
+        .iter_mut()
+        .map(|member| parse(&stop_and_read(member)));
+    let logs: Vec<Vec<Value>> = logs.collect();
+    let changes = |records: &[Value]| -> Vec<(Value, Value)> {
+        let changes = matching(records, &json!({"event": "change"})).into_iter();
+        changes
+            .map(|record| (record["call"].clone(), record["index"].clone()))
+            .collect()
+    };
+    assert_eq!(changes(&logs[0]).len(), 7);
+    for (records, calls) in logs.iter().zip([1, 0, 0]) {
+        assert_eq!(changes(records), changes(&logs[0]));
+        assert_eq!(records[0]["event"], "start");
+        assert_eq!(records[records.len() - 1]["event"], "stop");
+        let keys = json!([{"access": "read", "key": "foo", "range_end": "fop"}]);
+        let grant = only(
+            records,
+            &json!({"event": "change", "target_role": "reader", "keys": keys}),
+        );
+        let call = json!({"event": "call", "call": "RoleGrantPermission", "index": grant["index"],
+            "auth_revision": grant["auth_revision"], "member": records[0]["member"]});
+        assert_eq!(matching(records, &call).len(), calls);
+    }
+    let call = only(&logs[0], &json!({"event": "call", "call": "AuthEnable"}));
+    assert!(
+        call["client"].as_str().unwrap().starts_with("127.0.0.1:"),
+        "{call}"
+    );
+    assert!(call["time"].as_str().unwrap().ends_with('Z'), "{call}");
+}
+
+#[test]
+fn audit_level_selects_writes_and_reads_but_never_hides_logins_or_refusals() {
+    for (level, writes, reads) in [("auth", 0, 0), ("writes", 1, 0), ("reads", 1, 1)] {
+        let mut cluster = start(prepare(1, level));
+        let (root, alice) = set_up_auth(&cluster.addresses());
+        root.run("put foo bar").assert_stdout("OK\n");
+        alice.run("get foo").assert_stdout("foo\nbar\n");
+        assert_eq!(alice.run("get secret").code, 1);
+        let records = parse(&stop_and_read(&mut cluster.members[0]));
+        let count = |call: &str, user: &str, decision: &str| {
+            matching(
+                &records,
+                &json!({"call": call, "user": user, "decision": decision}),
+            )
+            .len()
+        };
+        assert_eq!(count("Put", "root", "allowed"), writes, "{level}");
+        assert_eq!(count("Range", "alice", "allowed"), reads, "{level}");
+        assert_eq!(count("Range", "alice", "denied"), 1, "{level}");
+        assert!(count("Authenticate", "alice", "allowed") >= 2, "{level}");
+    }
+}
+
+#[test]
+fn audit_record_of_a_refusal_names_the_missing_permission() {
+    let mut cluster = start(prepare(1, "auth"));
+    let (root, alice) = set_up_auth(&cluster.addresses());
+    assert_eq!(root.run("role grant-permission reader write mine").code, 0);
+    block_on(async {
+        let anonymous = GrpcTestClient::anonymous(&cluster.addresses());
+        let root = anonymous.logged_in("root", "rootpw").await;
+        let alice = anonymous.logged_in("alice", "alicepw").await;
+        let put = |key: &'static str, lease, prev_kv| pb::PutRequest {
+            key: key.into(),
+            lease,
+            prev_kv,
+            ..Default::default()
+        };
+        root.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0xab })
+            .await
+            .unwrap();
+        root.put(put("theirs", 0xab, false)).await.unwrap();
+        alice.put(put("mine", 0xab, false)).await.unwrap_err();
+        alice.put(put("mine", 0, true)).await.unwrap_err();
+        alice
+            .user_list(pb::AuthUserListRequest {})
+            .await
+            .unwrap_err();
+        alice
+            .compact(pb::CompactionRequest::default())
+            .await
+            .unwrap_err();
+        alice.snapshot().await.unwrap_err();
+        alice
+            .defragment(pb::DefragmentRequest {})
+            .await
+            .unwrap_err();
+        anonymous.get("foo").await.unwrap_err();
+        anonymous
+            .with_token("token", "forged.1")
+            .get("foo")
+            .await
+            .unwrap_err();
+        anonymous.login("alice", "wrong").await.unwrap_err();
+    });
+    assert_eq!(
+        alice
+            .run_with_input("txn", "\nget foo\n\nput other 1\n\n")
+            .code,
+        1
+    );
+    let mut watch = alice.run_in_background("watch foo --rev=1");
+    assert_eq!(root.run("put foo bar").code, 0);
+    watch.assert_next_output("PUT\nfoo\nbar\n");
+    assert_eq!(root.run("user revoke-role alice reader").code, 0);
+    watch.wait_for_exit();
+
+    let records = parse(&stop_and_read(&mut cluster.members[0]));
+    for (call, missing) in [
+        (
+            "Put",
+            json!({"access": "write", "key": "theirs", "lease": "ab"}),
+        ),
+        ("Put", json!({"access": "read", "key": "mine"})),
+        ("Txn", json!({"access": "write", "key": "other"})),
+        ("Watch", json!({"access": "read", "key": "foo"})),
+        ("UserList", json!({"role": "root"})),
+        ("Compact", json!({"role": "gatehouse:compact"})),
+        ("Snapshot", json!({"role": "gatehouse:backup"})),
+        ("Defragment", json!({"role": "gatehouse:maintain"})),
+    ] {
+        let denied = json!({"call": call, "missing": missing, "user": "alice", "credential": "simple-token",
+            "decision": "denied", "reason": "permission denied", "protocol": "grpc"});
+        assert!(only(&records, &denied)["index"].is_u64());
+    }
+    for (call, user, credential) in [
+        ("Range", Value::Null, "none"),
+        ("Range", Value::Null, "invalid-token"),
+        ("Authenticate", json!("alice"), "password"),
+    ] {
+        only(
+            &records,
+            &json!({"call": call, "user": user, "credential": credential, "decision": "denied"}),
+        );
+    }
+}
+
+#[test]
+fn audit_log_covers_json_and_v2_and_has_no_password_hash_token_or_value() {
+    let mut cluster = start(prepare(1, "reads"));
+    let address = cluster.addresses();
+    set_up_auth(&address);
+    let login = r#"{"name": "root", "password": "rootpw"}"#;
+    let login = http_request(&address, "POST /v3/auth/authenticate", &[], login).json();
+    let token = login["token"].as_str().unwrap();
+    let with_token = &format!("Authorization: {token}")[..];
+    // The passwords are those of `root:v2rootpw` and `root:v2guess`.
+    let (admin, guess) = (
+        "Authorization: Basic cm9vdDp2MnJvb3Rwdw==",
+        "Authorization: Basic cm9vdDp2Mmd1ZXNz",
+    );
+    let (form, as_json) = (
+        "Content-Type: application/x-www-form-urlencoded",
+        "Content-Type: application/json",
+    );
+    let revoke = r#"{"role": "guest", "revoke": {"kv": {"write": ["/*"]}}}"#;
+    for (request, headers, body, status) in [
+        // The value is `v3-value`.
+        (
+            "POST /v3/kv/put",
+            &[with_token][..],
+            r#"{"key": "aw==", "value": "djMtdmFsdWU="}"#,
+            200,
+        ),
+        (
+            "POST /v3/auth/user/changepw",
+            &[with_token],
+            r#"{"name": "alice", "password": "new-pw"}"#,
+            200,
+        ),
+        ("PUT /v2/keys/a", &[form], "value=v2-value", 201),
+        (
+            "PUT /v2/keys/a?prevValue=v2-compared",
+            &[form],
+            "value=v2-value",
+            412,
+        ),
+        (
+            "PUT /v2/auth/users/root",
+            &[as_json],
+            r#"{"user": "root", "password": "v2rootpw"}"#,
+            201,
+        ),
+        ("PUT /v2/auth/enable", &[], "", 200),
+        ("PUT /v2/auth/roles/guest", &[admin, as_json], revoke, 200),
+        ("DELETE /v2/keys/a", &[], "", 401),
+        ("GET /v2/keys/a", &[guess], "", 401),
+        ("GET /v2/keys/a", &[admin], "", 200),
+        ("GET /v2/auth/users", &[], "", 401),
+    ] {
+        let response = http_request(&address, request, headers, body);
+        assert_eq!(response.status, status, "{request}: {response:?}");
+    }
+    let text = stop_and_read(&mut cluster.members[0]);
+    let records = parse(&text);
+    for pattern in [
+        json!({"protocol": "json", "call": "Put", "user": "root", "keys": [{"access": "write", "key": "k"}]}),
+        json!({"protocol": "json", "call": "UserChangePassword", "target_user": "alice", "decision": "allowed"}),
+        json!({"protocol": "v2", "call": "V2Put", "decision": "allowed", "keys": [{"access": "write", "key": "/a"}]}),
+        json!({"call": "V2Put", "decision": "failed", "reason": "CompareFailed"}),
+        json!({"call": "V2Delete", "decision": "denied", "missing": {"access": "write", "key": "/a"}}),
+        json!({"call": "V2Get", "decision": "denied", "user": "root", "credential": "password", "missing": null}),
+        json!({"call": "V2Get", "decision": "allowed", "user": "root"}),
+        json!({"call": "V2AuthGet", "decision": "denied", "missing": {"role": "root"}}),
+    ] {
+        let record = only(&records, &pattern);
+        assert!(
+            record["client"].as_str().unwrap().starts_with("127.0.0.1:"),
+            "{record}"
+        );
+    }
+    only(
+        &records,
+        &json!({"event": "change", "call": "V2UserPut", "target_user": "root", "sets_password": true}),
+    );
+    only(
+        &records,
+        &json!({"event": "change", "user": "root", "revoked": [{"access": "write", "key": "/*"}]}),
+    );
+    let token = token.split_once('.').unwrap().0;
+    let values = ["v3-value", "djMtdmFsdWU", "v2-value", "v2-compared"];
+    for secret in [
+        "rootpw", "alicepw", "new-pw", "v2guess", "cm9vdD", "$2", token,
+    ]
+    .iter()
+    .chain(&values)
+    {
+        assert!(!text.contains(secret), "{secret} is in {text}");
+    }
+}
+
+#[test]
+fn hostile_names_and_keys_stay_inside_their_audit_record() {
+    let mut cluster = start(prepare(1, "writes"));
+    let forged = "x\"}\n{\"event\":\"change\"}\r\u{1b}[2J\u{2028}";
+    block_on(async {
+        let client = GrpcTestClient::anonymous(&cluster.addresses());
+        client.login(forged, "pw").await.unwrap_err();
+        client.set(&"k".repeat(100_000), "v").await.unwrap();
+        let key = b"\xff\0\\"[..].into();
+        client
+            .put(pb::PutRequest {
+                key,
+                ..Default::default()
+            })
+            .await
+            .unwrap();
+    });
+    let text = stop_and_read(&mut cluster.members[0]);
+    assert!(text.len() < 5_000, "{text}");
+    assert!(
+        text.bytes()
+            .all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)),
+        "{text}"
+    );
+    let records = parse(&text);
+    assert_eq!(records.len(), 5, "{text}");
+    assert_eq!(
+        records[1]["user"],
+        r#"x"}\x0a{"event":"change"}\x0d\x1b[2J\xe2\x80\xa8"#
+    );
+    assert_eq!(
+        records[2]["keys"][0]["key"],
+        "k".repeat(1024) + r"\...(100000 bytes)"
+    );
+    assert_eq!(records[3]["keys"][0]["key"], r"\xff\x00\\");
+}
+
+#[test]
+fn write_whose_client_gives_up_is_audited_with_an_unknown_outcome() {
+    let mut cluster = start(prepare(2, "writes"));
+    cluster.members[1].kill();
+    let member = &mut cluster.members[0];
+    http_request(
+        &member.address(),
+        "POST /v3/kv/put",
+        &["grpc-timeout: 500m"],
+        r#"{"key": "aw=="}"#,
+    );
+    let records = parse(&stop_and_read(member));
+    only(
+        &records,
+        &json!({"call": "Put", "decision": "unknown", "keys": [{"access": "write", "key": "k"}]}),
+    );
+}
+
+#[test]
+fn sighup_reopens_the_audit_log_and_keeps_the_old_file_if_that_fails() {
+    let mut cluster = start(prepare(1, "writes"));
+    let member = &mut cluster.members[0];
+    let (path, rotated) = (log_path(member), member.data_dir.with_extension("rotated"));
+    let hang_up_until = |member: &GatehouseMember, message: &str, count: usize| {
+        hang_up(member);
+        eventually(message, || {
+            (member.log().matches(message).count() == count).then_some(())
+        });
+    };
+    hang_up_until(member, "reopened the audit log", 1);
+    put(member, "first");
+    fs::rename(&path, &rotated).unwrap();
+    fs::create_dir(&path).unwrap();
+    hang_up_until(member, "cannot reopen the audit log", 1);
+    put(member, "second");
+    fs::remove_dir(&path).unwrap();
+    hang_up_until(member, "reopened the audit log", 2);
+    put(member, "third");
+    let keys = |text: &str| -> Vec<Value> {
+        let records = parse(text);
+        let puts = matching(&records, &json!({"call": "Put"})).into_iter();
+        puts.map(|record| record["keys"][0]["key"].clone())
+            .collect()
+    };
+    assert_eq!(keys(&stop_and_read(member)), ["third"]);
+    assert_eq!(
+        keys(&fs::read_to_string(rotated).unwrap()),
+        ["first", "second"]
+    );
+}
+
+#[test]
+fn restart_ends_a_torn_audit_line_and_repeats_auth_changes_with_their_index() {
+    let mut cluster = start(prepare(1, "auth"));
+    let member = &mut cluster.members[0];
+    assert_eq!(
+        EtcdctlRunner::anonymous(&member.address())
+            .run("role add r")
+            .code,
+        0
+    );
+    let before = eventually("the records to be written", || {
+        let text = fs::read_to_string(log_path(member)).unwrap();
+        (text.matches('\n').count() == 3).then_some(text)
+    });
+    member.kill();
+    let torn = r#"{"time":"20"#;
+    fs::write(log_path(member), format!("{before}{torn}")).unwrap();
+    member.start();
+    member.wait_until_ready(2);
+    let text = stop_and_read(member);
+    let after = parse(text.strip_prefix(&format!("{before}{torn}\n")).unwrap());
+    assert_eq!(after[0]["event"], "start");
+    let change = json!({"event": "change", "call": "RoleAdd"});
+    assert_eq!(
+        only(&after, &change)["index"],
+        only(&parse(&before), &change)["index"]
+    );
+}
+
+/// Sends transactions with large records until the member drops one. Returns how many were sent.
+fn overflow_queue(member: &GatehouseMember) -> u64 {
+    let range = pb::RangeRequest {
+        // Each of these bytes takes five in a record.
+        key: vec![1; 1024].into(),
+        ..Default::default()
+    };
+    let request = Some(pb::request_op::Request::RequestRange(range));
+    let txn = pb::TxnRequest {
+        success: vec![pb::RequestOp { request }; 128],
+        ..Default::default()
+    };
+    let mut sent = 0;
+    while metric(member, "gatehouse_audit_records_dropped_total") == 0 {
+        block_on(GrpcTestClient::anonymous(&member.address()).txn(txn.clone())).unwrap();
+        sent += 1;
+        assert!(sent < 100, "the queue is not bounded");
+    }
+    sent
+}
+
+/// Asserts that each of `sent` transactions is recorded or counted, and that the auth change after them is recorded.
+fn assert_all_recorded_or_counted(records: &[Value], sent: u64) {
+    let written = matching(records, &json!({"call": "Txn"})).len() as u64;
+    assert_eq!(written + 1, sent);
+    only(records, &json!({"event": "dropped", "count": 1}));
+    only(records, &json!({"event": "change", "target_role": "r"}));
+}
+
+#[test]
+fn full_audit_disk_does_not_stop_the_member_and_dropped_records_are_counted() {
+    let cluster = prepare(1, "reads");
+    let path = log_path(&cluster.members[0]);
+    std::os::unix::fs::symlink("/dev/full", &path).unwrap();
+    let mut cluster = start(cluster);
+    let member = &mut cluster.members[0];
+    let sent = overflow_queue(member);
+    let client = EtcdctlRunner::anonymous(&member.address());
+    assert_eq!(client.run("role add r").code, 0);
+    // A defragmentation syncs the store.
+    assert_eq!(client.run("--command-timeout=60s defrag").code, 0);
+    assert!(member.log().contains("No space left on device"));
+    assert!(member.log().contains("are lost if the member stops now"));
+    assert!(metric(member, "gatehouse_audit_errors_total") > 0);
+    fs::remove_file(&path).unwrap();
+    hang_up(member);
+    eventually("the queue to be written", || {
+        (metric(member, "gatehouse_audit_records_pending") == 0).then_some(())
+    });
+    assert_all_recorded_or_counted(&parse(&stop_and_read(member)), sent);
+}
+
+/// Starts a member whose audit log is a named pipe without a reader, which imitates a disk that hangs.
+fn start_with_stalled_log() -> GatehouseCluster {
+    let cluster = prepare(1, "reads");
+    let made = Command::new("mkfifo")
+        .arg(log_path(&cluster.members[0]))
+        .status();
+    assert!(made.unwrap().success());
+    start(cluster)
+}
+
+#[test]
+fn stalled_audit_disk_delays_no_call_and_dropped_records_are_counted() {
+    let cluster = start_with_stalled_log();
+    let member = &cluster.members[0];
+    let sent = overflow_queue(member);
+    assert_eq!(
+        EtcdctlRunner::anonymous(&member.address())
+            .run("role add r")
+            .code,
+        0
+    );
+    let mut records = Vec::new();
+    for line in BufReader::new(fs::File::open(log_path(member)).unwrap()).lines() {
+        records.extend(parse(&line.unwrap()));
+        if records[records.len() - 1]["event"] == "change" {
+            break;
+        }
+    }
+    assert_all_recorded_or_counted(&records, sent);
+}
+
+#[test]
+fn stalled_audit_disk_does_not_prevent_a_shutdown() {
+    let mut cluster = start_with_stalled_log();
+    let member = &mut cluster.members[0];
+    overflow_queue(member);
+    assert!(member.terminate().success());
+    assert!(member.log().contains("its last records are lost"));
+}
+
+#[test]
+fn member_does_not_start_without_its_audit_log() {
+    let first = start(prepare(1, "auth"));
+    let in_use = log_path(&first.members[0]);
+    let missing = first.directory().join("missing/audit.log");
+    for (path, cause) in [
+        (in_use, "in use by another process"),
+        (missing, "No such file or directory"),
+    ] {
+        let cluster = GatehouseCluster::prepare(1, &[&format!("--audit-log={}", path.display())]);
+        let output = run_to_exit(cluster.members[0].command());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{stderr}");
+        assert!(
+            stderr.contains(&format!(
+                "cannot open the audit log {}: {cause}",
+                path.display()
+            )),
+            "{stderr}"
+        );
+    }
+    let mut command = gatehouse();
+    command
+        .current_dir(first.directory())
+        .arg("--audit-level=reads");
+    let output = run_to_exit(command);
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("nothing is recorded without --audit-log")
+    );
+}
