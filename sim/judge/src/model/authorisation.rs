@@ -80,8 +80,8 @@ fn needs_identity_only(op: &Op) -> bool {
 
 /// Returns the name of the built-in role that allows `op` to a user who is not an administrator, if there is one.
 ///
-/// The model gives every role of that name this meaning. A history begins with an empty cluster, and a cluster that does
-/// not support the role yet must reject its creation.
+/// The model gives every role of that name this meaning. A history begins with an empty cluster, and a cluster that
+/// does not support the role yet must reject its creation.
 fn maintenance_role_for(op: &Op) -> Option<&'static str> {
     match op {
         Op::Compact { .. } => Some("gatehouse:compact"),

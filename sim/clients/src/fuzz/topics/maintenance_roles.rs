@@ -1,5 +1,5 @@
-//! Workload for the maintenance roles. Only focused plans have it. Three users make maintenance calls, and calls that no
-//! maintenance role allows, while root grants, revokes, deletes and recreates their roles.
+//! Workload for the maintenance roles. Only focused plans have it. Three users make maintenance calls, and calls that
+//! no maintenance role allows, while root grants, revokes, deletes and recreates their roles.
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{add_user, grant_role, plain_get, plain_put, revoke_role};

@@ -2,8 +2,8 @@
 //! roles are ordinary roles there.
 //!
 //! etcd keeps that bucket, and copies it into its own snapshots. Its administrators may meanwhile have granted the
-//! roles, which allow nothing there. The row therefore holds the auth revision of the backup, and applies only to a file
-//! that still has this auth revision.
+//! roles, which allow nothing there. The row therefore holds the auth revision of the backup, and applies only to a
+//! file that still has this auth revision.
 
 use super::rows::InMemoryBoltBucket;
 use crate::state::{MaintenanceRole, MaintenanceRoleSet, StateMeta};
