@@ -86,12 +86,14 @@ pub(super) fn signing_key(key: PrivateKeyDer<'static>) -> Option<Arc<dyn Signing
     })
 }
 
+/// Verifies a signature. The arguments are the public key, the hash of the message, and the signature.
+type VerifyFn = fn(&[u8], &[u8], &[u8]) -> signature::Result<()>;
+
 /// Verification of ECDSA signatures with one curve and one hash.
 #[derive(Debug)]
 struct Ecdsa {
     curve: AlgorithmIdentifier,
-    /// Verifies a signature. The arguments are the public key, the hash of the message, and the signature.
-    verify: fn(&[u8], &[u8], &[u8]) -> signature::Result<()>,
+    verify: VerifyFn,
     hash: &'static digest::Algorithm,
     id: AlgorithmIdentifier,
     scheme: SignatureScheme,
