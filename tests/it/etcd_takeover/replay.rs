@@ -126,6 +126,8 @@ async fn send_random_requests(address: &str, seed: u64) {
             member_id: 1,
             alarm,
         };
+        // Patch releases treat other users differently under an alarm, and `root` can be deleted while auth is off.
+        workload.only_root = (150..165).contains(&step) || (200..230).contains(&step);
         match step {
             // Only puts are sent under NOSPACE, because patch releases differ in how they count nested transactions.
             100 => {

@@ -53,6 +53,8 @@ pub(super) struct Workload {
     pub(super) rng: Rng,
     /// A client that is logged in as `root`.
     pub(super) root: GrpcTestClient,
+    /// Whether all requests are sent as `root`, and none of them deletes that user.
+    pub(super) only_root: bool,
     /// Revision of a recent write, near which compactions and comparisons are aimed.
     revision: i64,
 }
@@ -62,6 +64,7 @@ impl Workload {
         Workload {
             rng: Rng::new(seed),
             root,
+            only_root: false,
             revision: 1,
         }
     }
@@ -69,7 +72,7 @@ impl Workload {
     /// Sends one request, and returns whether it succeeded.
     pub(super) async fn step(&mut self) -> bool {
         let mut client = self.root.clone();
-        let is_root = self.rng.chance(70);
+        let is_root = self.rng.chance(70) || self.only_root;
         if !is_root {
             let user = self.rng.pick(&USERS);
             client = client.with_token("token", &self.token_of(user).await);
@@ -164,7 +167,7 @@ impl Workload {
                 .role_delete(pb::AuthRoleDeleteRequest { role })
                 .await
                 .map(drop),
-            16 => client
+            16 if !self.only_root => client
                 .user_delete(pb::AuthUserDeleteRequest {
                     name: "root".into(),
                 })
