@@ -21,7 +21,7 @@ pub(crate) struct ClusterToPlanRevisionMap {
 
 /// The purpose for which a request contains a revision: to read at that revision, or to compare with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RevisionPurposeInRequest {
+enum RequestRevisionFieldKind {
     /// The operation reads at the revision.
     Read,
     /// The revision is the operand of a transaction's comparison with a key's create revision or mod revision.
@@ -29,10 +29,10 @@ enum RevisionPurposeInRequest {
 }
 
 /// Calls `change` on every revision in an operation, including nested operations.
-fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionPurposeInRequest, &mut i64)) {
+fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RequestRevisionFieldKind, &mut i64)) {
     match op {
         Op::Get { revision, .. } if *revision != 0 => {
-            change(RevisionPurposeInRequest::Read, revision)
+            change(RequestRevisionFieldKind::Read, revision)
         }
         Op::Txn {
             compare,
@@ -43,7 +43,7 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RevisionPurposeInReque
                 if let Operand::ModRevision(revision) | Operand::CreateRevision(revision) =
                     &mut compare.equals
                 {
-                    change(RevisionPurposeInRequest::Compare, revision);
+                    change(RequestRevisionFieldKind::Compare, revision);
                 }
             }
             for op in success.iter_mut().chain(failure) {
@@ -125,14 +125,14 @@ impl ClusterToPlanRevisionMap {
         let mut reads = false;
         for_each_revision(op, &mut |usage, revision| {
             let sent = ClusterToPlanRevisionMap::to_cluster(self.base, *revision);
-            let is_foreign = usage == RevisionPurposeInRequest::Compare
+            let is_foreign = usage == RequestRevisionFieldKind::Compare
                 && self.foreign.binary_search(&sent).is_ok();
             *revision = if is_foreign {
                 IMPOSSIBLE_REVISION
             } else {
                 self.to_plan(sent)
             };
-            reads |= usage == RevisionPurposeInRequest::Read;
+            reads |= usage == RequestRevisionFieldKind::Read;
         });
         reads
     }

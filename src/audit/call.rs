@@ -2,7 +2,7 @@
 //! ends. A call that is cancelled after it may have had an effect is recorded too, so a client cannot hide a write by
 //! disconnecting.
 
-use super::line::Line;
+use super::line::AuditLineBuilder;
 use super::missing::MissingPermission;
 use super::queue::RecordQueue;
 use super::subject::Subject;
@@ -95,9 +95,9 @@ pub(crate) enum CallOutcome {
 /// Collects the facts for the audit record of one call. Clones refer to the same record. If the audit log is off, no
 /// method does anything.
 #[derive(Clone, Default)]
-pub(crate) struct CallAudit(Option<Arc<Mutex<CallFacts>>>);
+pub(crate) struct CallAudit(Option<Arc<Mutex<AuditedCallDetails>>>);
 
-struct CallFacts {
+struct AuditedCallDetails {
     queue: Arc<RecordQueue>,
     log_level: AuditLevel,
     origin: CallOrigin,
@@ -122,7 +122,7 @@ impl CallAudit {
         call: &'static str,
         origin: CallOrigin,
     ) -> CallAudit {
-        CallAudit(Some(Arc::new(Mutex::new(CallFacts {
+        CallAudit(Some(Arc::new(Mutex::new(AuditedCallDetails {
             queue: Arc::clone(queue),
             log_level: level,
             origin,
@@ -137,7 +137,7 @@ impl CallAudit {
         }))))
     }
 
-    fn update(&self, change: impl FnOnce(&mut CallFacts)) {
+    fn update(&self, change: impl FnOnce(&mut AuditedCallDetails)) {
         if let Some(facts) = &self.0 {
             change(&mut facts.lock().unwrap_or_else(PoisonError::into_inner));
         }
@@ -223,7 +223,7 @@ impl CallAudit {
 /// The decision of a call that was refused for its credential or its permissions.
 const DENIED: &str = "denied";
 
-impl CallFacts {
+impl AuditedCallDetails {
     fn set_state(&mut self, state: State) {
         self.position = Some((state.meta().applied_index, state.auth_revision()));
         self.state = Some(state);
@@ -318,7 +318,7 @@ impl CallFacts {
     }
 }
 
-impl Drop for CallFacts {
+impl Drop for AuditedCallDetails {
     fn drop(&mut self) {
         let may_have_effect = self.is_proposed || self.position.is_some();
         // A simulation that panics drops its tasks when its clock can no longer be read.
@@ -329,7 +329,11 @@ impl Drop for CallFacts {
 }
 
 /// Adds the fields that say who made a call.
-pub(super) fn write_identity(line: &mut Line, user: Option<&UserName>, credential: CredentialKind) {
+pub(super) fn write_identity(
+    line: &mut AuditLineBuilder,
+    user: Option<&UserName>,
+    credential: CredentialKind,
+) {
     if let Some(user) = user {
         line.bytes("user", user.as_str().as_bytes());
     }

@@ -10,13 +10,13 @@ const TEXT_BYTES_MAX: usize = 1024;
 const ITEMS_MAX: usize = 512;
 
 /// A record that is being formatted.
-pub(super) struct Line(Vec<u8>);
+pub(super) struct AuditLineBuilder(Vec<u8>);
 
-impl Line {
-    pub(super) fn new() -> Line {
+impl AuditLineBuilder {
+    pub(super) fn new() -> AuditLineBuilder {
         let mut bytes = Vec::with_capacity(384);
         bytes.push(b'{');
-        Line(bytes)
+        AuditLineBuilder(bytes)
     }
 
     /// Adds a text that the server has chosen.
@@ -59,7 +59,7 @@ impl Line {
     }
 
     /// Adds an object whose fields `fill` adds.
-    pub(super) fn object(&mut self, name: &str, fill: impl FnOnce(&mut Line)) {
+    pub(super) fn object(&mut self, name: &str, fill: impl FnOnce(&mut AuditLineBuilder)) {
         self.name(name);
         self.0.push(b'{');
         fill(self);
@@ -68,7 +68,12 @@ impl Line {
 
     /// Adds a list with one object for each of `items`, unless there are none. The number of items that exceed the
     /// limit goes into a second field, whose name ends with `_omitted`.
-    pub(super) fn list<T>(&mut self, name: &str, items: &[T], fill: impl Fn(&T, &mut Line)) {
+    pub(super) fn list<T>(
+        &mut self,
+        name: &str,
+        items: &[T],
+        fill: impl Fn(&T, &mut AuditLineBuilder),
+    ) {
         if items.is_empty() {
             return;
         }
@@ -145,7 +150,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn parsed(line: Line) -> Value {
+    fn parsed(line: AuditLineBuilder) -> Value {
         serde_json::from_slice(&line.finish()).unwrap()
     }
 
@@ -159,7 +164,7 @@ mod tests {
             (b"\\xff", "\\\\xff"),
             ("\u{2028}\u{85}".as_bytes(), "\\xe2\\x80\\xa8\\xc2\\x85"),
         ] {
-            let mut line = Line::new();
+            let mut line = AuditLineBuilder::new();
             line.bytes("key", bytes);
             line.number("index", 1);
             assert_eq!(parsed(line), json!({"key": expected, "index": 1}));
@@ -168,7 +173,7 @@ mod tests {
 
     #[test]
     fn audit_line_says_how_much_of_a_long_text_or_list_is_omitted() {
-        let mut line = Line::new();
+        let mut line = AuditLineBuilder::new();
         line.bytes("key", &[b'k'; 2000]);
         line.list("keys", &[7; 600], |item, line| line.number("n", *item));
         let record = parsed(line);

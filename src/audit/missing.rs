@@ -1,6 +1,6 @@
 //! Finds the permission whose lack caused a denial, so that an administrator knows what to grant.
 
-use super::line::Line;
+use super::line::AuditLineBuilder;
 use super::subject::{Subject, write_range};
 use crate::state::{
     AuthRequirement, MaintenanceRole, PermissionKind, ROOT, RawRange, State, UserName,
@@ -77,7 +77,7 @@ impl MissingPermission {
         })
     }
 
-    pub(super) fn write_to(&self, line: &mut Line) {
+    pub(super) fn write_to(&self, line: &mut AuditLineBuilder) {
         line.object("missing", |line| match self {
             MissingPermission::Role(role) => line.text("role", role),
             MissingPermission::Maintenance(role, is_inactive) => {

@@ -1,7 +1,7 @@
 //! The bounded queue between the tasks that make audit records and the task that writes them. A record that does not
 //! fit is dropped and counted, and a `dropped` record with the count takes its place.
 
-use super::line::Line;
+use super::line::AuditLineBuilder;
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, rfc3339};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -34,7 +34,7 @@ pub(super) struct RecordQueue {
     clock: Clock,
     /// Id of this member in hexadecimal. A joining member learns it only when it starts.
     member: OnceLock<String>,
-    state: Mutex<QueueState>,
+    state: Mutex<AuditQueueState>,
     /// Tells the writer that the queue is no longer empty.
     pub(super) filled: Notify,
     /// Tells the writer to act without delay.
@@ -42,7 +42,7 @@ pub(super) struct RecordQueue {
 }
 
 #[derive(Default)]
-struct QueueState {
+struct AuditQueueState {
     lines: Vec<u8>,
     /// Size of `lines` and of the lines that the writer has taken but not made durable.
     pending_bytes: usize,
@@ -58,7 +58,7 @@ struct QueueState {
     sync_requests: u64,
 }
 
-impl QueueState {
+impl AuditQueueState {
     /// Returns the sequence number of the latest record, whether it was accepted or dropped.
     fn sequence(&self) -> u64 {
         self.counts.records + self.counts.dropped
@@ -85,8 +85,8 @@ impl RecordQueue {
     }
 
     /// Begins a record with the fields that all records have.
-    pub(super) fn begin(&self, event: &str) -> Line {
-        let mut line = Line::new();
+    pub(super) fn begin(&self, event: &str) -> AuditLineBuilder {
+        let mut line = AuditLineBuilder::new();
         line.text("time", &rfc3339(self.clock.unix_nanos()));
         line.text("member", self.member.get().map_or("", String::as_str));
         line.text("event", event);
@@ -94,13 +94,13 @@ impl RecordQueue {
     }
 
     /// Adds a record, or counts it as dropped.
-    pub(super) fn push(&self, line: Line) {
+    pub(super) fn push(&self, line: AuditLineBuilder) {
         let line = line.finish();
         self.add(&mut self.state(), &line, PENDING_BYTES_MAX);
     }
 
     /// Adds the record of an auth change or a gap that concerns the log entries from `first` to `last`.
-    pub(super) fn push_change(&self, line: Line, first: u64, last: u64) {
+    pub(super) fn push_change(&self, line: AuditLineBuilder, first: u64, last: u64) {
         let line = line.finish();
         let extended = |range: Option<(u64, u64)>| Some((range.map_or(first, |old| old.0), last));
         let state = &mut *self.state();
@@ -114,7 +114,7 @@ impl RecordQueue {
     }
 
     /// Adds `line` unless the pending bytes would then exceed `limit`. Returns whether it was added.
-    fn add(&self, state: &mut QueueState, line: &[u8], limit: usize) -> bool {
+    fn add(&self, state: &mut AuditQueueState, line: &[u8], limit: usize) -> bool {
         let queued = state.lines.len();
         if queued == 0 && state.unreported == 0 {
             self.filled.notify_one();
@@ -135,7 +135,7 @@ impl RecordQueue {
         true
     }
 
-    fn report_dropped(&self, state: &mut QueueState) {
+    fn report_dropped(&self, state: &mut AuditQueueState) {
         if state.unreported == 0 {
             return;
         }
@@ -196,7 +196,7 @@ impl RecordQueue {
         self.state().counts
     }
 
-    fn state(&self) -> MutexGuard<'_, QueueState> {
+    fn state(&self) -> MutexGuard<'_, AuditQueueState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -207,7 +207,7 @@ mod tests {
     use serde_json::Value;
 
     /// Returns a record of a little less than 1 MiB.
-    fn large(queue: &RecordQueue, event: &str) -> Line {
+    fn large(queue: &RecordQueue, event: &str) -> AuditLineBuilder {
         let mut line = queue.begin(event);
         line.text("padding", &"p".repeat((1 << 20) - 1000));
         line

@@ -1,7 +1,7 @@
 //! Extracts from a request the keys, leases, users, roles and members that it concerns. Nothing else of a request
 //! reaches the audit log, so this file is the place that keeps values and password hashes out of it.
 
-use super::line::Line;
+use super::line::AuditLineBuilder;
 use crate::state::v2::{self, AuthChange, AuthWrite, RecordChange, V2KeyScope, V2WriteMethod};
 use crate::state::{
     DeleteRange, MemberOp, Op, PermissionKind, Put, RawRange, RoleName, Txn, TxnOp, UserName,
@@ -214,7 +214,7 @@ impl Subject {
         }
     }
 
-    pub(super) fn write_to(&self, line: &mut Line) {
+    pub(super) fn write_to(&self, line: &mut AuditLineBuilder) {
         if let Some(user) = &self.user {
             line.bytes("target_user", user.as_str().as_bytes());
         }
@@ -243,7 +243,7 @@ impl Subject {
 }
 
 impl V2Grant {
-    fn write_to(&self, line: &mut Line) {
+    fn write_to(&self, line: &mut AuditLineBuilder) {
         match self {
             V2Grant::Role(role) => line.bytes("role", role.as_str().as_bytes()),
             V2Grant::Pattern(kind, pattern) => {
@@ -283,7 +283,11 @@ fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2Grant
 }
 
 /// Adds the fields that describe an access to `range`.
-pub(super) fn write_range(line: &mut Line, kind: Option<PermissionKind>, range: &RawRange) {
+pub(super) fn write_range(
+    line: &mut AuditLineBuilder,
+    kind: Option<PermissionKind>,
+    range: &RawRange,
+) {
     if let Some(kind) = kind {
         line.text("access", access_name(kind));
     }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// A key of a key set, with the restrictions that the set gives it.
 #[derive(Clone)]
-pub(super) struct ListedKey {
+pub(super) struct JwksKey {
     pub(super) key: VerificationKey,
     /// The key's `kid`. A key without one is tried for every token.
     pub(super) id: Option<String>,
@@ -20,8 +20,8 @@ pub(super) struct ListedKey {
 
 /// The contents of a key set file.
 #[derive(Default)]
-pub(super) struct KeyList {
-    pub(super) keys: Vec<ListedKey>,
+pub(super) struct JwksContents {
+    pub(super) keys: Vec<JwksKey>,
     /// One message for each key that was skipped, with the reason.
     pub(super) skipped: Vec<String>,
 }
@@ -30,11 +30,11 @@ pub(super) struct KeyList {
 ///
 /// # Errors
 /// Returns a message if the file is malformed, or lists keys of which none can be used.
-pub(super) fn read(text: &[u8]) -> Result<KeyList, String> {
+pub(super) fn read(text: &[u8]) -> Result<JwksContents, String> {
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
-    let mut list = KeyList::default();
+    let mut list = JwksContents::default();
     if text.windows(10).any(|part| part == b"-----BEGIN") && !text.trim_ascii().starts_with(b"{") {
-        let unrestricted = |key| ListedKey {
+        let unrestricted = |key| JwksKey {
             key,
             id: None,
             method: None,
@@ -61,7 +61,7 @@ pub(super) fn read(text: &[u8]) -> Result<KeyList, String> {
     Ok(list)
 }
 
-fn read_key(entry: &Value) -> Result<ListedKey, String> {
+fn read_key(entry: &Value) -> Result<JwksKey, String> {
     // The parser's message is not passed on, because it may quote a secret.
     let Jwk { common, algorithm } = serde_json::from_value(entry.clone())
         .map_err(|_| "it is not a complete RSA, P-256, P-384, P-521 or Ed25519 key")?;
@@ -77,7 +77,7 @@ fn read_key(entry: &Value) -> Result<ListedKey, String> {
     if let Some(method) = method.filter(|method| KeyKind::of_method(method) != Some(key.kind)) {
         return Err(format!("alg {method:?} is no signing method for its type"));
     }
-    Ok(ListedKey {
+    Ok(JwksKey {
         key,
         id: common.key_id,
         method: method.map(ToOwned::to_owned),

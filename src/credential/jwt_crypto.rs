@@ -43,7 +43,7 @@ fn check_family(algorithm: Algorithm, family: AlgorithmFamily) -> Result<(), Err
 }
 
 /// The parameters with which `ring` implements one signing method.
-enum Scheme {
+enum RingSigningScheme {
     Hmac(hmac::Algorithm),
     Rsa(&'static dyn RsaEncoding, &'static RsaParameters),
     Ecdsa(
@@ -53,49 +53,61 @@ enum Scheme {
     Ed25519,
 }
 
-impl Scheme {
-    fn of(algorithm: Algorithm) -> Scheme {
+impl RingSigningScheme {
+    fn of(algorithm: Algorithm) -> RingSigningScheme {
         use ring_signature as s;
         match algorithm {
-            Algorithm::HS256 => Scheme::Hmac(hmac::HMAC_SHA256),
-            Algorithm::HS384 => Scheme::Hmac(hmac::HMAC_SHA384),
-            Algorithm::HS512 => Scheme::Hmac(hmac::HMAC_SHA512),
-            Algorithm::RS256 => Scheme::Rsa(&s::RSA_PKCS1_SHA256, &s::RSA_PKCS1_2048_8192_SHA256),
-            Algorithm::RS384 => Scheme::Rsa(&s::RSA_PKCS1_SHA384, &s::RSA_PKCS1_2048_8192_SHA384),
-            Algorithm::RS512 => Scheme::Rsa(&s::RSA_PKCS1_SHA512, &s::RSA_PKCS1_2048_8192_SHA512),
-            Algorithm::PS256 => Scheme::Rsa(&s::RSA_PSS_SHA256, &s::RSA_PSS_2048_8192_SHA256),
-            Algorithm::PS384 => Scheme::Rsa(&s::RSA_PSS_SHA384, &s::RSA_PSS_2048_8192_SHA384),
-            Algorithm::PS512 => Scheme::Rsa(&s::RSA_PSS_SHA512, &s::RSA_PSS_2048_8192_SHA512),
-            Algorithm::ES256 => Scheme::Ecdsa(
+            Algorithm::HS256 => RingSigningScheme::Hmac(hmac::HMAC_SHA256),
+            Algorithm::HS384 => RingSigningScheme::Hmac(hmac::HMAC_SHA384),
+            Algorithm::HS512 => RingSigningScheme::Hmac(hmac::HMAC_SHA512),
+            Algorithm::RS256 => {
+                RingSigningScheme::Rsa(&s::RSA_PKCS1_SHA256, &s::RSA_PKCS1_2048_8192_SHA256)
+            }
+            Algorithm::RS384 => {
+                RingSigningScheme::Rsa(&s::RSA_PKCS1_SHA384, &s::RSA_PKCS1_2048_8192_SHA384)
+            }
+            Algorithm::RS512 => {
+                RingSigningScheme::Rsa(&s::RSA_PKCS1_SHA512, &s::RSA_PKCS1_2048_8192_SHA512)
+            }
+            Algorithm::PS256 => {
+                RingSigningScheme::Rsa(&s::RSA_PSS_SHA256, &s::RSA_PSS_2048_8192_SHA256)
+            }
+            Algorithm::PS384 => {
+                RingSigningScheme::Rsa(&s::RSA_PSS_SHA384, &s::RSA_PSS_2048_8192_SHA384)
+            }
+            Algorithm::PS512 => {
+                RingSigningScheme::Rsa(&s::RSA_PSS_SHA512, &s::RSA_PSS_2048_8192_SHA512)
+            }
+            Algorithm::ES256 => RingSigningScheme::Ecdsa(
                 &s::ECDSA_P256_SHA256_FIXED_SIGNING,
                 &s::ECDSA_P256_SHA256_FIXED,
             ),
-            Algorithm::ES384 => Scheme::Ecdsa(
+            Algorithm::ES384 => RingSigningScheme::Ecdsa(
                 &s::ECDSA_P384_SHA384_FIXED_SIGNING,
                 &s::ECDSA_P384_SHA384_FIXED,
             ),
-            Algorithm::EdDSA => Scheme::Ed25519,
+            Algorithm::EdDSA => RingSigningScheme::Ed25519,
         }
     }
 
     fn sign(self, key: &[u8], message: &[u8]) -> Result<Vec<u8>, Unspecified> {
         let random = SystemRandom::new();
         Ok(match self {
-            Scheme::Hmac(hash) => {
+            RingSigningScheme::Hmac(hash) => {
                 let tag = hmac::sign(&hmac::Key::new(hash, key), message);
                 tag.as_ref().to_vec()
             }
-            Scheme::Rsa(padding, _) => {
+            RingSigningScheme::Rsa(padding, _) => {
                 let pair = RsaKeyPair::from_der(key)?;
                 let mut signature = vec![0; pair.public().modulus_len()];
                 pair.sign(padding, &random, message, &mut signature)?;
                 signature
             }
-            Scheme::Ecdsa(curve, _) => {
+            RingSigningScheme::Ecdsa(curve, _) => {
                 let pair = EcdsaKeyPair::from_pkcs8(curve, key, &random)?;
                 pair.sign(&random, message)?.as_ref().to_vec()
             }
-            Scheme::Ed25519 => {
+            RingSigningScheme::Ed25519 => {
                 let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(key)?;
                 pair.sign(message).as_ref().to_vec()
             }
@@ -110,18 +122,21 @@ impl Scheme {
     ) -> Result<(), Unspecified> {
         let key = match (key, &self) {
             (DecodingKeyKind::SecretOrDer(key), _) => key,
-            (DecodingKeyKind::RsaModulusExponent { n, e }, Scheme::Rsa(_, parameters)) => {
+            (
+                DecodingKeyKind::RsaModulusExponent { n, e },
+                RingSigningScheme::Rsa(_, parameters),
+            ) => {
                 return RsaPublicKeyComponents { n, e }.verify(parameters, message, signature);
             }
             (DecodingKeyKind::RsaModulusExponent { .. }, _) => return Err(Unspecified),
         };
         let algorithm: &'static dyn VerificationAlgorithm = match self {
-            Scheme::Hmac(hash) => {
+            RingSigningScheme::Hmac(hash) => {
                 return hmac::verify(&hmac::Key::new(hash, key), message, signature);
             }
-            Scheme::Rsa(_, parameters) => parameters,
-            Scheme::Ecdsa(_, curve) => curve,
-            Scheme::Ed25519 => &ring_signature::ED25519,
+            RingSigningScheme::Rsa(_, parameters) => parameters,
+            RingSigningScheme::Ecdsa(_, curve) => curve,
+            RingSigningScheme::Ed25519 => &ring_signature::ED25519,
         };
         UnparsedPublicKey::new(algorithm, key).verify(message, signature)
     }
@@ -132,7 +147,7 @@ struct RingKey<K>(Algorithm, K);
 
 impl Signer<Vec<u8>> for RingKey<EncodingKey> {
     fn try_sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let signed = Scheme::of(self.0).sign(self.1.inner(), message);
+        let signed = RingSigningScheme::of(self.0).sign(self.1.inner(), message);
         signed.map_err(|Unspecified| Error::new())
     }
 }
@@ -145,7 +160,7 @@ impl JwtSigner for RingKey<EncodingKey> {
 
 impl Verifier<Vec<u8>> for RingKey<DecodingKey> {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), Error> {
-        let verified = Scheme::of(self.0).verify(self.1.kind(), message, signature);
+        let verified = RingSigningScheme::of(self.0).verify(self.1.kind(), message, signature);
         verified.map_err(|Unspecified| Error::new())
     }
 }

@@ -4,7 +4,7 @@
 //! and a provider cannot bypass them with a token in the format of a login.
 
 use super::claims::{ClaimRules, JwtClaims};
-use super::jwks::{self, ListedKey};
+use super::jwks::{self, JwksKey};
 use super::jwt_crypto::install_crypto_provider;
 use super::jwt_keys::{JwtError, SigningKey};
 use super::public_keys::{KeyKind, read_pem_keys};
@@ -42,14 +42,14 @@ pub(super) struct KeyFileContents {
 
 /// A key whose tokens a member accepts, with the rules for their claims.
 pub(super) struct TrustedKey {
-    listed: ListedKey,
+    listed: JwksKey,
     rules: ClaimRules,
 }
 
 impl TrustedKey {
     /// Whether a token with this signing `method` and `kid` may have been signed with this key.
     fn is_candidate(&self, method: &str, id: Option<&str>) -> bool {
-        let ListedKey {
+        let JwksKey {
             id: own_id,
             method: own_method,
             ..
@@ -124,7 +124,7 @@ impl KeySet {
             None if keys.is_empty() => return Err(JwtError::MissingKey("pub-key")),
             _ => {}
         }
-        let listed = keys.into_iter().map(|key| ListedKey {
+        let listed = keys.into_iter().map(|key| JwksKey {
             key,
             id: None,
             method: Some(method.to_owned()),
@@ -133,7 +133,7 @@ impl KeySet {
         Ok(())
     }
 
-    fn trust(&mut self, mut keys: Vec<ListedKey>, rules: &ClaimRules) {
+    fn trust(&mut self, mut keys: Vec<JwksKey>, rules: &ClaimRules) {
         if planted(Bug::KeyRotationB) {
             keys.truncate(1);
         }
@@ -200,7 +200,7 @@ impl KeySet {
     /// Returns the names of the trusted keys for the log: the `kid`, or else a fingerprint.
     pub(super) fn trusted_names(&self) -> Vec<String> {
         let name = |trusted: &Arc<TrustedKey>| {
-            let ListedKey { key, id, .. } = &trusted.listed;
+            let JwksKey { key, id, .. } = &trusted.listed;
             id.clone().unwrap_or_else(|| key.fingerprint())
         };
         self.trusted.iter().map(name).collect()

@@ -26,17 +26,17 @@ const NO_KEY: &str = "no trusted key with its kid and alg verifies its signature
 
 /// Key files in memory.
 #[derive(Clone, Default)]
-struct Files(Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>);
+struct InMemoryKeyFiles(Arc<Mutex<BTreeMap<PathBuf, Vec<u8>>>>);
 
-impl Files {
-    fn write(&self, name: &str, contents: impl AsRef<[u8]>) -> &Files {
+impl InMemoryKeyFiles {
+    fn write(&self, name: &str, contents: impl AsRef<[u8]>) -> &InMemoryKeyFiles {
         let contents = contents.as_ref().to_vec();
         self.0.lock().unwrap().insert(name.into(), contents);
         self
     }
 }
 
-impl KeyFileReader for Files {
+impl KeyFileReader for InMemoryKeyFiles {
     fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
         let contents = self.0.lock().unwrap().get(path).cloned();
         contents.ok_or(io::ErrorKind::NotFound.into())
@@ -56,12 +56,15 @@ fn provider_settings() -> JwtSettings {
 }
 
 fn load(settings: &JwtSettings, jwks: impl AsRef<[u8]>) -> Result<Jwt, String> {
-    Jwt::load(settings, Files::default().write("jwks", jwks).clone())
+    Jwt::load(
+        settings,
+        InMemoryKeyFiles::default().write("jwks", jwks).clone(),
+    )
 }
 
 /// Returns a member with the keys `key` and `pub`, and its files.
-fn signer(method: &str, private: &str, public: &str) -> (Jwt, Files) {
-    let files = Files::default();
+fn signer(method: &str, private: &str, public: &str) -> (Jwt, InMemoryKeyFiles) {
+    let files = InMemoryKeyFiles::default();
     files.write("key", private).write("pub", public);
     let settings = JwtSettings {
         method: method.to_owned(),
@@ -212,7 +215,7 @@ fn header_selects_a_key_but_cannot_change_its_method() {
 fn provider_cannot_sign_tokens_in_the_format_of_logins() {
     let mut settings = provider_settings();
     (settings.method, settings.private) = ("EdDSA".to_owned(), Some("key".into()));
-    let files = Files::default();
+    let files = InMemoryKeyFiles::default();
     files.write("jwks", JWKS);
     files.write("key", data!("ed25519-next.key"));
     let jwt = Jwt::load(&settings, files).unwrap();
@@ -233,7 +236,7 @@ fn login_token_names_the_kid_that_the_jwks_gives_the_signing_key() {
         };
         let verifier = load(&settings, JWKS).unwrap();
         (settings.method, settings.private) = (method.to_owned(), Some("key".into()));
-        let files = Files::default();
+        let files = InMemoryKeyFiles::default();
         files.write("jwks", JWKS).write("key", private);
         let token = login(&Jwt::load(&settings, files).unwrap());
         let header = BASE64.decode(token.split('.').next().unwrap()).unwrap();

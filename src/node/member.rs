@@ -4,7 +4,7 @@ use super::apply::LogEntryApplier;
 use super::barriers::ReadIndexBatcher;
 use super::compaction::AutoCompactor;
 use super::corruption_check::CorruptionChecker;
-use super::event_loop::{APPEND_BYTES_MAX, EventLoop, WorkAfterRaftReady};
+use super::event_loop::{APPEND_BYTES_MAX, DeferredEventLoopWork, EventLoop};
 use super::failure::MemberError;
 use super::join;
 use super::lease::LeaseExpirer;
@@ -210,7 +210,7 @@ impl RunningMember {
             forwarded: Vec::new(),
             leader_term: None,
             ticks_since_removal: 0,
-            deferred: WorkAfterRaftReady::default(),
+            deferred: DeferredEventLoopWork::default(),
         };
         let peers = PeerService::new(&config, views.clone(), &common, events.clone());
         let startup = StartupCatchUpTracker::new(loaded.last_index);

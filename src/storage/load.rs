@@ -308,7 +308,7 @@ fn check_identity(
 }
 
 /// The first log index of each term, as `(index, term)` pairs.
-type TermStarts = Vec<(u64, u64)>;
+type RaftTermStartIndices = Vec<(u64, u64)>;
 
 /// Scans the raft log. Returns the last index, the index at which each term starts, and the size of the log. The term
 /// starts are kept in memory, so that raft can look up the term of an entry without reading the disk.
@@ -317,10 +317,10 @@ fn scan_log(
     first_index: u64,
     before: Option<(u64, u64)>,
     used: &mut Vec<BlobRef>,
-) -> Result<(u64, TermStarts, RaftLogSizeTracker), StorageError> {
+) -> Result<(u64, RaftTermStartIndices, RaftLogSizeTracker), StorageError> {
     let mut last_index = first_index - 1;
     let mut size = RaftLogSizeTracker::default();
-    let mut terms: TermStarts = before.into_iter().collect();
+    let mut terms: RaftTermStartIndices = before.into_iter().collect();
     for row in store.open_table(LOG)?.iter()? {
         let (index, value) = row?;
         let index = index.value();

@@ -145,12 +145,12 @@ mod tests {
 
     #[test]
     fn panic_guard_catches_a_panic_while_dropping_its_value() {
-        struct PanicsOnDrop;
-        impl Drop for PanicsOnDrop {
+        struct ValueThatPanicsOnDrop;
+        impl Drop for ValueThatPanicsOnDrop {
             fn drop(&mut self) {
                 panic!("in a drop");
             }
         }
-        drop(PanicGuard::new(PanicsOnDrop));
+        drop(PanicGuard::new(ValueThatPanicsOnDrop));
     }
 }

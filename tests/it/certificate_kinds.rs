@@ -28,7 +28,7 @@ const DEFECTS: [(&str, &str); 4] = [
 
 /// A kind of certificate.
 #[derive(Clone, Copy)]
-struct Kind {
+struct CertificateKind {
     key: &'static str,
     digest: &'static str,
     extensions: &'static str,
@@ -38,7 +38,7 @@ struct Kind {
     is_self_signed: bool,
 }
 
-const PLAIN: Kind = Kind {
+const PLAIN: CertificateKind = CertificateKind {
     key: P256,
     digest: "sha256",
     extensions: "",
@@ -47,7 +47,7 @@ const PLAIN: Kind = Kind {
     is_self_signed: false,
 };
 
-impl Kind {
+impl CertificateKind {
     fn issue(self, pki: &Pki, name: &str, usage: &str, arguments: &str) {
         let extensions = format!("{LOOPBACK}\nextendedKeyUsage={usage}\n{}", self.extensions);
         if self.is_self_signed {
@@ -184,7 +184,7 @@ fn connect(pki: &Pki, address: &str, without_1_3: bool) -> Result<(), String> {
 
 #[test]
 fn version_1_certificate_is_accepted_and_fully_checked() {
-    Kind {
+    CertificateKind {
         is_version_1: true,
         ..PLAIN
     }
@@ -193,7 +193,7 @@ fn version_1_certificate_is_accepted_and_fully_checked() {
 
 #[test]
 fn self_signed_ca_certificate_is_accepted_and_fully_checked() {
-    Kind {
+    CertificateKind {
         extensions: IS_CA,
         is_self_signed: true,
         ..PLAIN
@@ -203,7 +203,7 @@ fn self_signed_ca_certificate_is_accepted_and_fully_checked() {
 
 #[test]
 fn issued_certificate_marked_as_ca_is_accepted_and_fully_checked() {
-    Kind {
+    CertificateKind {
         extensions: IS_CA,
         ..PLAIN
     }
@@ -212,7 +212,7 @@ fn issued_certificate_marked_as_ca_is_accepted_and_fully_checked() {
 
 #[test]
 fn certificate_for_any_usage_is_accepted_and_fully_checked() {
-    Kind {
+    CertificateKind {
         usage: "anyExtendedKeyUsage",
         ..PLAIN
     }
@@ -222,7 +222,7 @@ fn certificate_for_any_usage_is_accepted_and_fully_checked() {
 #[test]
 fn p521_certificate_is_accepted_and_fully_checked() {
     for digest in ["sha256", "sha384", "sha512"] {
-        Kind {
+        CertificateKind {
             key: P521,
             digest,
             ..PLAIN
@@ -234,7 +234,7 @@ fn p521_certificate_is_accepted_and_fully_checked() {
 #[test]
 fn ecdsa_signature_with_sha512_is_accepted_and_fully_checked() {
     for key in [P256, P384] {
-        Kind {
+        CertificateKind {
             key,
             digest: "sha512",
             ..PLAIN

@@ -108,7 +108,7 @@ impl CallOutcomeCounts {
 /// A period in which a client kept retrying a call without getting a definite response. A definite response is a
 /// success or `PermissionDenied`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClientWaitPeriod {
+pub(crate) struct ClientWaitInterval {
     /// Name of the client.
     pub(crate) client: String,
     /// Number of the call with which the client's wait began.
@@ -123,10 +123,10 @@ pub(crate) struct ClientWaitPeriod {
 ///
 /// A wait starts when the client sends a call. If the call fails with any other error, the wait continues through the
 /// retries.
-pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitPeriod> {
+pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitInterval> {
     let mut client_by_call = BTreeMap::new();
     let mut waiting: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-    let mut longest: Option<ClientWaitPeriod> = None;
+    let mut longest: Option<ClientWaitInterval> = None;
     for event in &history.events {
         match &event.what {
             What::Invoke { call, client, .. }
@@ -144,7 +144,7 @@ pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitPe
                 };
                 let duration = Duration::from_micros(event.at_us - since);
                 if longest.as_ref().is_none_or(|gap| duration > gap.duration) {
-                    longest = Some(ClientWaitPeriod {
+                    longest = Some(ClientWaitInterval {
                         client: client.to_owned(),
                         call: first,
                         duration,
@@ -263,7 +263,7 @@ mod tests {
             let gap = longest_gap(&plan(), &history(&calls)).unwrap();
             assert_eq!(
                 gap,
-                ClientWaitPeriod {
+                ClientWaitInterval {
                     client: "c".into(),
                     call,
                     duration: Duration::from_millis(ms)

@@ -8,7 +8,7 @@ use std::ops::Range;
 /// One of the lists in a test plan, such as its faults or its clients. The minimiser makes a failing plan smaller by
 /// removing elements from these lists.
 #[derive(Clone, Copy)]
-pub(super) enum RemovablePlanList {
+pub(super) enum ShrinkablePlanSection {
     Faults,
     Windows,
     Clients,
@@ -18,24 +18,26 @@ pub(super) enum RemovablePlanList {
 
 /// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
 /// earlier if removing one of its elements shortens the run more.
-pub(super) const SECTIONS: [RemovablePlanList; 5] = [
-    RemovablePlanList::Clients,
-    RemovablePlanList::Faults,
-    RemovablePlanList::Windows,
-    RemovablePlanList::Steps,
-    RemovablePlanList::Setup,
+pub(super) const SECTIONS: [ShrinkablePlanSection; 5] = [
+    ShrinkablePlanSection::Clients,
+    ShrinkablePlanSection::Faults,
+    ShrinkablePlanSection::Windows,
+    ShrinkablePlanSection::Steps,
+    ShrinkablePlanSection::Setup,
 ];
 
-impl RemovablePlanList {
+impl ShrinkablePlanSection {
     /// Returns the length of the list in `plan` that `self` selects. For `Steps`, this is the total number of steps of
     /// all clients.
     pub(super) fn len(self, plan: &Plan) -> usize {
         match self {
-            RemovablePlanList::Faults => plan.faults.len(),
-            RemovablePlanList::Windows => plan.windows.len(),
-            RemovablePlanList::Clients => plan.clients.len(),
-            RemovablePlanList::Steps => plan.clients.iter().map(|client| client.steps.len()).sum(),
-            RemovablePlanList::Setup => plan.setup.len(),
+            ShrinkablePlanSection::Faults => plan.faults.len(),
+            ShrinkablePlanSection::Windows => plan.windows.len(),
+            ShrinkablePlanSection::Clients => plan.clients.len(),
+            ShrinkablePlanSection::Steps => {
+                plan.clients.iter().map(|client| client.steps.len()).sum()
+            }
+            ShrinkablePlanSection::Setup => plan.setup.len(),
         }
     }
 
@@ -51,11 +53,11 @@ impl RemovablePlanList {
     fn without(self, plan: &Plan, removed: &Range<usize>) -> Plan {
         let mut plan = plan.clone();
         match self {
-            RemovablePlanList::Faults => remove_range(&mut plan.faults, removed),
-            RemovablePlanList::Windows => remove_range(&mut plan.windows, removed),
-            RemovablePlanList::Clients => remove_range(&mut plan.clients, removed),
-            RemovablePlanList::Setup => remove_range(&mut plan.setup, removed),
-            RemovablePlanList::Steps => {
+            ShrinkablePlanSection::Faults => remove_range(&mut plan.faults, removed),
+            ShrinkablePlanSection::Windows => remove_range(&mut plan.windows, removed),
+            ShrinkablePlanSection::Clients => remove_range(&mut plan.clients, removed),
+            ShrinkablePlanSection::Setup => remove_range(&mut plan.setup, removed),
+            ShrinkablePlanSection::Steps => {
                 let mut number = 0;
                 for client in &mut plan.clients {
                     client.steps.retain(|_| {

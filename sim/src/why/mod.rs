@@ -7,7 +7,7 @@ use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
 use gatehouse_clients::plan::{Plan, Variation};
 use gatehouse_judge::record::{Event, Op, What};
-use search::{BranchRunner, Search};
+use search::{BranchRunner, DecisiveEventSearch};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -106,9 +106,9 @@ pub fn explain(
         false => failed,
     };
     let events = recorded_events(original);
-    let failure = Failure::of(original);
+    let failure = FailureFingerprint::of(original);
     let detected = events.partition_point(|event| event.at_us <= failure.at_us);
-    let mut runner = Branches {
+    let mut runner = SimulatedBranchRunner {
         base: &base,
         events,
         failure,
@@ -116,7 +116,7 @@ pub fn explain(
         progress,
         divergent: None,
     };
-    let mut search = Search::new(&mut runner);
+    let mut search = DecisiveEventSearch::new(&mut runner);
     let decisive = search.find_decisive_event(detected, events.len());
     let samples = search
         .outcomes
@@ -182,7 +182,7 @@ fn seeds_to_confirm(seeds: usize, failures: usize) -> u64 {
 }
 
 /// The features by which the failure of a run is recognised in its branches.
-struct Failure<'r> {
+struct FailureFingerprint<'r> {
     run: &'r FinishedRun,
     /// Client and operation of the first call that the verdict names.
     call: Option<(&'r str, &'r Op)>,
@@ -190,8 +190,8 @@ struct Failure<'r> {
     at_us: u64,
 }
 
-impl<'r> Failure<'r> {
-    fn of(run: &'r FinishedRun) -> Failure<'r> {
+impl<'r> FailureFingerprint<'r> {
+    fn of(run: &'r FinishedRun) -> FailureFingerprint<'r> {
         let (events, named) = (&run.history.events, &run.verdict.calls);
         let call = events.iter().find_map(|event| match &event.what {
             What::Invoke {
@@ -203,28 +203,28 @@ impl<'r> Failure<'r> {
             matches!(&event.what, What::Invoke { call, .. } | What::Return { call, .. } if named.contains(call))
         });
         let at_us = last.or(events.last()).map_or(0, |event| event.at_us);
-        Failure { run, call, at_us }
+        FailureFingerprint { run, call, at_us }
     }
 
     fn recurs_in(&self, run: &FinishedRun) -> bool {
-        let (verdict, other) = (&self.run.verdict, Failure::of(run));
+        let (verdict, other) = (&self.run.verdict, FailureFingerprint::of(run));
         (verdict.kind, &verdict.property) == (run.verdict.kind, &run.verdict.property)
             && (self.call == other.call || other.at_us <= self.at_us + SAME_FAILURE_US)
     }
 }
 
 /// Executes the branches of one failing run.
-struct Branches<'b> {
+struct SimulatedBranchRunner<'b> {
     base: &'b RunSpec,
     events: &'b [Event],
-    failure: Failure<'b>,
+    failure: FailureFingerprint<'b>,
     jobs: usize,
     progress: &'b mut dyn FnMut(),
     /// The first branch that differed from the run before its event.
     divergent: Option<Variation>,
 }
 
-impl Branches<'_> {
+impl SimulatedBranchRunner<'_> {
     /// Runs the plan with the seeds after its own, and returns the number of runs and the number of failures.
     fn measure_failure_rate(&mut self) -> (usize, usize) {
         let base = self.base;
@@ -246,7 +246,7 @@ impl Branches<'_> {
     }
 }
 
-impl BranchRunner for Branches<'_> {
+impl BranchRunner for SimulatedBranchRunner<'_> {
     fn run(
         &mut self,
         event: usize,

@@ -35,15 +35,15 @@ pub(super) trait BranchRunner {
 }
 
 /// A search in progress.
-pub(super) struct Search<'r, R> {
+pub(super) struct DecisiveEventSearch<'r, R> {
     runner: &'r mut R,
     /// For each event at which the run was branched, whether the branches with the keys 1, 2, ... failed.
     pub(super) outcomes: BTreeMap<usize, Vec<bool>>,
 }
 
-impl<'r, R: BranchRunner> Search<'r, R> {
-    pub(super) fn new(runner: &'r mut R) -> Search<'r, R> {
-        Search {
+impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
+    pub(super) fn new(runner: &'r mut R) -> DecisiveEventSearch<'r, R> {
+        DecisiveEventSearch {
             runner,
             outcomes: BTreeMap::new(),
         }
@@ -119,7 +119,7 @@ mod tests {
     }
 
     fn decisive_event(mut fails: impl Fn(usize, u64) -> bool) -> usize {
-        Search::new(&mut fails).find_decisive_event(200, 300)
+        DecisiveEventSearch::new(&mut fails).find_decisive_event(200, 300)
     }
 
     #[test]

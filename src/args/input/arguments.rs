@@ -2,7 +2,7 @@
 //! environment variable.
 
 use super::merged::MergedFlagValues;
-use super::value::{FlagValueSource, GivenFlagValue};
+use super::value::{FlagValueSource, UserSuppliedFlagValue};
 use crate::args::Args;
 use crate::args::table::FlagValueType;
 use clap::builder::Resettable;
@@ -26,7 +26,7 @@ pub(super) fn parse(merged: &MergedFlagValues) -> Result<Args, clap::Error> {
     args.map_err(|error| with_source(error, merged))
 }
 
-fn to_argument(given: &GivenFlagValue) -> Result<OsString, clap::Error> {
+fn to_argument(given: &UserSuppliedFlagValue) -> Result<OsString, clap::Error> {
     let mut word = OsString::from(format!("--{}=", given.flag.name));
     let normal = || given.flag.value.normalise(&given.value.to_string_lossy());
     let value = match given.flag.value {

@@ -1,7 +1,7 @@
 //! Parses the command line like Go's `flag` package. A flag has one or two dashes, and its value follows `=` or is the
 //! next argument. Boolean flags need no value.
 
-use super::value::{FlagValueSource, GivenFlagValue};
+use super::value::{FlagValueSource, UserSuppliedFlagValue};
 use crate::args::Args;
 use crate::args::table::{self, FlagValueType};
 use crate::args::usage::{unexpected_argument, usage_error};
@@ -15,9 +15,9 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 /// Returns a clap error for an invalid command line, and also for `--help` and `--version`.
 pub(super) fn parse_flags(
     words: impl IntoIterator<Item = OsString>,
-) -> Result<Vec<GivenFlagValue>, clap::Error> {
+) -> Result<Vec<UserSuppliedFlagValue>, clap::Error> {
     let mut words = words.into_iter().peekable();
-    let mut given: Vec<GivenFlagValue> = Vec::new();
+    let mut given: Vec<UserSuppliedFlagValue> = Vec::new();
     while let Some(word) = words.next() {
         let Some((name, value)) = split_flag(&word) else {
             return match words.peek() {
@@ -47,7 +47,7 @@ pub(super) fn parse_flags(
             return Err(help_or_version("--version"));
         }
         let source = FlagValueSource::CommandLine;
-        given.push(GivenFlagValue {
+        given.push(UserSuppliedFlagValue {
             flag,
             name,
             value,
@@ -100,10 +100,10 @@ fn unknown_flag_error(name: &str) -> clap::Error {
     }
 }
 
-fn positional_argument_error(word: &OsStr, before: Option<&GivenFlagValue>) -> clap::Error {
+fn positional_argument_error(word: &OsStr, before: Option<&UserSuppliedFlagValue>) -> clap::Error {
     let word = word.to_string_lossy();
     match before {
-        Some(GivenFlagValue { flag, name, .. })
+        Some(UserSuppliedFlagValue { flag, name, .. })
             if flag.value == FlagValueType::Bool
                 && FlagValueType::Bool.normalise(&word).is_ok() =>
         {

@@ -1,6 +1,6 @@
 //! Reads flag values from environment variables, such as `ETCD_DATA_DIR` for `--data-dir`.
 
-use super::value::{FlagValueSource, GivenFlagValue};
+use super::value::{FlagValueSource, UserSuppliedFlagValue};
 use crate::args::table;
 use std::ffi::OsString;
 
@@ -11,7 +11,7 @@ const UNSUPPORTED_ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 /// variables that correspond to no flag. As in etcd, a variable with an empty value is treated as unset.
 pub(super) fn parse_variables(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
-) -> (Vec<GivenFlagValue>, Vec<String>) {
+) -> (Vec<UserSuppliedFlagValue>, Vec<String>) {
     let mut variables: Vec<_> = variables.into_iter().collect();
     variables.sort_unstable();
     let (mut given, mut unknown) = (Vec::new(), Vec::new());
@@ -28,7 +28,7 @@ pub(super) fn parse_variables(
         match table::find(&name).filter(|_| may_be_flag) {
             Some(flag) => {
                 let source = FlagValueSource::Variable(variable.into_owned());
-                given.push(GivenFlagValue {
+                given.push(UserSuppliedFlagValue {
                     flag,
                     name,
                     value,

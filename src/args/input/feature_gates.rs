@@ -1,6 +1,6 @@
 //! Expands `--feature-gates`, whose items (such as `InitialCorruptCheck=true`) are aliases of boolean flags.
 
-use super::value::GivenFlagValue;
+use super::value::UserSuppliedFlagValue;
 use crate::args::table::find_feature_gate;
 use std::ffi::OsString;
 
@@ -9,7 +9,9 @@ use std::ffi::OsString;
 ///
 /// # Errors
 /// Returns a usage error for an unknown feature.
-pub(super) fn expand(given: Vec<GivenFlagValue>) -> Result<Vec<GivenFlagValue>, clap::Error> {
+pub(super) fn expand(
+    given: Vec<UserSuppliedFlagValue>,
+) -> Result<Vec<UserSuppliedFlagValue>, clap::Error> {
     let mut all = Vec::with_capacity(given.len());
     for given in given {
         if given.flag.name != "feature-gates" {
@@ -29,7 +31,7 @@ pub(super) fn expand(given: Vec<GivenFlagValue>) -> Result<Vec<GivenFlagValue>, 
                     "invalid value '{part}' for '--feature-gates': there is no such feature"
                 )));
             };
-            all.push(GivenFlagValue {
+            all.push(UserSuppliedFlagValue {
                 flag,
                 name: format!("feature-gates={}", feature.trim()),
                 value: OsString::from(value.trim()),

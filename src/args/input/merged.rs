@@ -1,7 +1,7 @@
 //! Merges flag values from several sources into one effective value per flag.
 
 use super::feature_gates;
-use super::value::GivenFlagValue;
+use super::value::UserSuppliedFlagValue;
 use crate::args::error::ArgsError;
 use crate::args::table::{FlagDefinition, FlagSupportLevel, FlagValueType};
 use crate::args::usage::usage_error;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// The value that applies to each flag after all sources, such as the command line and the environment, have been
 /// merged. The map is keyed by flag name.
 #[derive(Debug)]
-pub(crate) struct MergedFlagValues(BTreeMap<&'static str, GivenFlagValue>);
+pub(crate) struct MergedFlagValues(BTreeMap<&'static str, UserSuppliedFlagValue>);
 
 impl MergedFlagValues {
     /// Merges the flag values from several `sources`, such as the environment and the command line. A later source
@@ -20,11 +20,11 @@ impl MergedFlagValues {
     /// Returns a usage error if one source sets the same flag under two different names. Also returns one if
     /// `--feature-gates` names an unknown feature.
     pub(super) fn new(
-        sources: impl IntoIterator<Item = Vec<GivenFlagValue>>,
+        sources: impl IntoIterator<Item = Vec<UserSuppliedFlagValue>>,
     ) -> Result<MergedFlagValues, clap::Error> {
         let mut merged = BTreeMap::new();
         for source in sources {
-            let mut from_source: BTreeMap<&'static str, GivenFlagValue> = BTreeMap::new();
+            let mut from_source: BTreeMap<&'static str, UserSuppliedFlagValue> = BTreeMap::new();
             for given in feature_gates::expand(source)? {
                 if let Some(other) = from_source.get(given.flag.name)
                     && other.name != given.name
@@ -42,7 +42,7 @@ impl MergedFlagValues {
     }
 
     /// Returns the value that applies to the flag `name` after all sources have been merged.
-    pub(super) fn get(&self, name: &str) -> Option<&GivenFlagValue> {
+    pub(super) fn get(&self, name: &str) -> Option<&UserSuppliedFlagValue> {
         self.0.get(name)
     }
 
@@ -59,7 +59,7 @@ impl MergedFlagValues {
     /// Returns the values that were given for the flags that Gatehouse supports. As in etcd, a flag that is set to the
     /// empty string counts as not given, so it is left out. The two exceptions are `--name` and
     /// `--initial-cluster-token`.
-    pub(super) fn supported_values(&self) -> impl Iterator<Item = &GivenFlagValue> {
+    pub(super) fn supported_values(&self) -> impl Iterator<Item = &UserSuppliedFlagValue> {
         let is_text = |value| {
             matches!(
                 value,
@@ -67,7 +67,7 @@ impl MergedFlagValues {
             )
         };
         let may_be_empty = |name: &str| ["name", "initial-cluster-token"].contains(&name);
-        let is_set = move |given: &&GivenFlagValue| {
+        let is_set = move |given: &&UserSuppliedFlagValue| {
             !given.value.is_empty() || !is_text(given.flag.value) || may_be_empty(given.flag.name)
         };
         self.0

@@ -14,7 +14,7 @@ use crate::args::usage::usage_error;
 pub(crate) use merged::MergedFlagValues;
 use std::ffi::OsString;
 use std::path::Path;
-pub(crate) use value::{FlagValueSource, GivenFlagValue};
+pub(crate) use value::{FlagValueSource, UserSuppliedFlagValue};
 
 /// Name of the flag that specifies a configuration file. If such a file is given, all other flags and environment
 /// variables are ignored.
@@ -43,13 +43,13 @@ pub(crate) struct ParsedFlags {
 pub(crate) fn read(
     words: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
-    read_file: impl FnOnce(&Path) -> Result<Vec<GivenFlagValue>, String>,
+    read_file: impl FnOnce(&Path) -> Result<Vec<UserSuppliedFlagValue>, String>,
 ) -> Result<ParsedFlags, clap::Error> {
     let from_command_line = command_line::parse_flags(words)?;
     let (from_environment, unknown_variables) = environment::parse_variables(variables);
     let mut warnings = Vec::new();
     let names_file =
-        |given: &&GivenFlagValue| given.flag.name == CONFIG_FILE && !given.value.is_empty();
+        |given: &&UserSuppliedFlagValue| given.flag.name == CONFIG_FILE && !given.value.is_empty();
     let file = from_command_line.iter().rfind(names_file);
     let merged = if let Some(file) = file.or(from_environment.iter().rfind(names_file)) {
         let given = read_file(Path::new(&file.value)).map_err(usage_error)?;
@@ -57,7 +57,7 @@ pub(crate) fn read(
         let ignored = ignored.filter(|given| given.flag.name != CONFIG_FILE);
         warnings.extend(format_warning(
             "ignoring flags and variables because a configuration file is given",
-            ignored.map(GivenFlagValue::label),
+            ignored.map(UserSuppliedFlagValue::label),
         ));
         MergedFlagValues::new([given])?
     } else {

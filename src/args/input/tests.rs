@@ -201,7 +201,7 @@ fn warnings_list_ignored_flags_and_unknown_environment_variables() {
 
 #[test]
 fn all_flags_and_environment_variables_are_ignored_if_config_file_is_given() {
-    let name = GivenFlagValue {
+    let name = UserSuppliedFlagValue {
         flag: crate::args::table::find("name").unwrap(),
         name: "name".to_owned(),
         value: "of-file".into(),

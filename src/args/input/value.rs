@@ -7,7 +7,7 @@ use std::fmt;
 
 /// A value that the user gave for a flag, together with the place that the value came from, such as the command line.
 #[derive(Clone, Debug)]
-pub(crate) struct GivenFlagValue {
+pub(crate) struct UserSuppliedFlagValue {
     /// Definition of the flag for which this value was given.
     pub(crate) flag: &'static FlagDefinition,
     /// The flag name that the user wrote. It may be an older alias of the flag's current name.
@@ -46,7 +46,7 @@ impl fmt::Display for FlagValueSource {
     }
 }
 
-impl GivenFlagValue {
+impl UserSuppliedFlagValue {
     /// Returns the name under which the user gave this value. That is either a flag such as `--name` or an environment
     /// variable such as `ETCD_NAME`.
     pub(super) fn label(&self) -> String {

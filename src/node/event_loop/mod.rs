@@ -74,13 +74,13 @@ pub(super) struct EventLoop {
     pub(super) ticks_since_removal: u32,
     /// Work that must wait until the current `Ready` has been processed. It is of two kinds: calls into raft, and
     /// maintenance of the store, such as defragmentation.
-    pub(super) deferred: WorkAfterRaftReady,
+    pub(super) deferred: DeferredEventLoopWork,
 }
 
 /// Work that the event loop postpones until it has processed the current `Ready`. The work has to wait because raft
 /// must not be called between `ready` and `advance`.
 #[derive(Default)]
-pub(super) struct WorkAfterRaftReady {
+pub(super) struct DeferredEventLoopWork {
     /// Ids of the peers to which messages could not be sent.
     unreachable: BTreeSet<u64>,
     /// Ids of the peers to which a snapshot could not be sent.

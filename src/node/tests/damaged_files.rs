@@ -227,7 +227,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Three copies of the files in a data directory, taken at different points of a short test run.
-struct DataDirCopies {
+struct DataDirectoryCopies {
     /// The files after the first half of the run and a clean shutdown.
     older: DataFiles,
     /// The files at the end of the run, as killing the process would leave them.
@@ -236,7 +236,7 @@ struct DataDirCopies {
     stopped: DataFiles,
 }
 
-fn record_data_dir_states() -> DataDirCopies {
+fn record_data_dir_states() -> DataDirectoryCopies {
     let dir = directory();
     let path = dir.path();
     let killed = block_on(async {
@@ -246,7 +246,7 @@ fn record_data_dir_states() -> DataDirCopies {
         (older, killed)
     });
     let (older, killed) = killed;
-    DataDirCopies {
+    DataDirectoryCopies {
         older,
         killed,
         stopped: read(path),

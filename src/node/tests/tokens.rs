@@ -64,14 +64,14 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
 
 /// An auth token that the test keeps alive by using it regularly. The time between two uses is 80 % of the token's TTL.
 /// The uses go to the running members in turn.
-struct RegularlyUsedToken<'a> {
+struct PeriodicallyUsedToken<'a> {
     cluster: &'a NodeTestCluster,
     key: TokenKey,
     members: Vec<u64>,
     next: Instant,
 }
 
-impl RegularlyUsedToken<'_> {
+impl PeriodicallyUsedToken<'_> {
     /// Keeps using this token until a second token, `other`, has expired on the member with id `at`. Returns the time
     /// at which `other` expired. Asserts throughout that this token stays valid.
     async fn use_until_other_expires(&mut self, other: &TokenKey, at: u64) -> Instant {
@@ -114,7 +114,7 @@ fn only_idle_tokens_expire_before_and_after_a_leader_change() {
             let old = cluster.leader().await;
             let node = cluster.node(old).await;
             enable_auth(&node).await;
-            let mut used = RegularlyUsedToken {
+            let mut used = PeriodicallyUsedToken {
                 cluster: &cluster,
                 key: login(&node, 1).await,
                 members: cluster.ids().collect(),

@@ -69,7 +69,7 @@ struct RegisteredWatch {
 }
 
 struct RegisteredWatchStream {
-    signals: Arc<WatchStreamSignals>,
+    signals: Arc<WatchStreamWakeups>,
     /// Ids of the stream's open watches.
     watches: BTreeSet<u64>,
     /// Ids of those watches of this stream that have an update which the stream has not fetched yet.
@@ -81,7 +81,7 @@ struct RegisteredWatchStream {
 
 /// The notification and the flag through which the event loop signals the task that serves one watch stream.
 #[derive(Default)]
-struct WatchStreamSignals {
+struct WatchStreamWakeups {
     wake: Notify,
     /// Whether this member has installed a snapshot that contains auth changes which the member never applied one by
     /// one. See [`WatchStream::has_missed_auth_changes`].
@@ -147,7 +147,7 @@ impl OpenWatches {
 
     /// Creates a watch stream without watches. Dropping the stream closes all its watches.
     pub fn stream(self: &Arc<Self>) -> WatchStream {
-        let signals = Arc::<WatchStreamSignals>::default();
+        let signals = Arc::<WatchStreamWakeups>::default();
         let mut registry = self.lock();
         let number = registry.allocate_id();
         let stream = RegisteredWatchStream {
@@ -282,7 +282,7 @@ fn mark_ready(streams: &mut BTreeMap<u64, RegisteredWatchStream>, stream: u64, w
 pub struct WatchStream {
     watches: Arc<OpenWatches>,
     id: u64,
-    signals: Arc<WatchStreamSignals>,
+    signals: Arc<WatchStreamWakeups>,
 }
 
 impl WatchStream {

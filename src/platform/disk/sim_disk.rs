@@ -52,38 +52,38 @@ pub struct DiskCounters {
 
 /// Identifier of a simulated file, like an inode number. An open handle keeps referring to the same file, even if a
 /// rename gives its name to another file.
-pub(super) type FileNumber = usize;
+pub(super) type SimFileId = usize;
 
 /// File number of the initial database file, before any defragmentation replaces it.
-const FIRST_STORE: FileNumber = 0;
+const FIRST_STORE: SimFileId = 0;
 
 /// File number of the write-ahead log (journal).
-pub(super) const JOURNAL: FileNumber = 1;
+pub(super) const JOURNAL: SimFileId = 1;
 
 /// File number of the blob file, which holds large values.
-pub(super) const BLOBS: FileNumber = 2;
+pub(super) const BLOBS: SimFileId = 2;
 
 /// File number of the file that is only appended to, which is the audit log.
-pub(super) const APPENDED: FileNumber = 3;
+pub(super) const APPENDED: SimFileId = 3;
 
 /// A file sync or rename that has been issued but is not durable yet.
 #[derive(Debug)]
 enum PendingDiskChange {
     /// A sync of one file, together with the writes that the sync makes durable.
-    Writes(FileNumber, SimWriteBatch),
+    Writes(SimFileId, SimWriteBatch),
     /// A rename that turns the file with this number into the database file.
-    RenameToStore(FileNumber),
+    RenameToStore(SimFileId),
 }
 
 #[derive(Debug)]
 pub(super) struct SimDiskState {
-    /// All files, indexed by `FileNumber`.
+    /// All files, indexed by `SimFileId`.
     files: Vec<SimFileContent>,
     /// The current database file.
-    store: FileNumber,
+    store: SimFileId,
     /// The file that would be the database after a power cut. It differs from `store` while the rename of a replacement
     /// file is not durable yet.
-    durable_store: FileNumber,
+    durable_store: SimFileId,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
     pending_changes: VecDeque<PendingDiskChange>,
     /// Sequence number of the oldest change in `sealed`, the queue of syncs and renames that are not durable yet.
@@ -300,7 +300,7 @@ impl SimDisk {
     /// file that holds large values.
     pub fn fingerprint(&self) -> u64 {
         let state = self.state();
-        let hash = |seed, file: FileNumber| xxh3_64_with_seed(&state.files[file].durable, seed);
+        let hash = |seed, file: SimFileId| xxh3_64_with_seed(&state.files[file].durable, seed);
         [state.durable_store, JOURNAL, BLOBS]
             .into_iter()
             .fold(0, hash)
@@ -309,7 +309,7 @@ impl SimDisk {
     /// Records that the member is starting and opening its database. Returns two values. The first is the number of
     /// power cuts so far, which a file handle stores in order to detect a later power cut. The second is the file
     /// number of the database file.
-    pub(super) fn boot(&self) -> (u64, FileNumber) {
+    pub(super) fn boot(&self) -> (u64, SimFileId) {
         let mut state = self.state();
         state.opened_epoch = Some(state.epoch);
         state.failed = false;
@@ -319,7 +319,7 @@ impl SimDisk {
 
     /// Creates an empty file that has no name, and returns its file number. The file is lost at the next restart,
     /// unless a rename has made it the database file before then.
-    pub(super) fn create(&self) -> FileNumber {
+    pub(super) fn create(&self) -> SimFileId {
         let mut state = self.state();
         state.files.push(SimFileContent::default());
         state.files.len() - 1
@@ -337,7 +337,7 @@ impl SimDisk {
 
     /// Handles the closing of the last handle to `file`. Frees the file's contents unless it is the database, the
     /// journal or the blob file.
-    pub(super) fn close(&self, file: FileNumber, epoch: u64) {
+    pub(super) fn close(&self, file: SimFileId, epoch: u64) {
         let mut state = self.state();
         if state.epoch == epoch {
             state.free_unnamed_files(Some(file));
@@ -388,13 +388,13 @@ impl SimDisk {
         Ok(state)
     }
 
-    pub(super) fn len(&self, file: FileNumber, epoch: u64) -> io::Result<u64> {
+    pub(super) fn len(&self, file: SimFileId, epoch: u64) -> io::Result<u64> {
         Ok(self.begin_operation(epoch)?.files[file].visible.len() as u64)
     }
 
     pub(super) fn read(
         &self,
-        file: FileNumber,
+        file: SimFileId,
         epoch: u64,
         offset: u64,
         out: &mut [u8],
@@ -411,7 +411,7 @@ impl SimDisk {
 
     pub(super) fn write(
         &self,
-        file: FileNumber,
+        file: SimFileId,
         epoch: u64,
         offset: u64,
         data: &[u8],
@@ -432,7 +432,7 @@ impl SimDisk {
         Ok(())
     }
 
-    pub(super) fn set_len(&self, file: FileNumber, epoch: u64, len: u64) -> io::Result<()> {
+    pub(super) fn set_len(&self, file: SimFileId, epoch: u64, len: u64) -> io::Result<()> {
         let mut state = self.begin_operation(epoch)?;
         let len = position(len)?;
         state.check_fault(DiskOperation::Write)?;
@@ -440,7 +440,7 @@ impl SimDisk {
         Ok(())
     }
 
-    pub(super) fn sync(&self, file: FileNumber, epoch: u64) -> io::Result<()> {
+    pub(super) fn sync(&self, file: SimFileId, epoch: u64) -> io::Result<()> {
         let mut state = self.begin_operation(epoch)?;
         state.counters.syncs += 1;
         if let Err(error) = state.check_fault(DiskOperation::Sync) {
@@ -488,7 +488,7 @@ impl SimDiskState {
 
     /// Frees the contents of temporary files. If `which` is set, only that file is freed, and otherwise all temporary
     /// files are freed. The database, the journal, the blob file and the audit log are never freed.
-    fn free_unnamed_files(&mut self, which: Option<FileNumber>) {
+    fn free_unnamed_files(&mut self, which: Option<SimFileId>) {
         let named = [self.store, self.durable_store, JOURNAL, BLOBS, APPENDED];
         for (number, file) in self.files.iter_mut().enumerate() {
             if !named.contains(&number) && which.is_none_or(|which| which == number) {
@@ -559,7 +559,7 @@ impl SimDiskState {
 
     /// Simulates the effect that a failed sync has on `file`. Of the sectors that were written since the previous sync,
     /// a random subset still becomes durable. The other sectors never become durable.
-    fn apply_failed_sync(&mut self, file: FileNumber) {
+    fn apply_failed_sync(&mut self, file: SimFileId) {
         let open = &mut self.files[file].unsynced;
         let torn = open.torn(&mut self.fault_rng);
         open.clear();

@@ -1,7 +1,7 @@
 //! A handle to a file on a simulated disk, valid until the next power cut.
 
 use super::SimDisk;
-use super::sim_disk::{BLOBS, FileNumber, JOURNAL};
+use super::sim_disk::{BLOBS, JOURNAL, SimFileId};
 use redb::StorageBackend;
 use std::io;
 
@@ -9,7 +9,7 @@ use std::io;
 #[derive(Debug)]
 pub(super) struct SimFile {
     disk: SimDisk,
-    file: FileNumber,
+    file: SimFileId,
     epoch: u64,
 }
 
@@ -42,7 +42,7 @@ impl SimFile {
         SimFile::open_in_current_boot(disk, disk.create())
     }
 
-    fn open_in_current_boot(disk: &SimDisk, file: FileNumber) -> SimFile {
+    fn open_in_current_boot(disk: &SimDisk, file: SimFileId) -> SimFile {
         SimFile {
             disk: disk.clone(),
             file,

@@ -7,7 +7,7 @@ mod text;
 mod unknown_keys;
 mod yaml;
 
-use crate::args::input::{FlagValueSource, GivenFlagValue};
+use crate::args::input::{FlagValueSource, UserSuppliedFlagValue};
 use crate::args::table::{self, FlagDefinition, FlagValueType};
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
@@ -23,7 +23,10 @@ const SUPERSEDED_KEYS: [(&str, &str); 2] = [
 ///
 /// # Errors
 /// Returns a message that describes the problem, with line and column if they are known.
-pub(crate) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Vec<GivenFlagValue>, String> {
+pub(crate) fn read(
+    path: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<UserSuppliedFlagValue>, String> {
     let text = text::read(path)?;
     let path = path.display().to_string().escape_debug().to_string();
     let mut file = ConfigFileReader { path, warnings };
@@ -53,10 +56,11 @@ pub(crate) fn read(path: &Path, warnings: &mut Vec<String>) -> Result<Vec<GivenF
 
 /// Removes `ca-file` if `trusted-ca-file` is set beside it. On its own, `ca-file` stays and is refused later, because
 /// ignoring it would leave certificates unchecked.
-fn remove_superseded_keys(given: &mut Vec<GivenFlagValue>, warnings: &mut Vec<String>) {
+fn remove_superseded_keys(given: &mut Vec<UserSuppliedFlagValue>, warnings: &mut Vec<String>) {
     for (old, new) in SUPERSEDED_KEYS {
         let position = |name: &str| {
-            let is_set = |given: &GivenFlagValue| given.name == name && !given.value.is_empty();
+            let is_set =
+                |given: &UserSuppliedFlagValue| given.name == name && !given.value.is_empty();
             given.iter().position(is_set)
         };
         if let (Some(at), Some(_)) = (position(old), position(new)) {
@@ -71,13 +75,13 @@ fn remove_superseded_keys(given: &mut Vec<GivenFlagValue>, warnings: &mut Vec<St
 /// Returns a default value for `advertise-client-urls` if the configuration file sets `listen-client-urls` but does not
 /// set `advertise-client-urls`. Returns `None` otherwise. This follows etcd, which accepts that combination in a
 /// configuration file although it rejects it on the command line.
-fn default_advertise_urls(given: &[GivenFlagValue]) -> Option<GivenFlagValue> {
+fn default_advertise_urls(given: &[UserSuppliedFlagValue]) -> Option<UserSuppliedFlagValue> {
     let find = |name: &str| given.iter().find(|given| given.flag.name == name);
     let (listen_urls, name) = (find("listen-client-urls")?, "advertise-client-urls");
     if find(name).is_some() {
         return None;
     }
-    Some(GivenFlagValue {
+    Some(UserSuppliedFlagValue {
         flag: table::find(name)?,
         name: name.to_owned(),
         value: "http://localhost:2379".into(),
@@ -108,7 +112,7 @@ impl ConfigFileReader<'_> {
         &mut self,
         entry: &YamlEntry,
         key: &str,
-    ) -> Result<Option<GivenFlagValue>, String> {
+    ) -> Result<Option<UserSuppliedFlagValue>, String> {
         if let Some(block) = blocks::containing_block(key) {
             let reason = format!("'{key}' must be nested under '{block}'");
             let message = self.error(entry.location, &reason);
@@ -154,7 +158,7 @@ impl ConfigFileReader<'_> {
         &mut self,
         entry: &YamlEntry,
         name: Option<&str>,
-    ) -> Result<Option<GivenFlagValue>, String> {
+    ) -> Result<Option<UserSuppliedFlagValue>, String> {
         let key = entry.key.escape_debug();
         let Some((name, flag)) = name.and_then(|name| Some((name, table::find(name)?))) else {
             return self.report_unknown_key(entry).map(|()| None);
@@ -172,7 +176,7 @@ impl ConfigFileReader<'_> {
                 return Err(self.error(entry.value_location, &format!("'{key}' takes one value")));
             }
         };
-        Ok(Some(GivenFlagValue {
+        Ok(Some(UserSuppliedFlagValue {
             flag,
             name: name.to_owned(),
             value: value.into(),

@@ -21,7 +21,7 @@ fn read_with_warnings(
     for warning in warnings {
         *warning = warning.replace(&name, "FILE");
     }
-    let pair = |given: GivenFlagValue| (given.name, given.value.into_string().unwrap());
+    let pair = |given: UserSuppliedFlagValue| (given.name, given.value.into_string().unwrap());
     Ok(given.into_iter().map(pair).collect())
 }
 

@@ -216,7 +216,7 @@ impl StoreTransaction {
     }
 }
 
-pub(super) type GuardedTable<'t, K> = PanicGuard<Table<'t, K, &'static [u8]>>;
+pub(super) type PanicGuardedTable<'t, K> = PanicGuard<Table<'t, K, &'static [u8]>>;
 
 /// Handle through which an open write transaction modifies the store's tables. The handle keeps frequently used tables
 /// open, because opening a redb table costs a lookup each time.
@@ -228,9 +228,9 @@ pub(crate) struct TransactionTables<'t> {
     pub(super) blobs: &'t RefCell<BlobChangeSet>,
     applied: &'t Cell<Option<u64>>,
     pub(super) health: &'t StoreHealth,
-    pub(super) meta: Option<GuardedTable<'t, &'static str>>,
-    pub(super) log: Option<GuardedTable<'t, u64>>,
-    pub(super) kv: Option<GuardedTable<'t, (i64, i64)>>,
+    pub(super) meta: Option<PanicGuardedTable<'t, &'static str>>,
+    pub(super) log: Option<PanicGuardedTable<'t, u64>>,
+    pub(super) kv: Option<PanicGuardedTable<'t, (i64, i64)>>,
 }
 
 impl<'t> TransactionTables<'t> {
@@ -486,10 +486,10 @@ pub(super) fn release_version(
 /// Returns the open table that is cached in `table`. If `table` is `None`, first opens the table `definition` in
 /// `transaction` and caches it.
 pub(super) fn get_or_open<'a, 't, K: PrintableTableKey>(
-    table: &'a mut Option<GuardedTable<'t, K>>,
+    table: &'a mut Option<PanicGuardedTable<'t, K>>,
     definition: ChecksummedTable<K>,
     transaction: &'t WriteTransaction,
-) -> Result<&'a mut GuardedTable<'t, K>, StorageError> {
+) -> Result<&'a mut PanicGuardedTable<'t, K>, StorageError> {
     match table {
         Some(table) => Ok(table),
         none => Ok(none.insert(PanicGuard::new(transaction.open_table(definition)?))),

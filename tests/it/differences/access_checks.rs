@@ -4,7 +4,7 @@
 use super::fixture::describe;
 use super::predicates::{has_nested_txn, has_put_with_prev_kv, is_empty_range};
 use super::requests::{grant, put, txn};
-use super::{DifferenceCheck, DifferingResponses, ServerResyncAction};
+use super::{ActionToResynchroniseServers, DifferenceCheck, DifferingResponses};
 use crate::differential::request::Request;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request as Op;
@@ -37,7 +37,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             (asked
                 && is_denied_only_by_gatehouse(difference)
                 && difference.is_before("3.4.42/3.5.28/3.6.9"))
-            .then_some(ServerResyncAction::RetryOnGatehouse)
+            .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
     DifferenceCheck {
@@ -53,7 +53,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             (nests
                 && is_denied_only_by_gatehouse(difference)
                 && difference.is_before("3.4.42/3.5.28/3.6.9"))
-            .then_some(ServerResyncAction::RetryOnGatehouse)
+            .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
     DifferenceCheck {
@@ -70,7 +70,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             (asks
                 && is_denied_only_by_gatehouse(difference)
                 && difference.is_before("3.4.44/3.5.30/3.6.11"))
-            .then_some(ServerResyncAction::RetryOnGatehouse)
+            .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
     DifferenceCheck {
@@ -107,7 +107,9 @@ fn is_denied_only_by_gatehouse(difference: &DifferingResponses<'_>) -> bool {
 ///
 /// The returned action revokes that permission on etcd, so that both servers have the same state again. If the role
 /// does not exist, etcd has stored no permission, so the returned action does nothing.
-fn explain_empty_grant(difference: &DifferingResponses<'_>) -> Option<ServerResyncAction> {
+fn explain_empty_grant(
+    difference: &DifferingResponses<'_>,
+) -> Option<ActionToResynchroniseServers> {
     let Request::RoleGrantPermission(grant) = &difference.step.request else {
         return None;
     };
@@ -123,13 +125,13 @@ fn explain_empty_grant(difference: &DifferingResponses<'_>) -> Option<ServerResy
         let unknown = difference
             .etcd
             .failed_with("FailedPrecondition: role name not found");
-        return unknown.then_some(ServerResyncAction::Nothing);
+        return unknown.then_some(ActionToResynchroniseServers::Nothing);
     }
-    Some(ServerResyncAction::RunOnEtcd(vec![Request::from(
-        pb::AuthRoleRevokePermissionRequest {
+    Some(ActionToResynchroniseServers::RunOnEtcd(vec![
+        Request::from(pb::AuthRoleRevokePermissionRequest {
             role: grant.name.clone(),
             key: perm.key.clone(),
             range_end: perm.range_end.clone(),
-        },
-    )]))
+        }),
+    ]))
 }

@@ -3,7 +3,7 @@
 use super::fixture::describe;
 use super::predicates::{has_empty_range, is_empty_txn};
 use super::requests::{grant, put, range, txn};
-use super::{DifferenceCheck, DifferingResponses, ServerResyncAction};
+use super::{ActionToResynchroniseServers, DifferenceCheck, DifferingResponses};
 use crate::differential::request::{PermissionEntry, Request};
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -21,7 +21,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         explains: Some(|difference| {
             let idle = is_empty_txn(&difference.step.request);
             (idle && difference.ours.failed_with(USER_EMPTY))
-                .then_some(ServerResyncAction::RetryOnGatehouse)
+                .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
     DifferenceCheck {
@@ -39,7 +39,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             let refused = difference.ours.failed_with(USER_EMPTY);
             let not_found = "FailedPrecondition: user name not found";
             (request.name.is_empty() && refused && difference.etcd.failed_with(not_found))
-                .then_some(ServerResyncAction::Nothing)
+                .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -54,7 +54,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         explains: Some(|difference| {
             let empty = has_empty_range(&difference.step.request);
             (empty && difference.etcd.failed_with(DENIED))
-                .then_some(ServerResyncAction::RetryOnEtcd)
+                .then_some(ActionToResynchroniseServers::RetryOnEtcd)
         }),
     },
     DifferenceCheck {
@@ -71,7 +71,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .etcd
                 .failed_with("Unauthenticated: invalid auth token");
             (asked && refused && difference.ours.outcome.is_ok())
-                .then_some(ServerResyncAction::Nothing)
+                .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -103,7 +103,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 difference.etcd.sorted_permissions()?,
                 difference.ours.sorted_permissions()?,
             );
-            (etcd == ours).then_some(ServerResyncAction::Nothing)
+            (etcd == ours).then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -156,7 +156,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             };
             let unsaid = request.sort_order == 0 && request.sort_target != 0 && request.limit > 0;
             let both = difference.etcd.outcome.is_ok() && difference.ours.outcome.is_ok();
-            (unsaid && both).then_some(ServerResyncAction::Nothing)
+            (unsaid && both).then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -248,7 +248,9 @@ fn permissions_at(response: &pb::AuthRoleGetResponse, key: &[u8]) -> String {
 ///
 /// The returned action revokes the range on etcd, and then grants it once with the permission type that Gatehouse
 /// lists.
-fn explain_repeated_grant(difference: &DifferingResponses<'_>) -> Option<ServerResyncAction> {
+fn explain_repeated_grant(
+    difference: &DifferingResponses<'_>,
+) -> Option<ActionToResynchroniseServers> {
     let etcd = difference.etcd.permissions.as_ref()?;
     let ours = difference.ours.permissions.as_ref()?;
     let Request::RoleGet(pb::AuthRoleGetRequest { role }) = &difference.step.request else {
@@ -284,5 +286,5 @@ fn explain_repeated_grant(difference: &DifferingResponses<'_>) -> Option<ServerR
             }),
         }));
     }
-    Some(ServerResyncAction::RunOnEtcd(requests))
+    Some(ActionToResynchroniseServers::RunOnEtcd(requests))
 }

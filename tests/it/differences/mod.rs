@@ -37,7 +37,8 @@ pub(crate) struct DifferenceCheck {
     /// state. Otherwise the function returns `None`.
     ///
     /// The field itself is `None` if the random calls can never trigger this difference.
-    pub(crate) explains: Option<fn(&DifferingResponses<'_>) -> Option<ServerResyncAction>>,
+    pub(crate) explains:
+        Option<fn(&DifferingResponses<'_>) -> Option<ActionToResynchroniseServers>>,
 }
 
 /// Future that runs the check for one row of `docs/differences.md` against one server. It resolves to a description of
@@ -68,7 +69,7 @@ impl DifferingResponses<'_> {
 
 /// Action that brings etcd and Gatehouse back to the same state. The differential test performs it after the two
 /// servers have handled a call differently, in one of the ways that `docs/differences.md` lists.
-pub(crate) enum ServerResyncAction {
+pub(crate) enum ActionToResynchroniseServers {
     /// No action is needed, because the servers still have the same state.
     Nothing,
     /// Repeat the call on Gatehouse as an administrator, and compare the new response with etcd's.

@@ -2,7 +2,7 @@
 
 use super::fixture::describe;
 use super::requests::{range, user_add};
-use super::{DifferenceCheck, ServerResyncAction};
+use super::{ActionToResynchroniseServers, DifferenceCheck};
 use crate::differential::request::Request;
 use crate::differential::step::CallerCredential;
 use base64::Engine as _;
@@ -44,7 +44,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 && presented
                 && !difference.auth_on
                 && difference.is_before("3.4.28/3.5.10/3.6.0"))
-            .then_some(ServerResyncAction::RetryOnEtcd)
+            .then_some(ActionToResynchroniseServers::RetryOnEtcd)
         }),
     },
     DifferenceCheck {
@@ -61,7 +61,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .etcd
                 .failed_with("Unauthenticated: invalid auth token");
             (logs_in && refused && difference.is_before("3.5.0"))
-                .then_some(ServerResyncAction::RetryOnEtcd)
+                .then_some(ActionToResynchroniseServers::RetryOnEtcd)
         }),
     },
     DifferenceCheck {
@@ -83,7 +83,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .ours
                 .failed_with("InvalidArgument: invalid sort option");
             (request.sort_order == 9 && refused && difference.is_before("3.6.0"))
-                .then_some(ServerResyncAction::Nothing)
+                .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -106,7 +106,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 return None;
             };
             (request.role == "root" && difference.is_before("3.6.0"))
-                .then_some(ServerResyncAction::Nothing)
+                .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -119,7 +119,8 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: Some(|difference| {
             let asked = matches!(difference.step.request, Request::AuthStatus(_));
-            (asked && difference.is_before("3.5.0")).then_some(ServerResyncAction::Nothing)
+            (asked && difference.is_before("3.5.0"))
+                .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {
@@ -137,7 +138,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         explains: Some(|difference| {
             let asked = matches!(difference.step.request, Request::AuthStatus(_));
             (asked && difference.ours.outcome.is_ok() && difference.is_before("3.7.0"))
-                .then_some(ServerResyncAction::Nothing)
+                .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
     DifferenceCheck {

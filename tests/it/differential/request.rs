@@ -79,7 +79,7 @@ pub(crate) type PermissionEntry = (i32, Vec<u8>, Vec<u8>);
 
 /// Accessors for the few response fields whose values the differential test uses directly, such as the auth token. The
 /// test compares all other fields only through the response's `Debug` text.
-trait ResponseFields: Debug {
+trait ComparedResponseFields: Debug {
     fn token(&self) -> Option<String> {
         None
     }
@@ -89,13 +89,13 @@ trait ResponseFields: Debug {
     }
 }
 
-impl ResponseFields for pb::AuthenticateResponse {
+impl ComparedResponseFields for pb::AuthenticateResponse {
     fn token(&self) -> Option<String> {
         Some(self.token.clone())
     }
 }
 
-impl ResponseFields for pb::AuthRoleGetResponse {
+impl ComparedResponseFields for pb::AuthRoleGetResponse {
     fn permissions(&self) -> Option<Vec<PermissionEntry>> {
         let listed = |perm: &gatehouse::pb::authpb::Permission| {
             (perm.perm_type, perm.key.to_vec(), perm.range_end.to_vec())
@@ -105,7 +105,7 @@ impl ResponseFields for pb::AuthRoleGetResponse {
 }
 
 macro_rules! plain_replies {
-    ($($message:ident)*) => { $(impl ResponseFields for pb::$message {})* };
+    ($($message:ident)*) => { $(impl ComparedResponseFields for pb::$message {})* };
 }
 
 plain_replies! {
@@ -118,7 +118,7 @@ plain_replies! {
 }
 
 impl NormalisedResponse {
-    fn new<R: ResponseFields>(result: Result<R, Status>) -> NormalisedResponse {
+    fn new<R: ComparedResponseFields>(result: Result<R, Status>) -> NormalisedResponse {
         match result {
             Ok(message) => {
                 let token = message.token();

@@ -3,7 +3,7 @@
 
 use super::request::{NormalisedResponse, Request};
 use super::step::{CallerCredential, ComparedServerClient, DifferentialStep};
-use crate::differences::{DifferenceCheck, DifferingResponses, ServerResyncAction};
+use crate::differences::{ActionToResynchroniseServers, DifferenceCheck, DifferingResponses};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::GatehouseCluster;
 use std::collections::BTreeMap;
@@ -127,24 +127,24 @@ impl DifferentialTestRun {
     /// example with the response to a repeated call. The caller then compares the two again.
     async fn resync(
         &mut self,
-        action: ServerResyncAction,
+        action: ActionToResynchroniseServers,
         request: &Request,
         etcd: &mut NormalisedResponse,
         ours: &mut NormalisedResponse,
     ) -> Result<(), String> {
         match action {
-            ServerResyncAction::Nothing => {}
-            ServerResyncAction::RetryOnGatehouse => {
+            ActionToResynchroniseServers::Nothing => {}
+            ActionToResynchroniseServers::RetryOnGatehouse => {
                 *ours = self.ours.as_root(request).await;
                 self.ours.record_credentials(request, ours);
                 return Ok(());
             }
-            ServerResyncAction::RetryOnEtcd => {
+            ActionToResynchroniseServers::RetryOnEtcd => {
                 *etcd = self.etcd.as_root(request).await;
                 self.etcd.record_credentials(request, etcd);
                 return Ok(());
             }
-            ServerResyncAction::RunOnEtcd(requests) => {
+            ActionToResynchroniseServers::RunOnEtcd(requests) => {
                 for request in &requests {
                     let response = self.etcd.as_root(request).await;
                     if let Err(error) = response.outcome {

@@ -6,14 +6,14 @@ use gatehouse::pb::etcdserverpb as pb;
 use std::collections::BTreeSet;
 
 /// The data of a server with authentication on.
-pub(super) struct Dump {
+pub(super) struct ServerDataDump {
     pub(super) lines: BTreeSet<String>,
     /// The auth revision, which etcd 3.4 does not report.
     auth_revision: Option<u64>,
 }
 
-impl Dump {
-    pub(super) fn read(address: &str) -> Dump {
+impl ServerDataDump {
+    pub(super) fn read(address: &str) -> ServerDataDump {
         block_on(async {
             let anonymous = GrpcTestClient::anonymous(address);
             assert!(anonymous.get("any").await.is_err(), "authentication is on");
@@ -21,7 +21,7 @@ impl Dump {
             let mut lines = keys_and_leases(&root).await;
             lines.extend(users_and_roles(&root).await);
             let status = root.auth_status(pb::AuthStatusRequest {}).await;
-            Dump {
+            ServerDataDump {
                 lines,
                 auth_revision: status.ok().map(|status| status.auth_revision),
             }
@@ -30,7 +30,7 @@ impl Dump {
 
     /// Asserts that this dump of Gatehouse has the same data as `etcd`.
     #[track_caller]
-    pub(super) fn assert_same_as(&self, etcd: &Dump) {
+    pub(super) fn assert_same_as(&self, etcd: &ServerDataDump) {
         let missing: Vec<_> = etcd.lines.difference(&self.lines).take(5).collect();
         let extra: Vec<_> = self.lines.difference(&etcd.lines).take(5).collect();
         assert!(

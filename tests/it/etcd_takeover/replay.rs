@@ -1,8 +1,8 @@
 //! Tests that Gatehouse gets the same data out of etcd's write-ahead log as etcd itself.
 
-use super::dump::Dump;
+use super::dump::ServerDataDump;
 use super::node::{copy_directory, prepare, start_etcd, start_gatehouse};
-use super::workload::{PASSWORDS, Workload, change_password, enable_auth, user_add};
+use super::workload::{EtcdWorkloadGenerator, PASSWORDS, change_password, enable_auth, user_add};
 use crate::client::{GrpcTestClient, block_on};
 use crate::etcd::EtcdVersion;
 use crate::harness::GatehouseMember;
@@ -19,7 +19,7 @@ fn seeds(default: u64) -> std::ops::Range<u64> {
 }
 
 /// Writes keys and changes users from several clients, and kills `etcd` in the middle of that. Returns the lines of a
-/// [`Dump`] that acknowledged requests call for.
+/// [`ServerDataDump`] that acknowledged requests call for.
 async fn write_until_killed(etcd: &mut GatehouseMember, seed: u64) -> Vec<String> {
     let root = enable_auth(&etcd.address()).await;
     let (expected, is_killed) = (RefCell::new(Vec::new()), Cell::new(false));
@@ -35,7 +35,7 @@ async fn write_until_killed(etcd: &mut GatehouseMember, seed: u64) -> Vec<String
         }
     };
     let administrator = async {
-        let mut workload = Workload::new(seed, root.clone());
+        let mut workload = EtcdWorkloadGenerator::new(seed, root.clone());
         for number in (0..).take_while(|_| !is_killed.get()) {
             for _ in 0..5 {
                 workload.step().await;
@@ -85,7 +85,7 @@ fn acknowledged_writes_users_and_passwords_survive_a_kill_of_etcd() {
         copy_directory(&member.data_dir, &copy);
 
         start_gatehouse(member);
-        let ours = Dump::read(&member.address());
+        let ours = ServerDataDump::read(&member.address());
         member.kill();
         let lost: Vec<_> = expected
             .iter()
@@ -107,7 +107,7 @@ fn acknowledged_writes_users_and_passwords_survive_a_kill_of_etcd() {
 
         member.data_dir = copy;
         start_etcd(member, &[]);
-        ours.assert_same_as(&Dump::read(&member.address()));
+        ours.assert_same_as(&ServerDataDump::read(&member.address()));
     }
 }
 
@@ -118,7 +118,7 @@ async fn send_random_requests(address: &str, seed: u64) {
             .logged_in("root", PASSWORDS[0])
             .await
     };
-    let mut workload = Workload::new(seed, login().await);
+    let mut workload = EtcdWorkloadGenerator::new(seed, login().await);
     let mut succeeded = 0;
     for step in 0..400 {
         let alarm = |action: AlarmAction, alarm| pb::AlarmRequest {
@@ -191,7 +191,8 @@ fn replayed_log_gives_the_data_that_etcd_served() {
         let member = &mut cluster.members[0];
         start_etcd(member, &[]);
         block_on(async {
-            let mut workload = Workload::new(seed + 1000, enable_auth(&member.address()).await);
+            let mut workload =
+                EtcdWorkloadGenerator::new(seed + 1000, enable_auth(&member.address()).await);
             for _ in 0..100 {
                 workload.step().await;
             }
@@ -203,12 +204,12 @@ fn replayed_log_gives_the_data_that_etcd_served() {
         let early = fs::read(&database).unwrap();
         start_etcd(member, &[]);
         block_on(send_random_requests(&member.address(), seed));
-        let etcd = Dump::read(&member.address());
+        let etcd = ServerDataDump::read(&member.address());
         member.kill();
         fs::write(&database, early).unwrap();
 
         start_gatehouse(member);
-        Dump::read(&member.address()).assert_same_as(&etcd);
+        ServerDataDump::read(&member.address()).assert_same_as(&etcd);
         assert!(!member.log().contains("the fate of"), "seed {seed}");
     }
 }

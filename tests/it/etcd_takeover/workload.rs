@@ -49,7 +49,7 @@ pub(super) fn change_password(name: &str, password: &str) -> pb::AuthUserChangeP
 }
 
 /// Generator and sender of random requests.
-pub(super) struct Workload {
+pub(super) struct EtcdWorkloadGenerator {
     pub(super) rng: Rng,
     /// A client that is logged in as `root`.
     pub(super) root: GrpcTestClient,
@@ -59,9 +59,9 @@ pub(super) struct Workload {
     revision: i64,
 }
 
-impl Workload {
-    pub(super) fn new(seed: u64, root: GrpcTestClient) -> Workload {
-        Workload {
+impl EtcdWorkloadGenerator {
+    pub(super) fn new(seed: u64, root: GrpcTestClient) -> EtcdWorkloadGenerator {
+        EtcdWorkloadGenerator {
             rng: Rng::new(seed),
             root,
             only_root: false,

@@ -8,9 +8,9 @@ use std::path::Path;
 ///
 /// A row may allow only modules whose own rows come earlier in the table. Modules in the table must not use any module
 /// that is missing from the table.
-type LayerTable = [(&'static str, &'static [&'static str])];
+type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 
-const JUDGE: &LayerTable = &[
+const JUDGE: &ModuleLayerTable = &[
     ("text", &[]),
     ("dense_map", &[]),
     ("random", &[]),
@@ -88,7 +88,7 @@ const JUDGE: &LayerTable = &[
 
 /// Allowed dependencies between the server's modules. They follow the diagram in ARCHITECTURE.md, in which each module
 /// may use the modules drawn to its right.
-const SERVER: &LayerTable = &[
+const SERVER: &ModuleLayerTable = &[
     ("planted", &[]),
     ("bolt", &[]),
     ("pb", &[]),
@@ -161,7 +161,7 @@ const SERVER: &LayerTable = &[
 
 /// Allowed dependencies between the modules of the crate in `sim/clients`. Both the simulator and the `gatehouse-live`
 /// program use that crate.
-const CLIENTS: &LayerTable = &[
+const CLIENTS: &ModuleLayerTable = &[
     ("rng", &[]),
     ("plan", &[]),
     ("token", &[]),
@@ -174,7 +174,7 @@ const CLIENTS: &LayerTable = &[
 
 /// Allowed dependencies between the simulator's modules. The `cli` module is part of the simulator's binary, so it
 /// reaches the other modules through the library crate `gatehouse_sim`.
-const SIMULATOR: &LayerTable = &[
+const SIMULATOR: &ModuleLayerTable = &[
     ("run", &[]),
     ("shrink", &["run"]),
     ("why", &["run", "shrink"]),
@@ -188,7 +188,7 @@ fn is_in_module(module: &str, path: &str) -> bool {
     path == format!("{module}.rs") || path.starts_with(&format!("{module}/"))
 }
 
-fn assert_layers(folder: &str, layers: &LayerTable) {
+fn assert_layers(folder: &str, layers: &ModuleLayerTable) {
     let sources = sources(&[folder]);
     for (at, (module, allowed)) in layers.iter().enumerate() {
         let above = |name: &&str| layers[..at].iter().any(|(known, _)| known == name);

@@ -213,7 +213,7 @@ impl Default for ClusterSpec {
 /// A planted bug that a plan is expected to expose. In a plan file, it is written as the bug's name, or as `{ bug =
 /// "…", by = ["client"] }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ExpectedBugRepr", into = "ExpectedBugRepr")]
+#[serde(from = "ExpectedBugTomlValue", into = "ExpectedBugTomlValue")]
 pub struct ExpectedBug {
     /// Name (slug) of the planted bug.
     pub bug: String,
@@ -228,7 +228,7 @@ pub struct ExpectedBug {
     untagged,
     expecting = "expected a planted bug's slug or { bug = \"slug\", by = [\"client\"] }"
 )]
-enum ExpectedBugRepr {
+enum ExpectedBugTomlValue {
     Slug(String),
     By(ExpectedBugTomlTable),
 }
@@ -240,25 +240,25 @@ struct ExpectedBugTomlTable {
     by: Vec<String>,
 }
 
-impl From<ExpectedBugRepr> for ExpectedBug {
-    fn from(form: ExpectedBugRepr) -> ExpectedBug {
+impl From<ExpectedBugTomlValue> for ExpectedBug {
+    fn from(form: ExpectedBugTomlValue) -> ExpectedBug {
         match form {
-            ExpectedBugRepr::Slug(bug) => ExpectedBug {
+            ExpectedBugTomlValue::Slug(bug) => ExpectedBug {
                 bug,
                 by: Vec::new(),
             },
-            ExpectedBugRepr::By(ExpectedBugTomlTable { bug, by }) => ExpectedBug { bug, by },
+            ExpectedBugTomlValue::By(ExpectedBugTomlTable { bug, by }) => ExpectedBug { bug, by },
         }
     }
 }
 
-impl From<ExpectedBug> for ExpectedBugRepr {
-    fn from(shown: ExpectedBug) -> ExpectedBugRepr {
+impl From<ExpectedBug> for ExpectedBugTomlValue {
+    fn from(shown: ExpectedBug) -> ExpectedBugTomlValue {
         let ExpectedBug { bug, by } = shown;
         if by.is_empty() {
-            ExpectedBugRepr::Slug(bug)
+            ExpectedBugTomlValue::Slug(bug)
         } else {
-            ExpectedBugRepr::By(ExpectedBugTomlTable { bug, by })
+            ExpectedBugTomlValue::By(ExpectedBugTomlTable { bug, by })
         }
     }
 }
@@ -550,7 +550,7 @@ fn is_zero(count: &u64) -> bool {
 
 /// An inclusive range from which a random number is picked. Written as `[low, high]` or as a single number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "RandomRangeRepr", into = "RandomRangeRepr")]
+#[serde(from = "RandomRangeTomlValue", into = "RandomRangeTomlValue")]
 pub struct RandomRange {
     /// Lowest possible value.
     pub low: u64,
@@ -560,29 +560,29 @@ pub struct RandomRange {
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a number or [lowest, highest]")]
-enum RandomRangeRepr {
+enum RandomRangeTomlValue {
     Exact(u64),
     Between([u64; 2]),
 }
 
-impl From<RandomRangeRepr> for RandomRange {
-    fn from(form: RandomRangeRepr) -> RandomRange {
+impl From<RandomRangeTomlValue> for RandomRange {
+    fn from(form: RandomRangeTomlValue) -> RandomRange {
         match form {
-            RandomRangeRepr::Exact(exact) => RandomRange {
+            RandomRangeTomlValue::Exact(exact) => RandomRange {
                 low: exact,
                 high: exact,
             },
-            RandomRangeRepr::Between([low, high]) => RandomRange { low, high },
+            RandomRangeTomlValue::Between([low, high]) => RandomRange { low, high },
         }
     }
 }
 
-impl From<RandomRange> for RandomRangeRepr {
-    fn from(span: RandomRange) -> RandomRangeRepr {
+impl From<RandomRange> for RandomRangeTomlValue {
+    fn from(span: RandomRange) -> RandomRangeTomlValue {
         if span.low == span.high {
-            RandomRangeRepr::Exact(span.low)
+            RandomRangeTomlValue::Exact(span.low)
         } else {
-            RandomRangeRepr::Between([span.low, span.high])
+            RandomRangeTomlValue::Between([span.low, span.high])
         }
     }
 }

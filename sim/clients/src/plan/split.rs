@@ -15,7 +15,7 @@ where
     Own: DeserializeOwned,
     Rest: DeserializeOwned,
 {
-    deserializer.deserialize_map(SplitTableVisitor {
+    deserializer.deserialize_map(TomlTableSplitVisitor {
         own,
         types: PhantomData,
     })
@@ -23,13 +23,13 @@ where
 
 /// The serde visitor with which the function `split` deserialises one TOML table into two types. The visitor does all
 /// its work inside `visit_map`, because only errors raised there get the line number of the table.
-struct SplitTableVisitor<Own, Rest> {
+struct TomlTableSplitVisitor<Own, Rest> {
     own: &'static [&'static str],
     types: PhantomData<(Own, Rest)>,
 }
 
 impl<'de, Own: DeserializeOwned, Rest: DeserializeOwned> Visitor<'de>
-    for SplitTableVisitor<Own, Rest>
+    for TomlTableSplitVisitor<Own, Rest>
 {
     type Value = (Own, Rest);
 

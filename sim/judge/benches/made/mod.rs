@@ -17,9 +17,9 @@ pub(crate) struct HistoryGeneratorParams {
 }
 
 /// Seeded xorshift random number generator.
-struct Xorshift(u64);
+struct XorshiftRng(u64);
 
-impl Xorshift {
+impl XorshiftRng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -44,7 +44,7 @@ enum NextClientAction {
 
 /// Generates a history in Jepsen's EDN format, one event per line.
 pub(crate) fn history(seed: u64, size: HistoryGeneratorParams) -> String {
-    let mut rng = Xorshift(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut rng = XorshiftRng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut text = String::new();
     let (mut store, mut before): (BTreeMap<u64, String>, BTreeMap<u64, String>) =
         Default::default();

@@ -46,7 +46,7 @@ struct AuditRecord {
 }
 
 /// A step by which a member's applied index advanced.
-struct Advance {
+struct AppliedIndexAdvance {
     indices: RangeInclusive<u64>,
     /// Whether a snapshot skipped the entries. Otherwise the member applied one entry.
     is_snapshot: bool,
@@ -55,11 +55,11 @@ struct Advance {
 
 /// The events of one member that concern its audit log.
 #[derive(Default)]
-struct MemberEvents<'h> {
+struct MemberAuditEvents<'h> {
     /// Applied index, or `None` before the first start.
     applied: Option<u64>,
     /// Steps that led to the member's current state.
-    advances: Vec<Advance>,
+    advances: Vec<AppliedIndexAdvance>,
     has_had_disk_fault: bool,
     /// Entries whose records a faulty disk did not take before the store was synced.
     excused: Vec<RangeInclusive<u64>>,
@@ -68,11 +68,11 @@ struct MemberEvents<'h> {
     read: Option<(usize, u64)>,
 }
 
-impl MemberEvents<'_> {
+impl MemberAuditEvents<'_> {
     fn advance(&mut self, index: u64, is_snapshot: bool, at_us: u64) {
         if let Some(before) = self.applied.replace(index).filter(|before| *before < index) {
             let first = if is_snapshot { before + 1 } else { index };
-            self.advances.push(Advance {
+            self.advances.push(AppliedIndexAdvance {
                 indices: first..=index,
                 is_snapshot,
                 at_us,
@@ -117,8 +117,8 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
     }
 }
 
-fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberEvents<'_>> {
-    let mut members: BTreeMap<u64, MemberEvents<'_>> = BTreeMap::new();
+fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
+    let mut members: BTreeMap<u64, MemberAuditEvents<'_>> = BTreeMap::new();
     for (event, Event { at_us, what }) in events.iter().enumerate() {
         match what {
             What::Started { member, index } => {
@@ -261,7 +261,7 @@ fn difference(record: &AuditRecord, entry: &AgreedLogEntry<'_>) -> Option<String
 
 /// Describes the first auth change or snapshot of a member that has no record, and returns its index.
 fn missing_record(
-    member: &MemberEvents<'_>,
+    member: &MemberAuditEvents<'_>,
     read_us: u64,
     changes: &BTreeSet<u64>,
     records: &[Option<AuditRecord>],
@@ -273,7 +273,8 @@ fn missing_record(
             .filter(move |record| record.event == event)
     };
     let recorded: BTreeSet<u64> = of_event("change").map(|record| record.index).collect();
-    let is_due = |advance: &&Advance| advance.at_us.saturating_add(WRITE_DELAY_US) <= read_us;
+    let is_due =
+        |advance: &&AppliedIndexAdvance| advance.at_us.saturating_add(WRITE_DELAY_US) <= read_us;
     member.advances.iter().filter(is_due).find_map(|advance| {
         let (first, last) = (*advance.indices.start(), *advance.indices.end());
         let is_marked = |gap: &AuditRecord| (gap.first_index, gap.last_index) == (first, last);

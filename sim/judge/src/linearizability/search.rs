@@ -61,7 +61,7 @@ struct BacktrackFrame<S> {
     state: S,
     /// Number of calls that were in the linearization when the search created this stack frame.
     length: usize,
-    cursor: NextCallCursor,
+    cursor: NextCandidateCallCursor,
     /// Whether the search reached this stack frame from the previous frame by appending exactly one call, and that call
     /// has an unknown outcome.
     follows_optional: bool,
@@ -70,7 +70,7 @@ struct BacktrackFrame<S> {
 /// Cursor over the calls that the search can try next from one stack frame. It stores where to continue when the search
 /// backtracks to that frame.
 #[derive(Clone, Copy)]
-enum NextCallCursor {
+enum NextCandidateCallCursor {
     /// The search continues with the calls that have a known outcome. The value is the index of the next event to look
     /// at, in the partition's list of events.
     KnownOutcome(usize),
@@ -169,7 +169,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                 frames.push(BacktrackFrame {
                     state,
                     length: self.order.len(),
-                    cursor: NextCallCursor::KnownOutcome(first),
+                    cursor: NextCandidateCallCursor::KnownOutcome(first),
                     follows_optional: is_idle,
                 });
             }
@@ -211,12 +211,12 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     ) -> Option<(usize, M::State)> {
         loop {
             let call = match frame.cursor {
-                NextCallCursor::KnownOutcome(at) => {
+                NextCandidateCallCursor::KnownOutcome(at) => {
                     let event = self.part.events[at];
                     let after = self.waiting.after(at).filter(|_| !event.is_end);
                     frame.cursor = after.map_or(
-                        NextCallCursor::UnknownOutcome(0, at),
-                        NextCallCursor::KnownOutcome,
+                        NextCandidateCallCursor::UnknownOutcome(0, at),
+                        NextCandidateCallCursor::KnownOutcome,
                     );
                     let is_write = self.part.calls[event.call].is_write;
                     if event.is_end || (is_write && before.is_some()) {
@@ -224,7 +224,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                     }
                     event.call
                 }
-                NextCallCursor::UnknownOutcome(index, deadline) => {
+                NextCandidateCallCursor::UnknownOutcome(index, deadline) => {
                     // A write directly after an optional call that no read has observed makes that call unnecessary.
                     let optional = match before {
                         Some(_) => &self.part.dependent,
@@ -234,7 +234,7 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
                     if self.part.calls[call].sent > deadline {
                         return None;
                     }
-                    frame.cursor = NextCallCursor::UnknownOutcome(index + 1, deadline);
+                    frame.cursor = NextCandidateCallCursor::UnknownOutcome(index + 1, deadline);
                     if !self.is_eligible(call) {
                         self.steps += 1;
                         continue;

@@ -19,9 +19,9 @@ pub(super) struct KeyspaceTxn<'a> {
 /// each operation in that branch. The element of a nested transaction describes the branches of that transaction. The
 /// element of any other operation is empty.
 #[derive(Default)]
-struct TakenTxnBranches {
+struct ExecutedTxnBranches {
     succeeded: bool,
-    inner: Vec<TakenTxnBranches>,
+    inner: Vec<ExecutedTxnBranches>,
 }
 
 impl Keyspace {
@@ -70,19 +70,19 @@ impl Keyspace {
         }
     }
 
-    fn path(&self, op: &Op) -> TakenTxnBranches {
+    fn path(&self, op: &Op) -> ExecutedTxnBranches {
         let Op::Txn {
             compare,
             success,
             failure,
         } = op
         else {
-            return TakenTxnBranches::default();
+            return ExecutedTxnBranches::default();
         };
         let succeeded = self.holds(compare);
         let branch = if succeeded { success } else { failure };
         let inner = branch.iter().map(|op| self.path(op)).collect();
-        TakenTxnBranches { succeeded, inner }
+        ExecutedTxnBranches { succeeded, inner }
     }
 }
 
@@ -102,7 +102,7 @@ impl KeyspaceTxn<'_> {
         self.run_on_path(op, &path)
     }
 
-    fn run_on_path(&mut self, op: &Op, path: &TakenTxnBranches) -> Reply {
+    fn run_on_path(&mut self, op: &Op, path: &ExecutedTxnBranches) -> Reply {
         match op {
             Op::Get { .. } | Op::GetWith { .. } => self.keys.get(op),
             Op::Put {

@@ -17,7 +17,7 @@ const DISPLAY_CHARS_MAX: usize = 60;
 /// memory with the original.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
-    last: Option<Arc<AppendedStringPiece>>,
+    last: Option<Arc<AppendedStringFragment>>,
     /// Length of the string in bytes.
     bytes: usize,
     fingerprint: RollingHash,
@@ -26,18 +26,18 @@ pub struct Content {
 /// A node in the linked list that stores a `Content` string. Each node holds the text of one append, and points to the
 /// node of the previous append.
 #[derive(Debug)]
-struct AppendedStringPiece {
+struct AppendedStringFragment {
     text: Text,
-    before: Option<Arc<AppendedStringPiece>>,
+    before: Option<Arc<AppendedStringFragment>>,
 }
 
 impl Content {
     /// Returns this string with `more` appended.
     #[must_use]
     pub fn followed_by(&self, more: &Content) -> Content {
-        let append = |before: Option<Arc<AppendedStringPiece>>, text: &Text| {
+        let append = |before: Option<Arc<AppendedStringFragment>>, text: &Text| {
             let text = text.clone();
-            Some(Arc::new(AppendedStringPiece { text, before }))
+            Some(Arc::new(AppendedStringFragment { text, before }))
         };
         let last = match &more.last {
             None => self.last.clone(),
@@ -83,7 +83,7 @@ impl Content {
     }
 }
 
-impl Drop for AppendedStringPiece {
+impl Drop for AppendedStringFragment {
     /// Drops the linked list of pieces in a loop, because recursion over a long list would overflow the stack.
     fn drop(&mut self) {
         let mut next = self.before.take();
@@ -99,7 +99,7 @@ impl From<&str> for Content {
             return Content::default();
         }
         Content {
-            last: Some(Arc::new(AppendedStringPiece {
+            last: Some(Arc::new(AppendedStringFragment {
                 text: Text::from(text),
                 before: None,
             })),

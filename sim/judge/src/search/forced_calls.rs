@@ -7,7 +7,7 @@
 
 use super::order::{LinearizationSearch, SingleSearchResult};
 use super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
-use super::slice::UserOrRoleHistorySlice;
+use super::slice::CallsOnOneUserOrRole;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
@@ -25,7 +25,7 @@ impl InferredCallOutcomes {
     /// linearizable without a certain change, that change must have taken effect.
     pub(super) fn find<'h>(
         constraints: &CallOrderConstraints<'_, 'h>,
-        slices: &[UserOrRoleHistorySlice<'h>],
+        slices: &[CallsOnOneUserOrRole<'h>],
     ) -> InferredCallOutcomes {
         let mut forced = InferredCallOutcomes::default();
         let whole = LinearizationSearchInput::new(constraints, SearchScope::Whole);

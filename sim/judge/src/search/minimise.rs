@@ -11,7 +11,7 @@
 use super::calls::{CallResult, ObservedCall, with_answers_of};
 use super::order::{LinearizationSearch, SingleSearchResult};
 use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
-use super::slice::UserOrRoleHistorySlice;
+use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
 use super::state::SearchScope;
 use crate::linearizability::Budget;
@@ -94,14 +94,14 @@ pub(super) fn find_slice_without_order<'h>(
         steps: TRIAL_STEPS_MAX.min(budget.steps / TRIALS_PER_BUDGET),
         ..budget
     };
-    let has_no_order = |slice: &UserOrRoleHistorySlice<'h>| {
+    let has_no_order = |slice: &CallsOnOneUserOrRole<'h>| {
         let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
         matches!(
             LinearizationSearch::new(&part, &[], trial_budget).run(),
             SingleSearchResult::NoOrder(_)
         )
     };
-    UserOrRoleHistorySlice::all(calls)
+    CallsOnOneUserOrRole::all(calls)
         .into_iter()
         .find(has_no_order)
         .map(NonLinearizabilityProof::Slice)

@@ -7,7 +7,7 @@
 //! exists.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
-use super::facts::{InferredKeyFacts, KeyValuePairWithoutWriter, RevisionOfCall};
+use super::facts::{CallResponseRevision, InferredKeyFacts, KeyValuePairWithUnknownWriter};
 use super::state::SearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub(super) struct CallOrderConstraints<'c, 'h> {
     ended: Vec<usize>,
     /// For each call, the key-value revision at which the call executed, and whether the call created the next
     /// revision. The element is `None` if this is not known.
-    positions: Vec<Option<RevisionOfCall>>,
+    positions: Vec<Option<CallResponseRevision>>,
     facts: InferredKeyFacts<'h>,
     /// For each call, whether the call certainly took effect even though its client got no response. The responses to
     /// other calls can prove this.
@@ -156,7 +156,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
             revision: orphan.revision,
         })?;
         for (id, revision) in &pinned {
-            self.positions[*id] = Some(RevisionOfCall {
+            self.positions[*id] = Some(CallResponseRevision {
                 revision: revision.saturating_sub(1),
                 writes: true,
             });
@@ -170,7 +170,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
 
     /// Returns the index of a call that read `orphan`. `orphan` is a key-value pair that appeared in a response,
     /// although no call can have written it.
-    fn reader_of(&self, orphan: &KeyValuePairWithoutWriter) -> usize {
+    fn reader_of(&self, orphan: &KeyValuePairWithUnknownWriter) -> usize {
         let shows = |id: &&usize| match self.calls[**id].result {
             CallResult::Done(reply) => reply
                 .kvs
@@ -361,7 +361,7 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
 
     /// Returns the key-value revision at which the call `id` executed, and whether the call created the next revision.
     /// Returns `None` if this is not known.
-    pub(super) fn position(&self, id: usize) -> Option<RevisionOfCall> {
+    pub(super) fn position(&self, id: usize) -> Option<CallResponseRevision> {
         self.constraints.positions[id]
     }
 
@@ -395,14 +395,14 @@ fn can_matter(call: &ObservedCall<'_>) -> bool {
 
 /// Works out from the response `reply` at which key-value revision the call executed, and whether the call created the
 /// next revision. Returns `None` if the response does not show this.
-fn position_from_reply(op: &Op, reply: &Reply) -> Option<RevisionOfCall> {
+fn position_from_reply(op: &Op, reply: &Reply) -> Option<CallResponseRevision> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
     let writes = changed(op, reply);
     let revision = reply.revision.saturating_sub(i64::from(writes));
-    Some(RevisionOfCall { revision, writes })
+    Some(CallResponseRevision { revision, writes })
 }
 
 /// Returns whether the key-value operation `op` changed any key, judging by its response `reply`.

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The slice of a user checks that user's access to at most one key. It also tracks every role that any call tried to
 /// grant to the user.
 #[derive(Clone, Debug)]
-pub(super) struct UserOrRoleHistorySlice<'h> {
+pub(super) struct CallsOnOneUserOrRole<'h> {
     pub(super) user: &'h str,
     /// The one key for which this slice of the history checks the user's permissions. If this is `None`, the slice
     /// checks only the user's tokens and the user's administrative calls.
@@ -29,7 +29,7 @@ pub(super) struct UserOrRoleHistorySlice<'h> {
 /// user can have this name.
 const NO_USER: &str = "\0";
 
-impl<'h> UserOrRoleHistorySlice<'h> {
+impl<'h> CallsOnOneUserOrRole<'h> {
     /// Returns all slices of a history. A slice is the subset of the calls that concern one role or one user. The
     /// slices are:
     /// - one for each role;
@@ -37,7 +37,7 @@ impl<'h> UserOrRoleHistorySlice<'h> {
     /// - one for each combination of a user and a key that the user accesses.
     ///
     /// The anonymous caller counts as a user.
-    pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<UserOrRoleHistorySlice<'h>> {
+    pub(super) fn all(calls: &[ObservedCall<'h>]) -> Vec<CallsOnOneUserOrRole<'h>> {
         let mut keys_by_user: BTreeMap<&str, BTreeSet<Option<&str>>> = BTreeMap::new();
         for call in calls {
             let keys = keys_by_user
@@ -45,14 +45,14 @@ impl<'h> UserOrRoleHistorySlice<'h> {
                 .or_insert_with(|| BTreeSet::from([None]));
             keys.extend(key_of(call.op).map(Some));
         }
-        let mut slices = UserOrRoleHistorySlice::of_roles(calls);
+        let mut slices = CallsOnOneUserOrRole::of_roles(calls);
         for (user, keys) in keys_by_user {
             let given = calls.iter().filter_map(|call| match call.op {
                 Op::GrantRole { user: to, role } if to == user => Some(role.as_str()),
                 _ => None,
             });
             let roles: BTreeSet<&str> = given.collect();
-            slices.extend(keys.into_iter().map(|key| UserOrRoleHistorySlice {
+            slices.extend(keys.into_iter().map(|key| CallsOnOneUserOrRole {
                 user,
                 key,
                 roles: roles.clone(),
@@ -62,13 +62,13 @@ impl<'h> UserOrRoleHistorySlice<'h> {
         slices
     }
 
-    fn of_roles(calls: &[ObservedCall<'h>]) -> Vec<UserOrRoleHistorySlice<'h>> {
+    fn of_roles(calls: &[ObservedCall<'h>]) -> Vec<CallsOnOneUserOrRole<'h>> {
         let named = calls.iter().filter_map(|call| match call.op {
             Op::RoleAdd { role } => Some(role.as_str()),
             _ => None,
         });
         let named: BTreeSet<&str> = named.collect();
-        let slices = named.into_iter().map(|role| UserOrRoleHistorySlice {
+        let slices = named.into_iter().map(|role| CallsOnOneUserOrRole {
             user: NO_USER,
             key: None,
             roles: BTreeSet::from([role]),

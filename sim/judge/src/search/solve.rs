@@ -6,7 +6,7 @@ use super::order::{LinearizationSearch, SingleSearchResult};
 use super::problem::{
     CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput, ResponseContradiction,
 };
-use super::slice::UserOrRoleHistorySlice;
+use super::slice::CallsOnOneUserOrRole;
 use super::state::SearchScope;
 use crate::linearizability::Budget;
 
@@ -48,7 +48,7 @@ pub(super) enum NonLinearizabilityProof<'h> {
     Contradiction(ResponseContradiction),
     /// The calls that concern one user or role are not linearizable on their own, so the whole history is not
     /// linearizable either. The field selects those calls.
-    Slice(UserOrRoleHistorySlice<'h>),
+    Slice(CallsOnOneUserOrRole<'h>),
     /// A search over the whole history tried every possible order of the calls, and none was valid.
     Whole,
 }
@@ -89,7 +89,7 @@ pub(super) fn solve_with_slices<'h>(
     mut constraints: CallOrderConstraints<'_, 'h>,
     budget: Budget,
 ) -> LinearizationResult<'h> {
-    let slices = UserOrRoleHistorySlice::all(calls);
+    let slices = CallsOnOneUserOrRole::all(calls);
     for slice in &slices {
         let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
         if let SingleSearchResult::NoOrder(_) =

@@ -2,7 +2,7 @@
 //! and the issued tokens. A token stays valid until its user is deleted, the password is changed or auth is disabled.
 
 use super::calls::{CallResult, ObservedCall};
-use super::slice::UserOrRoleHistorySlice;
+use super::slice::CallsOnOneUserOrRole;
 use crate::model::{FingerprintHasher, ReferenceModel, Refusal};
 use crate::record::{Op, Reply};
 use crate::reply_comparison::replies_match;
@@ -17,7 +17,7 @@ pub(super) enum SearchScope<'s, 'h> {
     Whole,
     /// The search covers only the calls that concern one user or role, which the field selects. It checks only the auth
     /// decisions on those calls.
-    Slice(&'s UserOrRoleHistorySlice<'h>),
+    Slice(&'s CallsOnOneUserOrRole<'h>),
 }
 
 impl SearchScope<'_, '_> {
@@ -99,7 +99,7 @@ impl SearchState {
     ///
     /// The hash covers which tokens are valid, but it does not cover the auth revision. Two states therefore have the
     /// same hash if they differ only in the number of auth changes that led to them.
-    fn fingerprint_of_slice(&self, slice: &UserOrRoleHistorySlice<'_>) -> u128 {
+    fn fingerprint_of_slice(&self, slice: &CallsOnOneUserOrRole<'_>) -> u128 {
         let accounts = self.model.accounts();
         let mut hasher = FingerprintHasher::of("part");
         hasher.number(u64::from(accounts.is_enabled()));
@@ -345,7 +345,7 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
-        slice: &UserOrRoleHistorySlice<'_>,
+        slice: &CallsOnOneUserOrRole<'_>,
     ) -> CallExecutionResult {
         if slice.is_affected_by(call.op) {
             let mut after = self.model.clone();

@@ -17,7 +17,7 @@ const LATE_FACTOR: u64 = 20;
 
 /// An action that the history generator has scheduled for a point in virtual time.
 #[derive(Clone, Copy)]
-enum ScheduledAction {
+enum ScheduledSyntheticAction {
     /// The client with this index sends its next call.
     Send(usize),
     /// The call with this number moves to its next processing stage, such as from proposed to committed.
@@ -47,7 +47,7 @@ struct CallScheduler<'a> {
     cluster: FakeCluster<'a>,
     clients: FakeClients<'a>,
     /// Scheduled actions, ordered by time in microseconds and then by order of insertion.
-    queue: BTreeMap<(u64, u64), ScheduledAction>,
+    queue: BTreeMap<(u64, u64), ScheduledSyntheticAction>,
     steps_queued: u64,
     /// The calls that are still in progress, keyed by call number. A call stays here until it has returned to its
     /// client and can no longer take effect.
@@ -97,7 +97,7 @@ impl CallScheduler<'_> {
         self.cluster.resume_all();
         for client in 0..self.clients.start(&mut self.rng) {
             let wait_us = self.rng.below(10_000);
-            self.schedule(wait_us, ScheduledAction::Send(client));
+            self.schedule(wait_us, ScheduledSyntheticAction::Send(client));
         }
         self.schedule_fault();
     }
@@ -110,17 +110,17 @@ impl CallScheduler<'_> {
             }
             self.cluster.recorder.now_us = at_us;
             match step {
-                ScheduledAction::Send(_) if has_sent_all => {}
-                ScheduledAction::Send(client) => self.send(client),
-                ScheduledAction::Advance(number) => self.advance(number),
-                ScheduledAction::Return(number) => self.try_return(number),
-                ScheduledAction::Fault if has_sent_all => self.cluster.resume_all(),
-                ScheduledAction::Fault => self.inject_fault(),
+                ScheduledSyntheticAction::Send(_) if has_sent_all => {}
+                ScheduledSyntheticAction::Send(client) => self.send(client),
+                ScheduledSyntheticAction::Advance(number) => self.advance(number),
+                ScheduledSyntheticAction::Return(number) => self.try_return(number),
+                ScheduledSyntheticAction::Fault if has_sent_all => self.cluster.resume_all(),
+                ScheduledSyntheticAction::Fault => self.inject_fault(),
             }
         }
     }
 
-    fn schedule(&mut self, wait_us: u64, step: ScheduledAction) {
+    fn schedule(&mut self, wait_us: u64, step: ScheduledSyntheticAction) {
         self.steps_queued += 1;
         let at_us = self.cluster.recorder.now_us + wait_us;
         self.queue.insert((at_us, self.steps_queued), step);
@@ -182,12 +182,15 @@ impl CallScheduler<'_> {
         if !is_lost || self.rng.chance(70) {
             let is_late = is_lost && self.rng.chance(30);
             let factor = if is_late { LATE_FACTOR } else { 1 };
-            self.schedule(request_us * factor, ScheduledAction::Advance(number));
+            self.schedule(
+                request_us * factor,
+                ScheduledSyntheticAction::Advance(number),
+            );
         }
         // The additional stages let a timeout hit a call in any stage.
         let timeout_us = if is_lost { self.stages_us(2) } else { 0 };
         let return_us = request_us + self.latency_us() + timeout_us + 1;
-        self.schedule(return_us, ScheduledAction::Return(number));
+        self.schedule(return_us, ScheduledSyntheticAction::Return(number));
     }
 
     /// Moves the call with this number to its next processing stage, for example from proposed to committed. If the
@@ -208,7 +211,7 @@ impl CallScheduler<'_> {
             let is_proposed = matches!(call.stage, CallProcessingStage::Proposed { .. });
             let is_late = call.is_lost && is_proposed && self.cluster.rng.chance(50);
             let wait_us = 1 + self.stages_us(if is_late { LATE_FACTOR } else { 1 });
-            self.schedule(wait_us, ScheduledAction::Advance(number));
+            self.schedule(wait_us, ScheduledSyntheticAction::Advance(number));
         }
     }
 
@@ -229,11 +232,11 @@ impl CallScheduler<'_> {
             self.cluster.recorder.push_return(number, None);
         } else {
             let wait_us = 1 + self.stages_us(1);
-            return self.schedule(wait_us, ScheduledAction::Return(number));
+            return self.schedule(wait_us, ScheduledSyntheticAction::Return(number));
         }
         self.waiting.remove(&number);
         let wait_us = self.rng.below(4_000);
-        self.schedule(wait_us, ScheduledAction::Send(client));
+        self.schedule(wait_us, ScheduledSyntheticAction::Send(client));
     }
 
     /// Returns an executed call to `client`. If the call's response is lost, the client gets an unknown outcome instead
@@ -250,7 +253,7 @@ impl CallScheduler<'_> {
     fn schedule_fault(&mut self) {
         if let Some(most_us) = self.options.fault_us {
             let wait_us = self.cluster.rng.between(1, most_us);
-            self.schedule(wait_us, ScheduledAction::Fault);
+            self.schedule(wait_us, ScheduledSyntheticAction::Fault);
         }
     }
 

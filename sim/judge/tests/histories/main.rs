@@ -128,11 +128,11 @@ fn each_example_history_gets_its_expected_verdict() {
 }
 
 /// A change that an editor or a shell may make when it saves a text file, such as converting the line endings.
-type TextTransform = fn(&str) -> String;
+type TextRewriteFn = fn(&str) -> String;
 
 #[test]
 fn verdict_does_not_depend_on_whitespace_or_byte_order_mark() {
-    let transforms: [(&str, TextTransform); 7] = [
+    let transforms: [(&str, TextRewriteFn); 7] = [
         ("CRLF", |text| text.replace('\n', "\r\n")),
         ("a byte order mark", |text| format!("\u{feff}{text}")),
         ("no newline at the end", |text| text.trim_end().to_owned()),

@@ -40,7 +40,7 @@ struct ExploreOutput<'e> {
     history: Option<PathBuf>,
 }
 
-struct Monitor<'m> {
+struct ExploreCommandMonitor<'m> {
     args: &'m ValidatedArgs,
     shard: Option<SeedShard>,
     log: ExploreLog,
@@ -50,7 +50,7 @@ struct Monitor<'m> {
     write_result: io::Result<()>,
 }
 
-impl SearchMonitor for Monitor<'_> {
+impl SearchMonitor for ExploreCommandMonitor<'_> {
     fn covers(&self, point: u64) -> bool {
         self.shard.is_none_or(|shard| shard.contains(point))
     }
@@ -99,7 +99,7 @@ pub(crate) fn execute(
         .bug
         .map(|bug| bug.slug())
         .or(spec.plan.bug.as_deref());
-    let mut monitor = Monitor {
+    let mut monitor = ExploreCommandMonitor {
         args,
         shard: command.shard,
         log: open_log(command, args, &spec, bug)?,

@@ -25,7 +25,7 @@ const RESULTS_SUFFIX: &str = ".runs.jsonl";
 
 /// JSON output line for one HTML page.
 #[derive(Serialize)]
-struct HtmlReportJsonLine<'p> {
+struct ReportCommandJsonOutput<'p> {
     scenario: &'p str,
     seed: u64,
     verdict: VerdictKind,
@@ -68,7 +68,7 @@ fn report_history(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &HtmlReportJsonLine {
+            &ReportCommandJsonOutput {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,

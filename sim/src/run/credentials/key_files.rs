@@ -65,14 +65,14 @@ fn pem(label: &str, der: &[u8]) -> String {
 
 /// The numbers of the keys in one member's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KeyNumbers {
+pub(crate) struct MemberJwtKeyIds {
     pub(crate) oldest: u64,
     pub(crate) newest: u64,
     pub(crate) signing: u64,
 }
 
-impl KeyNumbers {
-    const FIRST: KeyNumbers = KeyNumbers {
+impl MemberJwtKeyIds {
+    const FIRST: MemberJwtKeyIds = MemberJwtKeyIds {
         oldest: 1,
         newest: 1,
         signing: 1,
@@ -100,13 +100,13 @@ impl KeyNumbers {
 /// The key files of one member.
 #[derive(Clone, Copy)]
 struct MemberFiles {
-    written: KeyNumbers,
-    loaded: KeyNumbers,
+    written: MemberJwtKeyIds,
+    loaded: MemberJwtKeyIds,
     /// Name of a file whose end is missing.
     half_written: Option<&'static str>,
 }
 
-struct SharedFiles {
+struct SimulatedKeyFiles {
     members: BTreeMap<u64, MemberFiles>,
     /// The key with which tokens are signed outside the cluster.
     external_key: u64,
@@ -116,7 +116,7 @@ struct SharedFiles {
 #[derive(Clone)]
 pub(crate) struct SimulatedJwtKeys {
     config: Option<JwtConfig>,
-    files: Arc<Mutex<SharedFiles>>,
+    files: Arc<Mutex<SimulatedKeyFiles>>,
     /// Adds an event to the history.
     record: Arc<dyn Fn(What) + Send + Sync>,
 }
@@ -127,7 +127,7 @@ impl SimulatedJwtKeys {
         config: Option<JwtConfig>,
         record: impl Fn(What) + Send + Sync + 'static,
     ) -> SimulatedJwtKeys {
-        let files = SharedFiles {
+        let files = SimulatedKeyFiles {
             members: BTreeMap::new(),
             external_key: 1,
         };
@@ -138,14 +138,14 @@ impl SimulatedJwtKeys {
         }
     }
 
-    fn files(&self) -> MutexGuard<'_, SharedFiles> {
+    fn files(&self) -> MutexGuard<'_, SimulatedKeyFiles> {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn with_member<T>(&self, member: u64, access: impl FnOnce(&mut MemberFiles) -> T) -> T {
         access(self.files().members.entry(member).or_insert(MemberFiles {
-            written: KeyNumbers::FIRST,
-            loaded: KeyNumbers::FIRST,
+            written: MemberJwtKeyIds::FIRST,
+            loaded: MemberJwtKeyIds::FIRST,
             half_written: None,
         }))
     }
@@ -179,7 +179,7 @@ impl SimulatedJwtKeys {
     }
 
     /// Replaces the files of `member`.
-    pub(crate) fn write(&self, member: u64, keys: KeyNumbers) {
+    pub(crate) fn write(&self, member: u64, keys: MemberJwtKeyIds) {
         self.with_member(member, |files| {
             (files.written, files.half_written) = (keys, None);
         });

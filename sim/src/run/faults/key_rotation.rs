@@ -1,7 +1,7 @@
 //! Rotates the JWT keys of a run in the order that `docs/jwt.md` gives, as an operator would.
 
 use crate::run::context::RunContext;
-use crate::run::credentials::key_files::{FILE_NAMES, KeyNumbers};
+use crate::run::credentials::key_files::{FILE_NAMES, MemberJwtKeyIds};
 use gatehouse_clients::plan::{JwtKeyFiles, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const RELOAD_POLL: Duration = Duration::from_millis(50);
 /// every member accepts the tokens of every other one at each step.
 pub(in crate::run) fn start(context: &Arc<RunContext>) -> Option<JoinHandle<()>> {
     let plan = context.plan.cluster.signed_tokens.as_ref()?;
-    let operator = KeyOperator {
+    let operator = JwtKeyRotator {
         plan: plan.key_files.clone()?,
         context: Arc::clone(context),
         rng: Rng::new(context.seed, RngPurpose::KeyRotation),
@@ -27,17 +27,17 @@ pub(in crate::run) fn start(context: &Arc<RunContext>) -> Option<JoinHandle<()>>
     Some(tokio::spawn(operator.run()))
 }
 
-struct KeyOperator {
+struct JwtKeyRotator {
     plan: JwtKeyFiles,
     context: Arc<RunContext>,
     rng: Rng,
 }
 
-impl KeyOperator {
+impl JwtKeyRotator {
     async fn run(mut self) {
         for old in 1..=self.plan.rotations {
             let new = old + 1;
-            let keys = |oldest, signing| KeyNumbers {
+            let keys = |oldest, signing| MemberJwtKeyIds {
                 oldest,
                 newest: new,
                 signing,
@@ -57,7 +57,7 @@ impl KeyOperator {
     }
 
     /// Writes the files of one member after the other, and waits until every running member has reloaded them.
-    async fn install(&mut self, keys: KeyNumbers) {
+    async fn install(&mut self, keys: MemberJwtKeyIds) {
         let context = Arc::clone(&self.context);
         let (cluster, files) = (&context.cluster, context.cluster.jwt_keys());
         for member in 1..=cluster.size() {

@@ -15,11 +15,11 @@ const NAMES_MAX: usize = 8;
 /// The reason for rejecting a certificate, where rustls has no error for it.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Rejection(String);
+struct CertificateRejection(String);
 
 /// Returns an error that rejects a certificate for `reason`.
 pub(super) fn rejection(reason: String) -> Error {
-    CertificateError::Other(OtherError(Arc::new(Rejection(reason)))).into()
+    CertificateError::Other(OtherError(Arc::new(CertificateRejection(reason)))).into()
 }
 
 /// Explains why an RSA key of `bits` bits is rejected. `owner` is the certificate that has the key.

@@ -23,35 +23,35 @@ const NOT_A_CA: &[u8] = &[
 ];
 
 /// An end-entity certificate in a form that webpki can process.
-pub(super) struct Leaf<'a> {
+pub(super) struct LeafCertificate<'a> {
     /// The certificate itself, or its adapted copy.
     pub(super) der: CertificateDer<'a>,
     /// Whether the original is marked `CA:TRUE`.
     pub(super) is_ca: bool,
-    signed: Option<SignedParts>,
+    signed: Option<TbsCertificatePair>,
 }
 
 /// The `tbsCertificate` of an adapted copy and of its original.
 #[derive(Debug)]
-struct SignedParts {
+struct TbsCertificatePair {
     copy: Vec<u8>,
     original: Vec<u8>,
 }
 
-impl<'a> Leaf<'a> {
+impl<'a> LeafCertificate<'a> {
     /// Adapts `certificate` if necessary. A malformed certificate is left as it is, for webpki to reject.
-    pub(super) fn new(certificate: &'a CertificateDer<'_>) -> Leaf<'a> {
+    pub(super) fn new(certificate: &'a CertificateDer<'_>) -> LeafCertificate<'a> {
         let fields = CertificateFields::parse(certificate);
         let fields = fields.filter(|it| it.version.is_none() || it.ca_extension().is_some());
-        let adapted = fields.and_then(|fields| Leaf::adapt(fields).ok());
-        adapted.unwrap_or_else(|| Leaf {
+        let adapted = fields.and_then(|fields| LeafCertificate::adapt(fields).ok());
+        adapted.unwrap_or_else(|| LeafCertificate {
             der: certificate.as_ref().into(),
             is_ca: false,
             signed: None,
         })
     }
 
-    fn adapt(mut fields: CertificateFields<'_>) -> der::Result<Leaf<'a>> {
+    fn adapt(mut fields: CertificateFields<'_>) -> der::Result<LeafCertificate<'a>> {
         let ca_extension = fields.ca_extension();
         if let Some(index) = ca_extension {
             fields.extensions[index] = AnyRef::from_der(NOT_A_CA)?;
@@ -70,10 +70,10 @@ impl<'a> Leaf<'a> {
         let [algorithm, signature] = fields.signature;
         let der = vec![AnyRef::from_der(&copy)?, algorithm, signature].to_der()?;
         let original = fields.signed.to_der()?;
-        Ok(Leaf {
+        Ok(LeafCertificate {
             der: der.into(),
             is_ca: ca_extension.is_some(),
-            signed: Some(SignedParts { copy, original }),
+            signed: Some(TbsCertificatePair { copy, original }),
         })
     }
 
@@ -81,8 +81,8 @@ impl<'a> Leaf<'a> {
     pub(super) fn wrap(
         &self,
         algorithm: &'static dyn SignatureVerificationAlgorithm,
-    ) -> OverOriginal<'_> {
-        OverOriginal {
+    ) -> OriginalSignatureVerifier<'_> {
+        OriginalSignatureVerifier {
             algorithm,
             signed: self.signed.as_ref(),
         }
@@ -91,12 +91,12 @@ impl<'a> Leaf<'a> {
 
 /// A signature algorithm that verifies the original when it is asked about the adapted copy.
 #[derive(Debug)]
-pub(super) struct OverOriginal<'a> {
+pub(super) struct OriginalSignatureVerifier<'a> {
     algorithm: &'static dyn SignatureVerificationAlgorithm,
-    signed: Option<&'a SignedParts>,
+    signed: Option<&'a TbsCertificatePair>,
 }
 
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
+impl SignatureVerificationAlgorithm for OriginalSignatureVerifier<'_> {
     fn verify_signature(
         &self,
         public_key: &[u8],

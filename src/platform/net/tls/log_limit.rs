@@ -12,16 +12,16 @@ const WARNINGS_MAX: usize = 20;
 
 /// Admits each warning once a minute, and at most [`WARNINGS_MAX`] different ones.
 #[derive(Debug, Default)]
-pub(super) struct LogLimit(Mutex<LogWindow>);
+pub(super) struct WarningRateLimiter(Mutex<RateLimitWindow>);
 
 #[derive(Debug, Default)]
-struct LogWindow {
+struct RateLimitWindow {
     start: Option<Instant>,
     admitted: BTreeSet<String>,
     suppressed: u64,
 }
 
-impl LogLimit {
+impl WarningRateLimiter {
     /// Decides whether the warning identified by `key` may be logged at the time `now`. If so, returns the number of
     /// warnings that were suppressed since the last admitted one.
     pub(super) fn admit(&self, key: String, now: Instant) -> Option<u64> {
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn repeated_and_excess_warnings_are_counted_until_the_next_window() {
-        let (limit, start) = (LogLimit::default(), Instant::now());
+        let (limit, start) = (WarningRateLimiter::default(), Instant::now());
         let admit = |key: usize, after| limit.admit(key.to_string(), start + after);
         assert_eq!(admit(0, Duration::ZERO), Some(0));
         assert_eq!(admit(0, WINDOW / 2), None);

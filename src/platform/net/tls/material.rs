@@ -2,11 +2,11 @@
 
 use super::cause::{explain, from_webpki, weak_rsa_key};
 use super::certificate::{CertificateFields, RSA_BITS_MIN};
-use super::leaf::Leaf;
+use super::leaf::LeafCertificate;
 use super::policy::CertificatePolicy;
 use super::provider::{provider, signing_key};
 use super::rules::TlsRules;
-use super::verifier::{CertificateRole, ServerVerifier, Verifier, check_hosts};
+use super::verifier::{CertificateRole, CertificateVerifier, ServerVerifier, check_hosts};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
@@ -64,12 +64,13 @@ impl TlsFiles {
         let Some((certificate, intermediates)) = material.identity.cert.split_first() else {
             return Vec::new();
         };
-        let verify =
-            |verifier: Verifier| verifier.verify(certificate, intermediates, role, UnixTime::now());
+        let verify = |verifier: CertificateVerifier| {
+            verifier.verify(certificate, intermediates, role, UnixTime::now())
+        };
         let verified = match material.verifier {
             Some(verifier) => verify(verifier),
             // webpki checks validity and usage before it looks for the issuer.
-            None => match Verifier::new(Vec::new()).and_then(verify) {
+            None => match CertificateVerifier::new(Vec::new()).and_then(verify) {
                 Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Ok(()),
                 other => other,
             },
@@ -97,7 +98,7 @@ pub struct TlsPemData {
 pub(super) struct TlsMaterial {
     identity: CertifiedKey,
     /// Verifier for the other side's certificate, if a CA is configured.
-    verifier: Option<Verifier>,
+    verifier: Option<CertificateVerifier>,
     /// Path of the certificate file, for error messages.
     error_path: PathBuf,
     rules: TlsRules,
@@ -132,7 +133,7 @@ impl TlsMaterial {
     #[cfg(simulated)]
     pub(super) fn parse(data: TlsPemData) -> Result<TlsMaterial, TlsError> {
         let path = Path::new("simulated");
-        let verifier = Verifier::new(certificates(path, data.authority)?);
+        let verifier = CertificateVerifier::new(certificates(path, data.authority)?);
         let (chain, key) = (
             certificates(path, data.certificate)?,
             private_key(path, data.key)?,
@@ -224,7 +225,7 @@ fn identity(
     let unsupported = "the private key is malformed or unsupported; use RSA with 2048 to 4096 bits, Ed25519, or ECDSA \
                        with P-256, P-384 or P-521";
     let key = signing_key(key).ok_or_else(|| file_error(key_path, unsupported))?;
-    let leaf = Leaf::new(&chain[0]);
+    let leaf = LeafCertificate::new(&chain[0]);
     let parsed = EndEntityCert::try_from(&leaf.der);
     let parsed = parsed.map_err(|cause| file_error(chain_path, explain(&from_webpki(cause))))?;
     if key
@@ -268,8 +269,8 @@ fn private_key(path: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, TlsEr
     PrivateKeyDer::from_pem_slice(text).map_err(|_| file_error(path, cause))
 }
 
-fn read_authorities(path: &Path) -> Result<Verifier, TlsError> {
-    let verifier = Verifier::new(certificates(path, &read(path)?)?);
+fn read_authorities(path: &Path) -> Result<CertificateVerifier, TlsError> {
+    let verifier = CertificateVerifier::new(certificates(path, &read(path)?)?);
     verifier.map_err(|cause| file_error(path, explain(&cause)))
 }
 

@@ -22,7 +22,7 @@ pub use verifier::CertificateRole;
 use address_check::UnlistedAddress;
 use cause::explain_io;
 use certificate::CertificateFields;
-use log_limit::LogLimit;
+use log_limit::WarningRateLimiter;
 use material::{TlsMaterial, anonymous_client};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
@@ -48,7 +48,7 @@ struct ReloadingTlsConfig<C> {
     loader: ConfigLoader<C>,
     last_valid: Mutex<Arc<C>>,
     /// Rate limit for the warnings about connections that use this configuration.
-    warnings: LogLimit,
+    warnings: WarningRateLimiter,
 }
 
 impl<C> ReloadingTlsConfig<C> {
@@ -57,7 +57,7 @@ impl<C> ReloadingTlsConfig<C> {
         Ok(ReloadingTlsConfig {
             loader,
             last_valid: last,
-            warnings: LogLimit::default(),
+            warnings: WarningRateLimiter::default(),
         })
     }
 
@@ -91,7 +91,7 @@ pub struct ServerTls {
     config: Arc<ReloadingTlsConfig<ServerConfig>>,
     address_check: AddressCheck,
     /// Rate limit for address checks that only warn.
-    address_warnings: Arc<LogLimit>,
+    address_warnings: Arc<WarningRateLimiter>,
 }
 
 impl ServerTls {

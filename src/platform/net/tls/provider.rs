@@ -91,7 +91,7 @@ type VerifyFn = fn(&[u8], &[u8], &[u8]) -> signature::Result<()>;
 
 /// Verification of ECDSA signatures with one curve and one hash.
 #[derive(Debug)]
-struct Ecdsa {
+struct EcdsaVerifier {
     curve: AlgorithmIdentifier,
     verify: VerifyFn,
     hash: &'static digest::Algorithm,
@@ -99,7 +99,7 @@ struct Ecdsa {
     scheme: SignatureScheme,
 }
 
-static P521_SHA512: Ecdsa = Ecdsa {
+static P521_SHA512: EcdsaVerifier = EcdsaVerifier {
     curve: ECDSA_P521,
     verify: verify_p521,
     hash: &SHA512,
@@ -107,25 +107,25 @@ static P521_SHA512: Ecdsa = Ecdsa {
     scheme: SignatureScheme::ECDSA_NISTP521_SHA512,
 };
 
-static ADDED: [Ecdsa; 5] = [
-    Ecdsa { ..P521_SHA512 },
-    Ecdsa {
+static ADDED: [EcdsaVerifier; 5] = [
+    EcdsaVerifier { ..P521_SHA512 },
+    EcdsaVerifier {
         curve: ECDSA_P384,
         verify: verify_p384,
         ..P521_SHA512
     },
-    Ecdsa {
+    EcdsaVerifier {
         curve: ECDSA_P256,
         verify: verify_p256,
         ..P521_SHA512
     },
-    Ecdsa {
+    EcdsaVerifier {
         hash: &SHA384,
         id: ECDSA_SHA384,
         scheme: SignatureScheme::ECDSA_NISTP384_SHA384,
         ..P521_SHA512
     },
-    Ecdsa {
+    EcdsaVerifier {
         hash: &SHA256,
         id: ECDSA_SHA256,
         scheme: SignatureScheme::ECDSA_NISTP256_SHA256,
@@ -133,7 +133,7 @@ static ADDED: [Ecdsa; 5] = [
     },
 ];
 
-impl SignatureVerificationAlgorithm for Ecdsa {
+impl SignatureVerificationAlgorithm for EcdsaVerifier {
     fn verify_signature(
         &self,
         public_key: &[u8],

@@ -5,7 +5,7 @@
 
 use super::cause::{from_webpki, quoted, rejection, weak_rsa_key};
 use super::certificate::{CertificateFields, RSA_BITS_MIN};
-use super::leaf::Leaf;
+use super::leaf::LeafCertificate;
 use super::policy::CertificatePolicy;
 use super::provider::algorithms;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -35,9 +35,9 @@ pub enum CertificateRole {
 }
 
 /// An extended key usage that either is listed or is covered by "any", as in Go.
-struct UsageOrAny(KeyUsage);
+struct RequiredOrAnyKeyUsage(KeyUsage);
 
-impl ExtendedKeyUsageValidator for UsageOrAny {
+impl ExtendedKeyUsageValidator for RequiredOrAnyKeyUsage {
     fn validate(&self, listed: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
         match self.0.validate(listed) {
             Err(webpki::Error::RequiredEkuNotFoundContext(context))
@@ -52,7 +52,7 @@ impl ExtendedKeyUsageValidator for UsageOrAny {
 
 /// Verifier for the certificate of the other side of a connection.
 #[derive(Debug)]
-pub(super) struct Verifier {
+pub(super) struct CertificateVerifier {
     authorities: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     subjects: Vec<DistinguishedName>,
@@ -60,14 +60,16 @@ pub(super) struct Verifier {
     pub(super) policy: CertificatePolicy,
 }
 
-impl Verifier {
+impl CertificateVerifier {
     /// Creates a verifier that trusts the CA certificates `authorities`. It has no CRLs and the default policy.
-    pub(super) fn new(authorities: Vec<CertificateDer<'static>>) -> Result<Verifier, Error> {
+    pub(super) fn new(
+        authorities: Vec<CertificateDer<'static>>,
+    ) -> Result<CertificateVerifier, Error> {
         let mut roots = RootCertStore::empty();
         for authority in &authorities {
             roots.add(authority.clone())?;
         }
-        Ok(Verifier {
+        Ok(CertificateVerifier {
             authorities,
             subjects: roots.subjects(),
             roots,
@@ -88,7 +90,7 @@ impl Verifier {
         if let Some(bits) = fields.as_ref().and_then(weak_rsa_bits) {
             return Err(rejection(weak_rsa_key("the certificate", bits)));
         }
-        match self.verify_chain(&Leaf::new(certificate), intermediates, role, now) {
+        match self.verify_chain(&LeafCertificate::new(certificate), intermediates, role, now) {
             Ok(()) => self.check_allowed_names(certificate),
             // `ring` reports a key that is too short as a wrong signature.
             Err(webpki::Error::InvalidSignatureForPublicKey) => {
@@ -103,7 +105,7 @@ impl Verifier {
 
     fn verify_chain(
         &self,
-        leaf: &Leaf<'_>,
+        leaf: &LeafCertificate<'_>,
         intermediates: &[CertificateDer<'_>],
         role: CertificateRole,
         now: UnixTime,
@@ -114,7 +116,7 @@ impl Verifier {
             .iter()
             .map(|it| it as &dyn SignatureVerificationAlgorithm);
         let algorithms: Vec<_> = algorithms.collect();
-        let usage = UsageOrAny(match role {
+        let usage = RequiredOrAnyKeyUsage(match role {
             CertificateRole::Server => KeyUsage::server_auth(),
             CertificateRole::Client => KeyUsage::client_auth(),
         });
@@ -192,7 +194,7 @@ fn weak_rsa_bits(fields: &CertificateFields<'_>) -> Option<usize> {
 
 /// Checks that `certificate` is valid for at least one of `hosts`, which are host names or IP addresses.
 pub(super) fn check_hosts(certificate: &CertificateDer<'_>, hosts: &[String]) -> Result<(), Error> {
-    let leaf = Leaf::new(certificate);
+    let leaf = LeafCertificate::new(certificate);
     let parsed = EndEntityCert::try_from(&leaf.der).map_err(from_webpki)?;
     let names = hosts
         .iter()
@@ -218,7 +220,7 @@ pub(super) fn check_hosts(certificate: &CertificateDer<'_>, hosts: &[String]) ->
     )))
 }
 
-impl ClientCertVerifier for Verifier {
+impl ClientCertVerifier for CertificateVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &self.subjects
     }
@@ -239,7 +241,12 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+        verify_tls12_signature(
+            message,
+            &LeafCertificate::new(certificate).der,
+            signed,
+            &algorithms(),
+        )
     }
 
     fn verify_tls13_signature(
@@ -248,7 +255,12 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+        verify_tls13_signature(
+            message,
+            &LeafCertificate::new(certificate).der,
+            signed,
+            &algorithms(),
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -260,7 +272,7 @@ impl ClientCertVerifier for Verifier {
 #[derive(Debug)]
 pub(super) enum ServerVerifier {
     /// The certificate must pass the verifier and be valid for the server's name.
-    Trusted(Box<Verifier>),
+    Trusted(Box<CertificateVerifier>),
     /// Any certificate is accepted.
     AcceptAny,
 }
@@ -287,7 +299,12 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+        verify_tls12_signature(
+            message,
+            &LeafCertificate::new(certificate).der,
+            signed,
+            &algorithms(),
+        )
     }
 
     fn verify_tls13_signature(
@@ -296,7 +313,12 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, &Leaf::new(certificate).der, signed, &algorithms())
+        verify_tls13_signature(
+            message,
+            &LeafCertificate::new(certificate).der,
+            signed,
+            &algorithms(),
+        )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -1,6 +1,6 @@
 //! Bulk loading, which builds a tree from the leaves upwards without copying or splitting any node.
 
-use super::keys::PackedKeys;
+use super::keys::ConcatenatedKeys;
 use super::{BRANCH_MAX, KEY_BYTES_MAX, KeyTree, KeyTreeNode, LEAF_MAX, Subtree};
 use crate::state::kv::version::LatestKeyVersion;
 
@@ -31,7 +31,7 @@ impl KeyTree {
 fn build_level<'k, T>(
     items: impl Iterator<Item = (&'k [u8], T)>,
     most: usize,
-    node: impl Fn(PackedKeys, Vec<T>) -> KeyTreeNode,
+    node: impl Fn(ConcatenatedKeys, Vec<T>) -> KeyTreeNode,
 ) -> Vec<(&'k [u8], Subtree)> {
     let mut items = items.peekable();
     let mut nodes = Vec::new();
@@ -49,7 +49,10 @@ fn build_level<'k, T>(
             packed.push(item);
         }
         packed.shrink_to_fit();
-        nodes.push((first, Subtree::new(node(PackedKeys::new(&keys), packed))));
+        nodes.push((
+            first,
+            Subtree::new(node(ConcatenatedKeys::new(&keys), packed)),
+        ));
     }
     nodes
 }

@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 /// Sorted, distinct keys packed into one buffer. Clones share the buffer.
 #[derive(Clone, Debug, Default)]
-pub(super) struct PackedKeys {
+pub(super) struct ConcatenatedKeys {
     /// The concatenated keys.
     bytes: Arc<[u8]>,
     /// End offset of each key in `bytes`.
     ends: Arc<[u32]>,
 }
 
-impl PackedKeys {
+impl ConcatenatedKeys {
     /// Packs a copy of `keys`, which must be sorted.
-    pub(super) fn new(keys: &[&[u8]]) -> PackedKeys {
+    pub(super) fn new(keys: &[&[u8]]) -> ConcatenatedKeys {
         let mut end = 0;
         let ends = keys.iter().map(|key| {
             end += key.len();
             offset(end)
         });
-        PackedKeys {
+        ConcatenatedKeys {
             bytes: keys.concat().into(),
             ends: ends.collect(),
         }
@@ -58,7 +58,7 @@ impl PackedKeys {
 
     /// Returns a copy of these keys in which the keys at `indices` are replaced by the single `key`. If `key` is
     /// `None`, the keys at `indices` are only removed.
-    pub(super) fn replaced(&self, indices: Range<usize>, key: Option<&[u8]>) -> PackedKeys {
+    pub(super) fn replaced(&self, indices: Range<usize>, key: Option<&[u8]>) -> ConcatenatedKeys {
         let (start, end) = (self.start(indices.start), self.start(indices.end));
         let new = key.unwrap_or_default();
         let bytes = [&self.bytes[..start], new, &self.bytes[end..]].concat();
@@ -66,17 +66,17 @@ impl PackedKeys {
         let after = after.map(|old| offset(*old as usize - end + start + new.len()));
         let before = self.ends[..indices.start].iter().copied();
         let ends = before.chain(key.map(|key| offset(start + key.len())));
-        PackedKeys {
+        ConcatenatedKeys {
             bytes: bytes.into(),
             ends: ends.chain(after).collect(),
         }
     }
 
     /// Returns these keys followed by `others`, which must all sort after them.
-    pub(super) fn joined(&self, others: &PackedKeys) -> PackedKeys {
+    pub(super) fn joined(&self, others: &ConcatenatedKeys) -> ConcatenatedKeys {
         let after = others.ends.iter();
         let after = after.map(|end| offset(*end as usize + self.bytes()));
-        PackedKeys {
+        ConcatenatedKeys {
             bytes: [&self.bytes[..], &others.bytes].concat().into(),
             ends: self.ends.iter().copied().chain(after).collect(),
         }

@@ -6,7 +6,7 @@ mod keys;
 mod walk;
 
 use super::version::LatestKeyVersion;
-use keys::PackedKeys;
+use keys::ConcatenatedKeys;
 use std::sync::Arc;
 
 /// Maximum number of keys in a leaf. The limit keeps changes cheap, because each change copies one leaf and the branch
@@ -40,14 +40,14 @@ struct Subtree {
 #[derive(Clone, Debug)]
 enum KeyTreeNode {
     Leaf {
-        keys: PackedKeys,
+        keys: ConcatenatedKeys,
         latest: Vec<LatestKeyVersion>,
     },
     Branch {
         /// One separator key for each child, used to find the child that holds a key. A child's separator is less than
         /// or equal to the child's first key. It is also greater than every key of the previous child. The separator of
         /// the first child is never used.
-        separators: PackedKeys,
+        separators: ConcatenatedKeys,
         children: Vec<Subtree>,
     },
 }
@@ -55,7 +55,7 @@ enum KeyTreeNode {
 impl Default for KeyTreeNode {
     fn default() -> KeyTreeNode {
         KeyTreeNode::Leaf {
-            keys: PackedKeys::default(),
+            keys: ConcatenatedKeys::default(),
             latest: Vec::new(),
         }
     }
@@ -122,7 +122,7 @@ impl KeyTree {
         let (previous, split) = self.root.insert(key, latest);
         if let Some((separator, right)) = split {
             let left = std::mem::take(&mut self.root);
-            let first = PackedKeys::default().replaced(0..0, Some(&[]));
+            let first = ConcatenatedKeys::default().replaced(0..0, Some(&[]));
             self.root = Subtree::new(KeyTreeNode::Branch {
                 separators: first.replaced(1..1, Some(&separator)),
                 children: vec![left, right],
@@ -144,7 +144,7 @@ impl KeyTree {
 
 /// Result of an insertion into a tree node. It is `None` if the node did not have to be split. Otherwise it holds the
 /// new right sibling, and the key that separates the two nodes.
-type NodeSplit = Option<(Box<[u8]>, Subtree)>;
+type KeyTreeNodeSplit = Option<(Box<[u8]>, Subtree)>;
 
 impl Subtree {
     fn new(node: KeyTreeNode) -> Subtree {
@@ -157,7 +157,7 @@ impl Subtree {
         &mut self,
         key: &[u8],
         new: LatestKeyVersion,
-    ) -> (Option<LatestKeyVersion>, NodeSplit) {
+    ) -> (Option<LatestKeyVersion>, KeyTreeNodeSplit) {
         let node = Arc::make_mut(&mut self.node);
         let (previous, grown) = match node {
             KeyTreeNode::Leaf { keys, latest } => match keys.search(key) {
@@ -228,7 +228,7 @@ impl Subtree {
 
 /// Merges the two child nodes at the indices `left` and `left + 1` into one node, if together they have at most
 /// `MERGE_MAX` items.
-fn merge_siblings(separators: &mut PackedKeys, children: &mut Vec<Subtree>, left: usize) {
+fn merge_siblings(separators: &mut ConcatenatedKeys, children: &mut Vec<Subtree>, left: usize) {
     let Some(right) = children.get(left + 1) else {
         return;
     };
@@ -294,7 +294,7 @@ impl KeyTreeNode {
     ///
     /// The node is normally split in half. If the new item is the last one, only that item moves to the new sibling.
     /// Keys that are inserted in ascending order thus fill their nodes completely.
-    fn split(&mut self, grown: usize) -> NodeSplit {
+    fn split(&mut self, grown: usize) -> KeyTreeNodeSplit {
         let len = self.len();
         let (keys, max_len) = match self {
             KeyTreeNode::Leaf { keys, .. } => (keys, LEAF_MAX),
@@ -323,7 +323,7 @@ impl KeyTreeNode {
 }
 
 /// Returns the index of the child whose subtree would contain `key`.
-fn child_of(separators: &PackedKeys, key: &[u8]) -> usize {
+fn child_of(separators: &ConcatenatedKeys, key: &[u8]) -> usize {
     match separators.search(key) {
         Ok(index) => index,
         Err(index) => index.saturating_sub(1),

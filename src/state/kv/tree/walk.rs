@@ -210,7 +210,7 @@ impl Subtree {
     }
 }
 
-impl super::PackedKeys {
+impl super::ConcatenatedKeys {
     /// Returns the range of indices of the keys that lie within `bounds`, as `(start, end)`. The end is exclusive.
     fn index_range(&self, bounds: KeyScanBounds<'_>) -> (usize, usize) {
         let index = |key| self.search(key).unwrap_or_else(|index| index);
@@ -219,11 +219,11 @@ impl super::PackedKeys {
     }
 }
 
-fn first_child(separators: &super::PackedKeys, bounds: KeyScanBounds<'_>) -> usize {
+fn first_child(separators: &super::ConcatenatedKeys, bounds: KeyScanBounds<'_>) -> usize {
     bounds.start.map_or(0, |start| child_of(separators, start))
 }
 
-fn last_child(separators: &super::PackedKeys, bounds: KeyScanBounds<'_>) -> usize {
+fn last_child(separators: &super::ConcatenatedKeys, bounds: KeyScanBounds<'_>) -> usize {
     bounds
         .end
         .map_or(separators.len().saturating_sub(1), |end| {

@@ -81,7 +81,7 @@ fn row((line, text): (usize, &str)) -> TranscriptRow {
 
 /// Parses the command in one row of a test transcript. A row consists of a caller, a command and the expected result.
 pub(super) fn request(command: &str) -> TranscriptCommand {
-    let mut words = CommandWordReader {
+    let mut words = CommandLineArgumentReader {
         words: command.split_whitespace().collect(),
         at: 0,
     };
@@ -93,7 +93,7 @@ pub(super) fn request(command: &str) -> TranscriptCommand {
     request
 }
 
-fn verb(words: &mut CommandWordReader<'_>) -> TranscriptCommand {
+fn verb(words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
     match words.next() {
         "get" => {
             let range = range(words);
@@ -176,7 +176,7 @@ fn verb(words: &mut CommandWordReader<'_>) -> TranscriptCommand {
 
 /// Parses one of the three alarm commands: `alarms`, `alarm-raise ID TYPE` or `alarm-end ID TYPE`. `TYPE` is `nospace`
 /// or `corrupt`.
-fn alarm_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCommand {
+fn alarm_command(word: &str, words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
     let active = match word {
         "alarms" => return TranscriptCommand::Alarms,
         "alarm-raise" => true,
@@ -193,7 +193,7 @@ fn alarm_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCom
     TranscriptCommand::Apply(Op::Member(MemberOp::Alarm(change)))
 }
 
-fn member_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCommand {
+fn member_command(word: &str, words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
     TranscriptCommand::Apply(Op::Member(match word {
         "members" => return TranscriptCommand::Members,
         "member-publish" => MemberOp::Publish(MemberPublish {
@@ -215,12 +215,12 @@ fn member_command(word: &str, words: &mut CommandWordReader<'_>) -> TranscriptCo
 }
 
 /// A cursor over the words of a command.
-struct CommandWordReader<'a> {
+struct CommandLineArgumentReader<'a> {
     words: Vec<&'a str>,
     at: usize,
 }
 
-impl<'a> CommandWordReader<'a> {
+impl<'a> CommandLineArgumentReader<'a> {
     fn peek(&self) -> Option<&'a str> {
         self.words.get(self.at).copied()
     }
@@ -299,7 +299,7 @@ fn bytes(word: &str) -> Bytes {
 
 /// Parses a key range, which is a key followed by an optional range end. The word after the key is taken as the range
 /// end unless it is a keyword or an option.
-fn raw_range(words: &mut CommandWordReader<'_>) -> RawRange {
+fn raw_range(words: &mut CommandLineArgumentReader<'_>) -> RawRange {
     let key = words.bytes();
     let is_range_end = |word: &str| {
         let keywords = ["prev", "detailed", "keys-only", "count-only", ";", "}", "]"];
@@ -312,7 +312,7 @@ fn raw_range(words: &mut CommandWordReader<'_>) -> RawRange {
     RawRange { key, range_end }
 }
 
-fn range(words: &mut CommandWordReader<'_>) -> Range {
+fn range(words: &mut CommandLineArgumentReader<'_>) -> Range {
     let mut range = Range {
         range: raw_range(words),
         ..Range::default()
@@ -360,7 +360,7 @@ fn sort_by(text: &str) -> (SortTarget, SortOrder) {
     (target, order)
 }
 
-fn put(words: &mut CommandWordReader<'_>) -> Put {
+fn put(words: &mut CommandLineArgumentReader<'_>) -> Put {
     let mut put = Put {
         key: words.bytes(),
         value: words.bytes(),
@@ -381,7 +381,7 @@ fn put(words: &mut CommandWordReader<'_>) -> Put {
     }
 }
 
-fn delete_range(words: &mut CommandWordReader<'_>) -> DeleteRange {
+fn delete_range(words: &mut CommandLineArgumentReader<'_>) -> DeleteRange {
     DeleteRange {
         range: raw_range(words),
         prev_kv: words.skip("prev"),
@@ -390,7 +390,7 @@ fn delete_range(words: &mut CommandWordReader<'_>) -> DeleteRange {
 
 /// Parses a transaction of the form `[ compare ; … ] { op ; … } { op ; … }`. The three lists are the comparisons, the
 /// success branch and the failure branch.
-fn txn(words: &mut CommandWordReader<'_>) -> Txn {
+fn txn(words: &mut CommandLineArgumentReader<'_>) -> Txn {
     Txn {
         compares: list(words, "[", "]", compare),
         success: list(words, "{", "}", txn_op),
@@ -399,10 +399,10 @@ fn txn(words: &mut CommandWordReader<'_>) -> Txn {
 }
 
 fn list<T>(
-    words: &mut CommandWordReader<'_>,
+    words: &mut CommandLineArgumentReader<'_>,
     open: &str,
     close: &str,
-    item: impl Fn(&mut CommandWordReader<'_>) -> T,
+    item: impl Fn(&mut CommandLineArgumentReader<'_>) -> T,
 ) -> Vec<T> {
     assert!(words.skip(open), "{open} is missing");
     let mut items = Vec::new();
@@ -413,7 +413,7 @@ fn list<T>(
     items
 }
 
-fn txn_op(words: &mut CommandWordReader<'_>) -> TxnOp {
+fn txn_op(words: &mut CommandLineArgumentReader<'_>) -> TxnOp {
     match words.next() {
         "get" => TxnOp::Range(range(words)),
         "put" => TxnOp::Put(put(words)),
@@ -424,7 +424,7 @@ fn txn_op(words: &mut CommandWordReader<'_>) -> TxnOp {
 }
 
 /// Parses a comparison: `field key [end] relation operand`.
-fn compare(words: &mut CommandWordReader<'_>) -> Compare {
+fn compare(words: &mut CommandLineArgumentReader<'_>) -> Compare {
     let field = words.next();
     let range = raw_range(words);
     let relation = match words.next() {
@@ -461,7 +461,7 @@ fn expiry_argument(word: &str) -> (String, u64) {
     )
 }
 
-fn login(words: &mut CommandWordReader<'_>) -> LoginCommand {
+fn login(words: &mut CommandLineArgumentReader<'_>) -> LoginCommand {
     let name = words.text().into();
     let epoch = words
         .option("epoch")
@@ -490,7 +490,7 @@ fn login(words: &mut CommandWordReader<'_>) -> LoginCommand {
     }
 }
 
-fn user_add(words: &mut CommandWordReader<'_>) -> UserAdd {
+fn user_add(words: &mut CommandLineArgumentReader<'_>) -> UserAdd {
     let name = words.text().into();
     let no_password = words.skip("no-password");
     let password = if words.peek().is_some() {
@@ -505,7 +505,7 @@ fn user_add(words: &mut CommandWordReader<'_>) -> UserAdd {
     }
 }
 
-fn permission(words: &mut CommandWordReader<'_>) -> Option<Permission> {
+fn permission(words: &mut CommandLineArgumentReader<'_>) -> Option<Permission> {
     let kind = match words.peek()? {
         "read" => PermissionKind::Read,
         "write" => PermissionKind::Write,

@@ -63,7 +63,7 @@ pub(crate) struct LinearizationPoint {
 /// The highest log indices that have been applied, served and acknowledged up to some point of a history. The checker
 /// updates them event by event, while it computes which log indices each call may have seen.
 #[derive(Default)]
-struct HighestLogIndicesSoFar {
+struct ObservedLogIndexMaxima {
     /// The call that is latest in the linearization order among the calls that have returned so far. The tuple holds
     /// the call's position in this order and its call number.
     answered: Option<(LinearizationPoint, u64)>,
@@ -90,7 +90,7 @@ impl LogIndexBoundsByCall {
         findings: &mut CheckFindings,
     ) -> LogIndexBoundsByCall {
         let mut bounds = LogIndexBoundsByCall::default();
-        let mut progress = HighestLogIndicesSoFar::default();
+        let mut progress = ObservedLogIndexMaxima::default();
         for event in &history.events {
             match &event.what {
                 What::Invoke { call, .. } => {
@@ -135,7 +135,7 @@ impl LogIndexBoundsByCall {
         &mut self,
         call: &ClientCall<'_>,
         log: &AgreedLog<'_>,
-        progress: &HighestLogIndicesSoFar,
+        progress: &ObservedLogIndexMaxima,
         findings: &mut CheckFindings,
     ) {
         let low = progress.acknowledged();
@@ -174,7 +174,7 @@ impl LogIndexBoundsByCall {
     }
 }
 
-impl HighestLogIndicesSoFar {
+impl ObservedLogIndexMaxima {
     /// Returns the highest log index that has been acknowledged to a client so far. This is the highest log index among
     /// the calls that have returned.
     fn acknowledged(&self) -> u64 {

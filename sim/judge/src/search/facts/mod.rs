@@ -15,7 +15,7 @@ use std::ops::Bound;
 /// The key-value revision at which a call executed, and whether the call created the next revision. Both facts are
 /// derived from the call's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct RevisionOfCall {
+pub(super) struct CallResponseRevision {
     /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
     /// Whether the call changed a key, and thereby created the next key-value revision.
@@ -71,7 +71,7 @@ pub(super) enum WriteSearchPriority {
 
 /// A key-value pair that a read returned but that no call can have written.
 #[derive(Clone, Debug)]
-pub(super) struct KeyValuePairWithoutWriter {
+pub(super) struct KeyValuePairWithUnknownWriter {
     pub(super) revision: i64,
     pub(super) key: String,
 }
@@ -86,7 +86,7 @@ impl<'h> InferredKeyFacts<'h> {
         calls: &[ObservedCall<'h>],
         required: &[usize],
         optional: &[usize],
-        at: &[Option<RevisionOfCall>],
+        at: &[Option<CallResponseRevision>],
     ) -> InferredKeyFacts<'h> {
         let mut facts = InferredKeyFacts::default();
         for call in calls {
@@ -133,7 +133,7 @@ impl<'h> InferredKeyFacts<'h> {
         }
     }
 
-    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: RevisionOfCall) {
+    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: CallResponseRevision) {
         for pair in &reply.kvs {
             self.keys.entry(&pair.key).or_default();
         }
@@ -215,7 +215,7 @@ impl<'h> InferredKeyFacts<'h> {
 
     /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
     /// created.
-    fn note_deletes(&mut self, op: &Op, at: RevisionOfCall) {
+    fn note_deletes(&mut self, op: &Op, at: CallResponseRevision) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
                 let span = KeyRange::new(key, range_end);
@@ -391,7 +391,7 @@ impl<'h> InferredKeyFacts<'h> {
         &self,
         calls: &[ObservedCall<'_>],
         optional: &[usize],
-    ) -> Result<BTreeMap<usize, i64>, KeyValuePairWithoutWriter> {
+    ) -> Result<BTreeMap<usize, i64>, KeyValuePairWithUnknownWriter> {
         let mut pinned = BTreeMap::new();
         for (revision, pairs) in &self.pairs_by_revision {
             let can_have_written = |id: &usize| {
@@ -400,7 +400,7 @@ impl<'h> InferredKeyFacts<'h> {
                     .iter()
                     .all(|(key, pair)| may_write(op, key, &pair.value))
             };
-            let orphan = KeyValuePairWithoutWriter {
+            let orphan = KeyValuePairWithUnknownWriter {
                 revision: *revision,
                 key: pairs.keys().next().copied().unwrap_or_default().to_owned(),
             };

@@ -4,7 +4,7 @@
 use super::super::Budget;
 use super::super::order::{LinearizationSearch, SingleSearchResult};
 use super::super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
-use super::super::slice::UserOrRoleHistorySlice;
+use super::super::slice::CallsOnOneUserOrRole;
 use super::super::state::SearchScope;
 use super::super::{SearchOutcome, calls, find_order};
 use crate::search::workload::{WorkloadParams, generate, generate_with_order};
@@ -20,7 +20,7 @@ fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
     let (history, order) = generate_with_order(seed, params);
     let calls = calls::read(&history).unwrap();
     let mut constraints = CallOrderConstraints::new(&calls, |_| true).unwrap();
-    let slices = UserOrRoleHistorySlice::all(&calls);
+    let slices = CallsOnOneUserOrRole::all(&calls);
     let forced = InferredCallOutcomes::find(&constraints, &slices);
     constraints.apply_forced(&forced);
     let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices

@@ -6,7 +6,7 @@ use super::super::etcd::{EtcdBuckets, EtcdRelease, EtcdSnapshotFile};
 use super::super::file::BackupFile;
 use super::error::EtcdDirError;
 use super::membership::{EtcdClusterKind, EtcdMembership};
-use super::messages::{ConfState, Entry, Request, RequestOutline};
+use super::messages::{ConfState, Entry, EtcdRequestEnvelope, Request};
 use super::replay::replay;
 use super::snap_file::SnapFile;
 use super::wal::Wal;
@@ -49,7 +49,7 @@ pub struct EtcdMember<F> {
 }
 
 /// An open database file of etcd.
-struct Database<F> {
+struct EtcdDatabaseFile<F> {
     path: PathBuf,
     file: EtcdSnapshotFile<F>,
     buckets: EtcdBuckets,
@@ -57,7 +57,7 @@ struct Database<F> {
     applied: u64,
 }
 
-impl<F: Read + Seek> Database<F> {
+impl<F: Read + Seek> EtcdDatabaseFile<F> {
     fn open(path: PathBuf, open: &impl Fn(&Path) -> io::Result<F>) -> Result<Self, EtcdDirError> {
         let read = || -> Result<_, BackupError> {
             let mut file = open(&path)?;
@@ -67,7 +67,7 @@ impl<F: Read + Seek> Database<F> {
             Ok((file, buckets.consistent_index()?, buckets))
         };
         let (file, applied, buckets) = read().map_err(EtcdDirError::in_file(&path))?;
-        Ok(Database {
+        Ok(EtcdDatabaseFile {
             path,
             file,
             buckets,
@@ -120,7 +120,7 @@ impl<F: Read + Seek> EtcdMember<F> {
         open: impl Fn(&Path) -> io::Result<F>,
         options: WalReplayOptions,
     ) -> Result<EtcdMember<F>, EtcdDirError> {
-        let mut database = Database::open(paths.snap_dir.join("db"), &open)?;
+        let mut database = EtcdDatabaseFile::open(paths.snap_dir.join("db"), &open)?;
         let wal = Wal::read(&paths.wal_files, &open, database.applied)?;
         if let Some(newest) = wal
             .snapshots
@@ -131,7 +131,7 @@ impl<F: Read + Seek> EtcdMember<F> {
             let received = paths
                 .snap_dir
                 .join(format!("{:016x}.snap.db", newest.index));
-            match Database::open(received, &open) {
+            match EtcdDatabaseFile::open(received, &open) {
                 Err(error) if error.is_not_found() => {}
                 opened => database = opened?,
             }
@@ -248,7 +248,8 @@ fn newest_snapshot<F: Read>(
 fn decode_requests(entries: &[Entry]) -> Result<Vec<(u64, Request)>, EtcdDirError> {
     let mut requests = Vec::new();
     for entry in entries.iter().filter(|entry| entry.kind == Entry::NORMAL) {
-        if RequestOutline::of(&entry.data).is_some_and(|outline| !outline.v2_method.is_empty()) {
+        if EtcdRequestEnvelope::of(&entry.data).is_some_and(|outline| !outline.v2_method.is_empty())
+        {
             continue;
         }
         let request =

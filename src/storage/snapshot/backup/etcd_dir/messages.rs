@@ -7,7 +7,7 @@ use prost::{Message, Oneof};
 
 /// One record of a segment file.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Record {
+pub(super) struct WalRecord {
     #[prost(int64, tag = "1")]
     pub(super) kind: i64,
     /// CRC-32C of the `data` of this record and all earlier ones.
@@ -17,7 +17,7 @@ pub(super) struct Record {
     pub(super) data: Bytes,
 }
 
-impl Record {
+impl WalRecord {
     pub(super) const METADATA: i64 = 1;
     pub(super) const ENTRY: i64 = 2;
     pub(super) const HARD_STATE: i64 = 3;
@@ -28,7 +28,7 @@ impl Record {
 
 /// Owner of a write-ahead log.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(super) struct Metadata {
+pub(super) struct WalOwnerIds {
     #[prost(uint64, tag = "1")]
     pub(super) member_id: u64,
     #[prost(uint64, tag = "2")]
@@ -130,7 +130,7 @@ pub(super) struct RaftSnapshotMetadata {
 
 /// Shallow view of a normal entry's data, which is a request of either the v2 or the v3 API.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct RequestOutline {
+pub(super) struct EtcdRequestEnvelope {
     /// HTTP method of a v2 request; empty for a v3 request, and the next two fields then have no meaning.
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) v2_method: Bytes,
@@ -143,10 +143,10 @@ pub(super) struct RequestOutline {
     pub(super) cluster_version: Option<ClusterVersion>,
 }
 
-impl RequestOutline {
+impl EtcdRequestEnvelope {
     /// Decodes the data of a normal entry.
-    pub(super) fn of(data: &Bytes) -> Option<RequestOutline> {
-        RequestOutline::decode(data.clone()).ok()
+    pub(super) fn of(data: &Bytes) -> Option<EtcdRequestEnvelope> {
+        EtcdRequestEnvelope::decode(data.clone()).ok()
     }
 }
 

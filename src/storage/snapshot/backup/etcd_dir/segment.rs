@@ -5,7 +5,7 @@
 //! record.
 
 use super::error::EtcdDirError;
-use super::messages::Record;
+use super::messages::WalRecord;
 use bytes::Bytes;
 use crc32c::crc32c_append;
 use prost::Message as _;
@@ -24,9 +24,9 @@ const RECORD_HEAD_BYTES_MAX: usize = 16;
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
 /// The next item of a segment.
-pub(super) enum SegmentItem {
+pub(super) enum WalSegmentItem {
     /// An intact record.
-    Record(Record),
+    WalRecord(WalRecord),
     /// A record whose write was interrupted. It was never synced, and nothing follows it.
     Torn,
     /// The end of the records.
@@ -69,13 +69,13 @@ impl<'a, F: Read> SegmentReader<'a, F> {
     ///
     /// # Errors
     /// Returns [`EtcdDirError::Damaged`] for an invalid record that an interrupted write does not explain.
-    pub(super) fn next(&mut self) -> Result<SegmentItem, EtcdDirError> {
+    pub(super) fn next(&mut self) -> Result<WalSegmentItem, EtcdDirError> {
         self.offset = self.next_offset;
         let frame = self.read_up_to(FRAME_BYTES)?;
         if is_zero(&frame) {
             return match (self.offset, self.rest_is_zero()?) {
                 (0, true) => Err(self.damaged("the file is empty")),
-                (_, true) => Ok(SegmentItem::End),
+                (_, true) => Ok(WalSegmentItem::End),
                 (_, false) => Err(self.damaged("a record is blank, but more data follows")),
             };
         }
@@ -91,11 +91,11 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         let is_complete = body.len() as u64 == length + padding;
         self.next_offset += FRAME_BYTES + length + padding;
         let encoded = usize::try_from(length).ok().filter(|_| is_complete);
-        let record = encoded.and_then(|length| Record::decode(body.slice(..length)).ok());
+        let record = encoded.and_then(|length| WalRecord::decode(body.slice(..length)).ok());
         if let Some(record) = record
             && self.extend_crc(&record)?
         {
-            return Ok(SegmentItem::Record(record));
+            return Ok(WalSegmentItem::Record(record));
         }
         // etcd drops everything from the first record with a blank sector on. That would lose acknowledged writes
         // without notice if the record is in the middle of the log, so only the very last record counts as torn.
@@ -105,15 +105,15 @@ impl<'a, F: Read> SegmentReader<'a, F> {
             && confirms_length(&body, length)
             && self.rest_is_zero()?
         {
-            return Ok(SegmentItem::Torn);
+            return Ok(WalSegmentItem::Torn);
         }
         Err(self.damaged("a record does not match its length or checksum"))
     }
 
     /// Adds `record` to the running CRC if the record's own CRC agrees, and returns whether it does.
-    fn extend_crc(&mut self, record: &Record) -> Result<bool, EtcdDirError> {
+    fn extend_crc(&mut self, record: &WalRecord) -> Result<bool, EtcdDirError> {
         let expected = match (self.offset, record.kind) {
-            (0, Record::CRC) if self.crc.is_none_or(|crc| crc == record.crc) => record.crc,
+            (0, WalRecord::CRC) if self.crc.is_none_or(|crc| crc == record.crc) => record.crc,
             (0, _) => return Err(self.damaged("the file does not continue the previous segment")),
             (_, 0) => return Ok(false),
             _ => crc32c_append(self.crc.unwrap_or(0), &record.data),

@@ -2,8 +2,8 @@
 //! `tests/it/etcd_takeover/` compares the replay with real etcd.
 
 use super::messages::{
-    Caller, Change, ConfChange, ConfState, Entry, HardState, Metadata, Record, Request,
-    RequestOutline, SnapshotMarker,
+    Caller, Change, ConfChange, ConfState, Entry, EtcdRequestEnvelope, HardState, Request,
+    SnapshotMarker, WalOwnerIds, WalRecord,
 };
 use super::{EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, WalReplayOptions};
 use crate::bolt::{PageWriter, TreeBuilder};
@@ -18,14 +18,14 @@ use std::collections::BTreeMap;
 use std::io::{self, Cursor};
 use std::path::{Path, PathBuf};
 
-const OWNER: Metadata = Metadata {
+const OWNER: WalOwnerIds = WalOwnerIds {
     member_id: 1,
     cluster_id: 9,
 };
 
 /// The files of an etcd member.
 #[derive(Clone)]
-struct Directory {
+struct EtcdTestDirectory {
     files: BTreeMap<PathBuf, Vec<u8>>,
     segments: u64,
     crc: u32,
@@ -74,11 +74,11 @@ fn txn(ops: Vec<TxnOp>) -> pb::TxnRequest {
     }
 }
 
-impl Directory {
+impl EtcdTestDirectory {
     /// Returns the directory of the first member of a new cluster with `size` members.
-    fn new(size: u64) -> Directory {
+    fn new(size: u64) -> EtcdTestDirectory {
         let files = BTreeMap::from([("snap/db".into(), database(0))]);
-        let mut directory = Directory {
+        let mut directory = EtcdTestDirectory {
             files,
             segments: 0,
             crc: 0,
@@ -87,7 +87,7 @@ impl Directory {
             offsets: Vec::new(),
         };
         directory.start_segment();
-        directory.record(Record::SNAPSHOT, &SnapshotMarker::default());
+        directory.record(WalRecord::SNAPSHOT, &SnapshotMarker::default());
         for id in 1..=size {
             directory.change_member(0, id, id);
         }
@@ -103,14 +103,14 @@ impl Directory {
     fn start_segment(&mut self) {
         self.segments += 1;
         self.offsets.clear();
-        self.record(Record::CRC, &());
-        self.record(Record::METADATA, &OWNER);
+        self.record(WalRecord::CRC, &());
+        self.record(WalRecord::METADATA, &OWNER);
     }
 
     fn record(&mut self, kind: i64, message: &impl Message) {
         let data = message.encode_to_vec();
         self.crc = crc32c::crc32c_append(self.crc, &data);
-        let mut body = Record {
+        let mut body = WalRecord {
             kind,
             crc: self.crc,
             data: data.into(),
@@ -133,7 +133,7 @@ impl Directory {
         self.last_index += 1;
         let (term, index, data) = (self.term, self.last_index, message.encode_to_vec().into());
         self.record(
-            Record::ENTRY,
+            WalRecord::ENTRY,
             &Entry {
                 kind,
                 term,
@@ -177,7 +177,7 @@ impl Directory {
 
     fn commit(&mut self) {
         self.record(
-            Record::HARD_STATE,
+            WalRecord::HARD_STATE,
             &HardState {
                 term: self.term,
                 commit: self.last_index,
@@ -230,7 +230,7 @@ impl Directory {
 #[test]
 fn uncommitted_entries_are_applied_only_for_a_sole_voter_and_otherwise_reported() {
     for (size, expected) in [(1, "a b c"), (3, "a")] {
-        let mut directory = Directory::new(size);
+        let mut directory = EtcdTestDirectory::new(size);
         directory.put("a");
         directory.commit();
         directory.put("b");
@@ -248,7 +248,7 @@ fn uncommitted_entries_are_applied_only_for_a_sole_voter_and_otherwise_reported(
 
 #[test]
 fn entries_that_a_new_leader_overwrote_are_not_applied() {
-    let mut directory = Directory::new(3);
+    let mut directory = EtcdTestDirectory::new(3);
     for key in ["a", "lost", "lost too"] {
         directory.put(key);
     }
@@ -261,7 +261,7 @@ fn entries_that_a_new_leader_overwrote_are_not_applied() {
 
 #[test]
 fn entries_that_the_database_has_are_not_applied_again() {
-    let mut directory = Directory::new(1);
+    let mut directory = EtcdTestDirectory::new(1);
     directory.put("a");
     directory.put("b");
     directory.files.insert("snap/db".into(), database(2));
@@ -278,14 +278,14 @@ fn entries_that_the_database_has_are_not_applied_again() {
 
 #[test]
 fn database_from_the_leader_is_used_if_etcd_had_not_installed_it() {
-    let mut directory = Directory::new(3);
+    let mut directory = EtcdTestDirectory::new(3);
     directory.put("replaced");
     let conf_state = Some(ConfState {
         voters: vec![1, 2, 3],
         learners: Vec::new(),
     });
     directory.record(
-        Record::SNAPSHOT,
+        WalRecord::SNAPSHOT,
         &SnapshotMarker {
             index: 50,
             term: 3,
@@ -319,7 +319,7 @@ fn membership_changes_decide_whether_the_member_is_alone() {
         (3, vec![(remove, 2, 2), (remove, 3, 3)], single),
         (2, vec![(remove, 1, 1)], replicated),
     ] {
-        let mut directory = Directory::new(size);
+        let mut directory = EtcdTestDirectory::new(size);
         for (kind, id, host) in &changes {
             directory.change_member(*kind, *id, *host);
         }
@@ -330,14 +330,14 @@ fn membership_changes_decide_whether_the_member_is_alone() {
             "{changes:?}"
         );
     }
-    let mut uncommitted = Directory::new(2);
+    let mut uncommitted = EtcdTestDirectory::new(2);
     uncommitted.change_member(remove, 2, 2);
     assert_eq!(uncommitted.read(false).unwrap().membership.kind, replicated);
 }
 
 /// Returns a log whose second put and last put have values that fill several sectors with `filler`.
-fn log_with_large_values(filler: u8) -> Directory {
-    let mut directory = Directory::new(1);
+fn log_with_large_values(filler: u8) -> EtcdTestDirectory {
+    let mut directory = EtcdTestDirectory::new(1);
     for (key, length) in [("a", 0), ("b", 1100), ("c", 0), ("d", 1100)] {
         directory.commit();
         let value = vec![filler; length].into();
@@ -419,7 +419,7 @@ fn blank_sector_in_the_middle_of_the_log_is_damage() {
 
 #[test]
 fn missing_or_shortened_segment_is_rejected() {
-    let mut intact = Directory::new(1);
+    let mut intact = EtcdTestDirectory::new(1);
     for key in ["a", "b", "c"] {
         intact.start_segment();
         intact.put(key);
@@ -449,7 +449,7 @@ fn missing_or_shortened_segment_is_rejected() {
 
 #[test]
 fn transaction_that_reads_a_future_revision_stays_rejected() {
-    let mut directory = Directory::new(1);
+    let mut directory = EtcdTestDirectory::new(1);
     for (key, revision) in [("rejected", 9), ("accepted", 1)] {
         let read = pb::RangeRequest {
             revision,
@@ -466,7 +466,7 @@ fn transaction_that_reads_a_future_revision_stays_rejected() {
 
 #[test]
 fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() {
-    let mut directory = Directory::new(1);
+    let mut directory = EtcdTestDirectory::new(1);
     let perm = Some(authpb::Permission {
         perm_type: 1,
         key: "a".into(),
@@ -521,12 +521,12 @@ fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() 
 
 #[test]
 fn only_clients_writes_count_as_v2_data() {
-    let mut directory = Directory::new(1);
+    let mut directory = EtcdTestDirectory::new(1);
     for (path, expected) in [("/0/members/1/attributes", false), ("/1/key", true)] {
-        let request = RequestOutline {
+        let request = EtcdRequestEnvelope {
             v2_method: "PUT".into(),
             v2_path: path.into(),
-            ..RequestOutline::default()
+            ..EtcdRequestEnvelope::default()
         };
         directory.entry(Entry::NORMAL, &request);
         assert_eq!(directory.read(false).unwrap().has_v2_data, expected);

@@ -3,9 +3,9 @@
 
 use super::error::EtcdDirError;
 use super::messages::{
-    ConfChange, Entry, HardState, Metadata, Record, RequestOutline, SnapshotMarker,
+    ConfChange, Entry, EtcdRequestEnvelope, HardState, SnapshotMarker, WalOwnerIds, WalRecord,
 };
-use super::segment::{SegmentItem, SegmentReader};
+use super::segment::{SegmentReader, WalSegmentItem};
 use bytes::Bytes;
 use prost::Message;
 use std::io::{self, Read};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// The contents of a write-ahead log.
 #[derive(Default)]
 pub(super) struct Wal {
-    pub(super) owner: Metadata,
+    pub(super) owner: WalOwnerIds,
     pub(super) hard_state: HardState,
     /// Index of the last entry or snapshot.
     pub(super) last_index: u64,
@@ -51,20 +51,20 @@ impl Wal {
             let mut reader = SegmentReader::new(path, file, crc);
             loop {
                 match reader.next()? {
-                    SegmentItem::Record(record) => {
+                    WalSegmentItem::Record(record) => {
                         wal.add(record, applied)
                             .map_err(|reason| reader.damaged(reason))?;
                     }
-                    SegmentItem::Torn if number < segments.len() => {
+                    WalSegmentItem::Torn if number < segments.len() => {
                         return Err(
                             reader.damaged("a record is incomplete, but another segment follows")
                         );
                     }
-                    SegmentItem::Torn => {
+                    WalSegmentItem::Torn => {
                         wal.torn = Some((path.to_path_buf(), reader.offset));
                         break;
                     }
-                    SegmentItem::End => break,
+                    WalSegmentItem::End => break,
                 }
             }
             crc = reader.crc;
@@ -78,19 +78,19 @@ impl Wal {
         Ok(wal)
     }
 
-    fn add(&mut self, record: Record, applied: u64) -> Result<(), &'static str> {
+    fn add(&mut self, record: WalRecord, applied: u64) -> Result<(), &'static str> {
         match record.kind {
-            Record::METADATA => {
+            WalRecord::METADATA => {
                 let owner = decode(record.data)?;
-                if self.owner != Metadata::default() && self.owner != owner {
+                if self.owner != WalOwnerIds::default() && self.owner != owner {
                     return Err("the segment belongs to another member");
                 }
                 self.owner = owner;
             }
-            Record::ENTRY => self.add_entry(decode(record.data)?, applied)?,
-            Record::HARD_STATE => self.hard_state = decode(record.data)?,
-            Record::SNAPSHOT => self.snapshots.push(decode(record.data)?),
-            Record::CRC => {}
+            WalRecord::ENTRY => self.add_entry(decode(record.data)?, applied)?,
+            WalRecord::HARD_STATE => self.hard_state = decode(record.data)?,
+            WalRecord::SNAPSHOT => self.snapshots.push(decode(record.data)?),
+            WalRecord::CRC => {}
             _ => return Err("a record has an unknown type"),
         }
         Ok(())
@@ -111,9 +111,10 @@ impl Wal {
             self.entries.clear();
         }
         match entry.kind {
-            Entry::NORMAL => {
-                self.inspect(index, RequestOutline::of(&entry.data).unwrap_or_default())
-            }
+            Entry::NORMAL => self.inspect(
+                index,
+                EtcdRequestEnvelope::of(&entry.data).unwrap_or_default(),
+            ),
             Entry::CONF_CHANGE => self.conf_changes.push((index, decode(entry.data.clone())?)),
             _ => return Err("an entry has an unknown type"),
         }
@@ -126,7 +127,7 @@ impl Wal {
 
     /// Notes the cluster version and writes of the v2 API. In the v2 store, `/0` holds the cluster's own data, `/1` the
     /// keys, and `/2` the users and roles.
-    fn inspect(&mut self, index: u64, request: RequestOutline) {
+    fn inspect(&mut self, index: u64, request: EtcdRequestEnvelope) {
         if let Some(set) = request.cluster_version {
             self.cluster_version = Some(set.version);
         } else if request.v2_method == "PUT" || request.v2_method == "POST" {

@@ -4,7 +4,7 @@
 use super::super::messages::{Caller, Change};
 use super::auth::AuthTables;
 use super::keys::KeySpace;
-use super::range::{Interval, both_branches};
+use super::range::{KeyInterval, both_branches};
 use crate::pb::authpb::permission::Type as Access;
 use crate::pb::etcdserverpb as pb;
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use pb::request_op::Request as TxnOp;
 
 /// The checks for one request.
 #[derive(Clone, Copy)]
-pub(super) struct Admission<'a> {
+pub(super) struct EtcdPermissionChecks<'a> {
     pub(super) auth: &'a AuthTables,
     pub(super) keys: &'a KeySpace,
     pub(super) alarms: &'a [pb::AlarmMember],
@@ -21,7 +21,7 @@ pub(super) struct Admission<'a> {
     pub(super) early_release: bool,
 }
 
-impl Admission<'_> {
+impl EtcdPermissionChecks<'_> {
     /// Whether etcd goes on to execute `change`.
     pub(super) fn admits(&self, change: &Change) -> bool {
         let has_alarm =
@@ -42,7 +42,7 @@ impl Admission<'_> {
             Change::RoleGrantPermission(grant) => {
                 let has_keys = grant.perm.as_ref().is_some_and(|grant| {
                     !grant.key.is_empty()
-                        && Interval::new(&grant.key, &grant.range_end).contains(&grant.key)
+                        && KeyInterval::new(&grant.key, &grant.range_end).contains(&grant.key)
                 });
                 self.is_admin() && (has_keys || self.early_release && grant.perm.is_some())
             }
@@ -71,7 +71,7 @@ impl Admission<'_> {
         self.is_unchecked()
             || self
                 .auth
-                .permits(self.caller, access, &Interval::new(key, range_end))
+                .permits(self.caller, access, &KeyInterval::new(key, range_end))
     }
 
     fn permits_put(&self, put: &pb::PutRequest) -> bool {

@@ -4,7 +4,7 @@
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdBuckets, EtcdRelease, InMemoryBoltBucket, decode_row};
 use super::super::messages::{Caller, Change};
-use super::range::Interval;
+use super::range::KeyInterval;
 use crate::pb::authpb::{self, permission::Type as Access};
 use crate::pb::etcdserverpb as pb;
 use base64::Engine as _;
@@ -53,7 +53,7 @@ impl AuthTables {
     }
 
     /// Whether `caller` has `access` to all keys of `range`.
-    pub(super) fn permits(&self, caller: &Caller, access: Access, range: &Interval) -> bool {
+    pub(super) fn permits(&self, caller: &Caller, access: Access, range: &KeyInterval) -> bool {
         if !self.enabled {
             return true;
         }
@@ -70,7 +70,8 @@ impl AuthTables {
                 && !grant.key.is_empty()
         });
         has_root_role(user)
-            || range.is_covered_by(grants.map(|grant| Interval::new(&grant.key, &grant.range_end)))
+            || range
+                .is_covered_by(grants.map(|grant| KeyInterval::new(&grant.key, &grant.range_end)))
     }
 
     /// Executes an administrator's request, unless etcd rejects it.

@@ -3,7 +3,7 @@
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdKeyBucketRow, KeyBucket, encode_row};
 use super::super::messages::Change;
-use super::range::{Interval, both_branches};
+use super::range::{KeyInterval, both_branches};
 use crate::bolt::{BoltDatabase, BoltRow, BoltValue};
 use crate::pb::etcdserverpb as pb;
 use crate::state::{KvRecord, KvRevision};
@@ -15,12 +15,12 @@ use std::io::{Read, Seek};
 
 /// The keys whose stored values some request reads. Other values are not loaded, because they may not fit in memory.
 #[derive(Default)]
-pub(super) struct NeededValues {
+pub(super) struct KeysReadByReplay {
     keys: BTreeSet<Bytes>,
-    ranges: BTreeSet<Interval>,
+    ranges: BTreeSet<KeyInterval>,
 }
 
-impl NeededValues {
+impl KeysReadByReplay {
     /// Adds the keys whose values `change` compares or keeps.
     pub(super) fn add(&mut self, change: &Change) {
         match change {
@@ -46,7 +46,7 @@ impl NeededValues {
                 true => self.keys.insert(compare.key.clone()),
                 false => self
                     .ranges
-                    .insert(Interval::new(&compare.key, &compare.range_end)),
+                    .insert(KeyInterval::new(&compare.key, &compare.range_end)),
             };
         }
         for op in both_branches(txn) {
@@ -65,7 +65,7 @@ impl NeededValues {
 
 /// The current version of a key.
 #[derive(Clone, Default)]
-struct LiveKey {
+struct CurrentKeyVersion {
     create_revision: i64,
     mod_revision: i64,
     version: i64,
@@ -75,7 +75,7 @@ struct LiveKey {
 
 /// The current keys of an etcd member.
 pub(super) struct KeySpace {
-    live: BTreeMap<Bytes, LiveKey>,
+    live: BTreeMap<Bytes, CurrentKeyVersion>,
     by_lease: BTreeMap<i64, BTreeSet<Bytes>>,
     revision: i64,
     /// Number of changes that the current request has made.
@@ -92,7 +92,7 @@ impl KeySpace {
         database: &mut BoltDatabase<F>,
         bucket: &KeyBucket,
         compacted: i64,
-        needed: &NeededValues,
+        needed: &KeysReadByReplay,
     ) -> Result<KeySpace, BackupError> {
         let mut keys = KeySpace {
             live: BTreeMap::new(),
@@ -201,11 +201,11 @@ impl KeySpace {
     }
 
     fn holds(&self, compare: &pb::Compare) -> bool {
-        let range = Interval::new(&compare.key, &compare.range_end);
+        let range = KeyInterval::new(&compare.key, &compare.range_end);
         let mut keys = self.live.range::<Bytes, _>(range.bounds()).peekable();
         if keys.peek().is_none() {
             return compare.target != CompareTarget::Value as i32
-                && satisfies(&LiveKey::default(), compare);
+                && satisfies(&CurrentKeyVersion::default(), compare);
         }
         keys.all(|(_, key)| satisfies(key, compare))
     }
@@ -216,10 +216,14 @@ impl KeySpace {
     }
 
     fn write_put(&mut self, put: &pb::PutRequest) {
-        let old = self.live.get(&put.key).cloned().unwrap_or(LiveKey {
-            create_revision: self.revision + 1,
-            ..LiveKey::default()
-        });
+        let old = self
+            .live
+            .get(&put.key)
+            .cloned()
+            .unwrap_or(CurrentKeyVersion {
+                create_revision: self.revision + 1,
+                ..CurrentKeyVersion::default()
+            });
         self.write(KvRecord {
             key: put.key.clone(),
             value: if put.ignore_value {
@@ -239,7 +243,7 @@ impl KeySpace {
     }
 
     fn write_deletions(&mut self, delete: &pb::DeleteRangeRequest) {
-        let range = Interval::new(&delete.key, &delete.range_end);
+        let range = KeyInterval::new(&delete.key, &delete.range_end);
         let keys = self.live.range::<Bytes, _>(range.bounds());
         let keys = keys.map(|(key, _)| key.clone()).collect();
         self.write_tombstones(keys);
@@ -288,7 +292,7 @@ impl KeySpace {
             true => self.live.remove(&key),
             false => self.live.insert(
                 key.clone(),
-                LiveKey {
+                CurrentKeyVersion {
                     create_revision,
                     mod_revision,
                     version,
@@ -308,7 +312,7 @@ impl KeySpace {
 
 /// Evaluates a comparison for one key. As in etcd, an operand of another type than the target counts as zero, an
 /// unknown target as equal, and an unknown relation as true.
-fn satisfies(key: &LiveKey, compare: &pb::Compare) -> bool {
+fn satisfies(key: &CurrentKeyVersion, compare: &pb::Compare) -> bool {
     let ordering = match (
         CompareTarget::try_from(compare.target),
         &compare.target_union,

@@ -7,21 +7,21 @@ use std::ops::Bound;
 
 /// The keys from `start` up to, but without, `end`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Interval {
+pub(super) struct KeyInterval {
     pub(super) start: Bytes,
     /// The end, or `None` if the interval has no upper limit. It is never below `start`.
     pub(super) end: Option<Bytes>,
 }
 
-impl Interval {
+impl KeyInterval {
     /// Returns the interval for the fields of a request or a permission.
-    pub(super) fn new(key: &Bytes, range_end: &[u8]) -> Interval {
+    pub(super) fn new(key: &Bytes, range_end: &[u8]) -> KeyInterval {
         let end = match range_end {
             [] => Some([key, &b"\0"[..]].concat().into()),
             [0] => None,
             end => Some(Bytes::copy_from_slice(end.max(&key[..]))),
         };
-        Interval {
+        KeyInterval {
             start: key.clone(),
             end,
         }
@@ -38,7 +38,7 @@ impl Interval {
     }
 
     /// Whether `parts` together contain all keys of this interval, and at least its start.
-    pub(super) fn is_covered_by(&self, parts: impl Iterator<Item = Interval>) -> bool {
+    pub(super) fn is_covered_by(&self, parts: impl Iterator<Item = KeyInterval>) -> bool {
         let mut parts: Vec<_> = parts
             .filter(|part| part.contains(&self.start) || self.contains(&part.start))
             .collect();

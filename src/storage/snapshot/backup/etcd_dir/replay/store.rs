@@ -3,9 +3,9 @@
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdBuckets, EtcdRelease, decode_row, encode_revision};
 use super::super::messages::{Caller, Change, Request};
-use super::admission::Admission;
+use super::admission::EtcdPermissionChecks;
 use super::auth::AuthTables;
-use super::keys::{KeySpace, NeededValues};
+use super::keys::{KeySpace, KeysReadByReplay};
 use crate::bolt::BoltDatabase;
 use crate::pb::{etcdserverpb as pb, leasepb};
 use crate::state::KvRevision;
@@ -36,7 +36,7 @@ pub(in super::super) fn replay<F: Read + Seek>(
     if requests.is_empty() {
         return Ok(ambiguous);
     }
-    let mut needed = NeededValues::default();
+    let mut needed = KeysReadByReplay::default();
     for change in requests
         .iter()
         .filter_map(|(_, request)| request.change.as_ref())
@@ -86,7 +86,7 @@ impl EtcdStore {
         let EtcdStore {
             keys, auth, alarms, ..
         } = self;
-        Admission {
+        EtcdPermissionChecks {
             auth,
             keys,
             alarms,
