@@ -52,7 +52,7 @@ impl FaultCommands {
             let is_included = rng.chance(FAULT_PROBABILITY);
             let member = Chosen::Named(
                 *rng.pick(&[MemberRole::Any, MemberRole::Leader])
-                    .expect("the fixed list of target members has two entries"),
+                    .expect("the list of members to choose from is a constant and is not empty"),
             );
             if is_included && self.0.contains_key(kind) {
                 let kind = match kind {

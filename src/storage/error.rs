@@ -45,7 +45,7 @@ pub enum StorageError {
     },
     /// The store is new and cannot be initialised yet. Either the cluster id is unknown, or the peers have not yet
     /// confirmed that this member has never run before.
-    #[error("the store is new and is not assigned to a cluster member yet")]
+    #[error("the database file has not been initialised with a member id yet")]
     Unclaimed,
     /// The store belongs to another cluster.
     #[error(

@@ -95,7 +95,9 @@ impl TxnRevisionTracker {
             TxnOpResponse::DeleteRange(deleted) => {
                 Response::ResponseDeleteRange(delete_range_response(header, deleted))
             }
-            TxnOpResponse::Txn(_) => unreachable!("nested transactions are handled above"),
+            TxnOpResponse::Txn(_) => unreachable!(
+                "nested transactions are converted separately and cannot reach this point"
+            ),
         }
     }
 }

@@ -402,7 +402,7 @@ fn resuming_a_mirror_after_a_reverse_mirror_requires_the_overwrite_flag() {
     copy(&other, &one, &["--overwrite"]);
     set(&other, "3");
     MirrorProcess::start(&one, &other, &[])
-        .assert_fails_with("the destination's keys have since been mirrored back to --from");
+        .assert_fails_with("a mirror has run in the opposite direction");
     let price = block_on(async { GrpcTestClient::anonymous(&other).get("price").await }).unwrap();
     assert_eq!(price.as_deref(), Some("3"));
     copy(&one, &other, &["--overwrite"]);

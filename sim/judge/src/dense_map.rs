@@ -111,7 +111,8 @@ impl<T> std::ops::Index<&u64> for DenseMap<T> {
 
     /// Returns the value for a key. Panics if the key is absent.
     fn index(&self, number: &u64) -> &T {
-        self.get(number).expect("the key is in the map")
+        self.get(number)
+            .expect("the caller looks up only keys that it has inserted")
     }
 }
 

@@ -164,7 +164,7 @@ impl ResultsTable {
         let row = self
             .rows
             .last_mut()
-            .expect("a row was pushed above if the table was empty");
+            .expect("the results table has at least one row at this point");
         row.seeds += 1;
         *row.verdicts.entry(run.verdict.word()).or_default() += 1;
         self.failed += u64::from(run.verdict != VerdictKind::Ok);

@@ -81,7 +81,7 @@ impl ReportDirectory {
         let mut paths = (2..).map(|number| self.directory.join(format!("{name}.{number}.jsonl")));
         let backup = paths
             .find(|path| !path.exists())
-            .expect("an endless sequence of numbered file names contains an unused one");
+            .expect("some numbered file name is always unused");
         for extension in ["jsonl", "toml"] {
             let file = path.with_extension(extension);
             // The plan is copied, not moved, because the user may have edited this very file and be running it.
@@ -100,7 +100,7 @@ impl ReportDirectory {
         let names = std::iter::once(name.to_owned()).chain(names);
         let mut paths = names.map(|name| self.directory.join(format!("{name}.jsonl")));
         let path = paths.find(|path| !self.written.contains(path));
-        let path = path.expect("an endless sequence of numbered file names contains an unused one");
+        let path = path.expect("some numbered file name is always unused");
         self.written.insert(path.clone());
         path
     }

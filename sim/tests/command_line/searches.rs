@@ -54,7 +54,7 @@ fn branch_repeats_the_first_events_and_then_differs() {
         &["replay", "race-login", "--seed", "1/99999:1"],
     );
     assert!(
-        stderr(&beyond).contains("1/99999:1, so it equals 1\n"),
+        stderr(&beyond).contains("so it is the same as run 1\n"),
         "{}",
         stderr(&beyond)
     );

@@ -224,7 +224,7 @@ impl DeletedKeyRanges {
             let known_end = self
                 .0
                 .remove(&known)
-                .expect("the interval was just found in the map");
+                .expect("the key range that was just found is still in the map");
             start = start.min(known);
             end = end.max(known_end);
         }

@@ -37,7 +37,7 @@ pub(in crate::args) struct HttpArgs {
           default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
     enable_v2: bool,
 
-    /// Where v2 permissions are checked: when the request is applied from the raft log, or on the receiving member as
+    /// Selects where v2 permissions are checked: when the request is applied from the raft log, or on the receiving member as
     /// in etcd. A receiving member that lags may still honour revoked permissions.
     #[arg(
         long,

@@ -25,7 +25,7 @@ impl EventLoop {
     /// still pending. It is also not appended if it is unsafe, either because some members are unreachable or because
     /// the learner to be promoted is too far behind.
     pub(super) fn append_membership_change(&mut self, entry: &Bytes) -> ProposalAppendOutcome {
-        let command = entry::decode(entry).expect("only decodable entries are proposed");
+        let command = entry::decode(entry).expect("a proposed log entry can always be decoded");
         let change = conf_change(&command.op).expect("the caller passes only membership changes");
         // Raft would replace a second pending change with an empty entry. A removed leader must not accept further
         // changes.

@@ -266,7 +266,7 @@ impl PeerServiceInner {
     fn check_sender(&self, id: u64) -> Result<(), Status> {
         if id == self.member_id {
             return Err(Status::failed_precondition(
-                "the sender has the same member id as the receiver",
+                "the sending member has the same member id as this member",
             ));
         }
         if self.view.get().state.is_removed(id) {

@@ -28,7 +28,9 @@ pub(in crate::node) enum SnapshotTransferError {
     Refused,
     #[error("the receiver requested snapshot part {0}, which does not exist")]
     NoSuchPart(u64),
-    #[error("the receiver keeps requesting the same snapshot parts")]
+    #[error(
+        "the snapshot transfer makes no progress: the receiver keeps requesting the same parts"
+    )]
     NoProgress,
 }
 

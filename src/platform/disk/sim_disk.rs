@@ -574,7 +574,7 @@ impl SimDiskState {
     fn make_durable(&mut self, until: u64) {
         while self.first_pending_sequence < until {
             let sealed = self.pending_changes.pop_front().expect(
-                "a pending disk change is removed only by this loop or by a crash, and no crash has happened",
+                "an unsynced disk write stays queued until it is synced or the machine crashes",
             );
             self.first_pending_sequence += 1;
             let (file, mut batch) = match sealed {

@@ -55,7 +55,7 @@ impl AllocatedDiskBlocks {
     pub(super) fn start_of(&self, nth: usize) -> usize {
         let used = self.used.iter().enumerate().filter(|(_, used)| **used);
         let block = used.map(|(block, _)| block).nth(nth);
-        block.expect("nth is less than the number of allocated blocks") * BLOCK
+        block.expect("the chosen block number is below the number of allocated blocks") * BLOCK
     }
 }
 

@@ -50,7 +50,7 @@ impl<S> AbortableStream<S> {
         if self.aborted {
             return Err(Error::new(
                 ErrorKind::ConnectionAborted,
-                "the connection was reset by its owner",
+                "this process aborted the connection",
             ));
         }
         Ok(())

@@ -89,7 +89,7 @@ impl SimClock {
         let state = self.state();
         let began = state
             .anchor
-            .expect("the preceding call of elapsed() has initialised `anchor`")
+            .expect("the clock's reference point was set when the clock was last read")
             .began;
         let shift = Duration::from_millis(state.offset_ms.unsigned_abs());
         let exact = began + elapsed;

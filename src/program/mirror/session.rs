@@ -70,8 +70,7 @@ impl MirrorSession<'_> {
             return Ok(None);
         }
         let text = if was_reversed {
-            "the destination's keys have since been mirrored back to --from, and clients may have changed them in \
-             the destination afterwards; use --overwrite to make the destination's keys equal to the keys in --from"
+            "cannot resume: a mirror has run in the opposite direction since the last run, so clients may have written to the destination; use --overwrite to replace its keys with those of --from"
         } else {
             "the destination holds a copy of another cluster, or of a different history of the source (as after a \
              restore from a backup); use --overwrite to start again"

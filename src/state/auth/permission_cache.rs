@@ -94,7 +94,7 @@ impl PermissionCache {
             let permissions = self
                 .by_user
                 .get_mut(holder)
-                .expect("every role holder is an existing user");
+                .expect("every user in the index from roles to their users exists");
             permissions.grant(range, kind);
         }
     }
@@ -129,7 +129,7 @@ impl PermissionCache {
         let holders = self
             .holders
             .get_mut(role)
-            .expect("a role that a user holds has an entry in `holders`");
+            .expect("every granted role is in the index from roles to their users");
         holders.remove(name);
         if holders.is_empty() {
             self.holders.remove(role);

@@ -63,7 +63,7 @@ impl AuthStore {
             let mut user = self
                 .users
                 .get(&holder)
-                .expect("every role holder is an existing user")
+                .expect("every user in the index from roles to their users exists")
                 .clone();
             if !planted(Bug::RoleDeleteKeepsMembership) {
                 user.roles.remove(&name);
@@ -167,7 +167,10 @@ impl AuthStore {
     fn rebuild_holders(&mut self, role: &RoleName) {
         for holder in self.permissions.holders(role) {
             let user = self.users.get(&holder);
-            assert!(user.is_some(), "every role holder is an existing user");
+            assert!(
+                user.is_some(),
+                "every user in the index from roles to their users exists"
+            );
             self.permissions.set_user(&holder, user, user, &self.roles);
         }
     }

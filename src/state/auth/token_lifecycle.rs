@@ -85,7 +85,7 @@ impl AuthStore {
                 self.tokens.longest_unused_of(user)
             };
             self.drop_token(
-                &victim.expect("the user holds a token for every eviction that is needed"),
+                &victim.expect("a user who is over the token limit has a token to evict"),
                 effects,
             );
         }

@@ -44,7 +44,7 @@ impl TokenTable {
             let record = self.by_key.get(key);
             (
                 key,
-                record.expect("every token in `by_refresh` is in `by_key`"),
+                record.expect("every token in the expiry index exists in the token table"),
             )
         })
     }
@@ -106,7 +106,7 @@ impl TokenTable {
         let held = self
             .by_user
             .get_mut(&record.user)
-            .expect("every token is indexed in `by_user`");
+            .expect("every token is in the index of its user's tokens");
         held.remove(&order_key);
         if held.is_empty() {
             self.by_user.remove(&record.user);

@@ -46,11 +46,11 @@ impl V2EventHistory {
                 .events
                 .get_min()
                 .cloned()
-                .expect("the history has more than one event");
+                .expect("the v2 watch history has more than one event at this point");
             let evicted = self
                 .events
                 .remove(&index)
-                .expect("the oldest event was just looked up");
+                .expect("the v2 watch history is not empty at this point");
             self.bytes -= bytes(&evicted);
             rows.push(V2Row::Event(index, None));
             meta.told_from = index + 1;

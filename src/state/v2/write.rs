@@ -41,7 +41,9 @@ impl V2State {
                 return;
             }
             let node = self.tree.find(&path);
-            let node = node.expect("a node in the expiry index exists, and so do its ancestors");
+            let node = node.expect(
+                "every v2 key that is due to expire exists, and so do its parent directories",
+            );
             self.remove_subtree(V2EventAction::Expire, path, node, rows);
         }
     }

@@ -77,7 +77,7 @@ impl BlobAllocator {
             let uses = &mut self.ref_counts[block];
             *uses = uses
                 .checked_sub(1)
-                .expect("a blob is released only while its reference count is above zero");
+                .expect("a large value is released only if a row still refers to it");
             self.free += usize::from(*uses == 0);
         }
     }

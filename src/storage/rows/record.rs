@@ -268,7 +268,7 @@ pub(in crate::storage) fn decode_entry(index: u64, row: &[u8]) -> Result<Entry, 
         Ok(entry)
     } else {
         Err(StorageError::corrupt(format!(
-            "the row that should hold {} holds the entry with index {} instead",
+            "the database row of {} contains the log entry with index {} instead",
             what(),
             entry.index
         )))

@@ -309,7 +309,7 @@ impl StoreSnapshot {
         batch: &mut SnapshotRowBatch,
     ) -> Result<(), StorageError> {
         let after = after.map(|key| {
-            K::unpack(key).expect("the cursor's key can be decoded, because `pack` encoded it")
+            K::unpack(key).expect("the key at which the snapshot continues was encoded by this member, so it can be decoded")
         });
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let rows = match self.store.open_table(definition) {

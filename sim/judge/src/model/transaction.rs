@@ -59,7 +59,9 @@ impl Keyspace {
             Operand::CreateRevision(revision) => pair.create_revision.cmp(revision),
             Operand::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
             Operand::Condition(_) => {
-                unreachable!("a comparison's operand is never a nested `Condition`")
+                unreachable!(
+                    "the operand of a transaction's comparison is a plain value, never another comparison"
+                )
             }
         };
         match relation {

@@ -105,7 +105,7 @@ impl FakeCall {
     /// models the ReadIndex wait of a real member.
     fn check_password(&mut self, cluster: &mut FakeCluster<'_>) -> CallProcessingStage {
         let Op::Login { user, password } = &self.op else {
-            unreachable!("only a login has a password to check");
+            unreachable!("passwords are checked only for login calls");
         };
         let is_current = cluster.catch_up(self.member, cluster.index);
         if !is_current && !cluster.options.skips_login_read_index {

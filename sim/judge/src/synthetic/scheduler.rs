@@ -226,7 +226,7 @@ impl CallScheduler<'_> {
             let call = self
                 .calls
                 .remove(&number)
-                .expect("the call was looked up in `calls` just above");
+                .expect("the scheduled call is still in progress");
             self.respond(client, call);
         } else if call.is_lost {
             self.cluster.recorder.push_return(number, None);

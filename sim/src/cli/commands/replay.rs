@@ -42,7 +42,7 @@ pub(crate) fn execute(
         if run.notes.variation != spec.plan.variation {
             let (seed, wanted, name) = (run.seed, &spec.plan.variation, run.name());
             let warning = format!(
-                "the run ends before a branch or delay point of {seed}{wanted}, so it equals {name}"
+                "run {seed}{wanted} ends before its last branch or delay point, so it is the same as run {name}"
             );
             report.warn(&warning, ExitStatus::Success);
         }

@@ -21,7 +21,7 @@ macro_rules! key {
 const HMAC_SECRET: &[u8] = b"everybody who verifies has it";
 
 /// Secret that no member trusts, used to sign forged tokens.
-const UNTRUSTED_SECRET: &[u8] = b"somebody else's";
+const UNTRUSTED_SECRET: &[u8] = b"an untrusted secret";
 
 /// Message for the `expect` calls that load a JWT signing key or sign with one. These operations cannot fail, because
 /// the keys are constants and plan validation accepts only supported signing methods.

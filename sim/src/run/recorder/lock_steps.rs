@@ -39,7 +39,7 @@ impl RecordedRun {
         });
         let outcome = Outcome::Unknown {
             code: "Unknown".into(),
-            message: "an internal step, whose result only the member learns".into(),
+            message: "a write that the member made for a Lock or Election call; the client does not see its result".into(),
         };
         self.push(What::Return { call, outcome });
     }

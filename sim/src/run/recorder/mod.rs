@@ -561,7 +561,9 @@ fn op_name(command: &Command) -> &'static str {
             state::MemberOp::Promote(_) => "member-promote",
             state::MemberOp::Alarm(change) if change.active => "alarm-raise",
             state::MemberOp::Alarm(_) => "alarm-disarm",
-            state::MemberOp::Unchecked(_) => unreachable!("`change` unwraps an unchecked change"),
+            state::MemberOp::Unchecked(_) => unreachable!(
+                "the planted bug's wrapper around a v2 change was removed before this point"
+            ),
         },
     }
 }

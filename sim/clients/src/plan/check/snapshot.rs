@@ -11,7 +11,7 @@ impl Plan {
     pub(super) fn check_snapshots(&self) -> CheckResult {
         let cluster = &self.cluster;
         if cluster.snapshot_count == 0 {
-            return invalid("cluster.snapshot_count", "must be at least 1, not 0");
+            return invalid("cluster.snapshot_count", "must be at least 1");
         }
         let bytes = cluster.snapshot_part_bytes;
         if !(1..=PART_BYTES_MAX).contains(&bytes) {

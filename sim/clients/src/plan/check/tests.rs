@@ -150,7 +150,7 @@ fn invalid_cluster_and_token_settings_are_rejected() {
         (
             "members = 3",
             "members = 3\nsnapshot_count = 0",
-            "cluster.snapshot_count: must be at least 1, not 0",
+            "cluster.snapshot_count: must be at least 1",
         ),
         (
             "members = 3",

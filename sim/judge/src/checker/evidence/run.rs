@@ -174,7 +174,7 @@ impl<'h> ClientCallTable<'h> {
             run.record_event(position, what);
         }
         if run.calls.is_empty() {
-            return Err("the history holds no call".to_owned());
+            return Err("the history contains no client call".to_owned());
         }
         Ok(run)
     }

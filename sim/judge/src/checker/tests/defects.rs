@@ -256,7 +256,7 @@ fn inconsistent_event_sequence_gives_an_undecided_verdict() {
         request_id: 9,
     };
     let rows = [
-        (vec![], "holds no call"),
+        (vec![], "contains no client call"),
         (vec![end(1)], "event 0: call 1 ends before it was sent"),
         (
             vec![invoke(1), invoke(1)],

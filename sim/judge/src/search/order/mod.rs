@@ -399,7 +399,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             state = after;
             if !self.slices_remain_solvable(id, &state) {
                 return Err(format!(
-                    "the remaining calls of one user or role have no valid order after {:?}",
+                    "the linearization search found no valid order for one user's or role's calls after {:?}",
                     self.problem.call(id)
                 ));
             }

@@ -111,7 +111,7 @@ pub(super) fn check(
                 writeln!(out, "this history does not show the planted bug {bug}")?;
             }
             if verdict.kind == VerdictKind::Ok && is_only_file {
-                let expected = "this command did not check (use the `run` command for that): the expectations in the scenario file";
+                let expected = "not checked here, but by the `run` command: the expectations in the scenario file";
                 let liveness_note = match history.end() {
                     Some(_) => "",
                     None => ", and whether the cluster recovered after the faults",

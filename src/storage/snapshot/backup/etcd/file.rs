@@ -108,7 +108,7 @@ impl<F: Read + Seek> EtcdSnapshotFile<F> {
         let metadata = self
             .metadata
             .as_ref()
-            .expect("the metadata is read before the key versions");
+            .expect("the snapshot's metadata is read before its keys");
         let (mut rows, mut bytes) = (Vec::new(), 0);
         while bytes < ROWS_BYTES_SOFT_MAX {
             let Some(stored) = versions.next(&mut self.database)? else {

@@ -177,7 +177,7 @@ impl BackupWriter {
 
 fn to_etcd_row(key: &[u8], stored: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StorageError> {
     let key = <(i64, i64)>::unpack(key)
-        .expect("the row key can be decoded, because the snapshot has just encoded it");
+        .expect("a row key that this member has just encoded can be decoded");
     let (main, sub) = key;
     let version = decode_kv(verify_checksum(KV, &key, stored)?)?;
     Ok(encode_row(KvRevision { main, sub }, version))
