@@ -128,12 +128,10 @@ fn describe_without_options(op: &Op) -> String {
             key,
             range_end,
         } => format!("{kind} {role} {}", range(key, range_end)),
-        Op::Put { key, lease: 0, .. } | Op::PutWith { key, lease: 0, .. } => {
-            format!("{kind} {}", range(key, ""))
-        }
-        Op::Put { key, lease, .. } | Op::PutWith { key, lease, .. } => {
-            format!("{kind} {} with lease {lease}", range(key, ""))
-        }
+        Op::Put { key, lease, .. } | Op::PutWith { key, lease, .. } => match lease {
+            0 => format!("{kind} {}", range(key, "")),
+            _ => format!("{kind} {} with lease {lease}", range(key, "")),
+        },
         Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
             let local = if op.is_local() { "serializable " } else { "" };
             format!("{local}{kind} {}", range(key, range_end))

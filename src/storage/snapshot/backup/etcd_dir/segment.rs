@@ -26,7 +26,7 @@ static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 /// The next item of a segment.
 pub(super) enum WalSegmentItem {
     /// An intact record.
-    WalRecord(WalRecord),
+    Record(WalRecord),
     /// A record whose write was interrupted. It was never synced, and nothing follows it.
     Torn,
     /// The end of the records.
