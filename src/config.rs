@@ -1,6 +1,7 @@
 //! Validated configuration of a member. Names include their unit where one is needed, and nothing here depends on the
 //! command line.
 
+pub(crate) use crate::state::PasswordHash;
 #[doc(inline)]
 pub use crate::state::v2::V2Auth;
 #[doc(inline)]
@@ -271,6 +272,12 @@ pub struct ExtraConfig {
     /// Version settings for rolling upgrades: the version that the member advertises, and whether its peers may run
     /// another one.
     pub age: VersionConfig,
+    /// Whether the member makes itself the only member of a new cluster, with the data that it has
+    /// (`--force-new-cluster`). The setting has no effect if the previous start had it too.
+    pub force_new_cluster: bool,
+    /// Password hash that the member gives the user `root` before it reports that it is ready.
+    #[doc(hidden)]
+    pub root_password: Option<PasswordHash>,
     /// Settings of the audit log. `None` disables it.
     pub audit: Option<AuditConfig>,
 }

@@ -120,6 +120,10 @@ pub trait Observer: Send + Sync + 'static {
     /// Called when the member syncs its store although it could not sync the audit records of the log entries from
     /// `first` to `last`. A crash can then lose those records.
     fn audit_log_lagged(&self, _first: u64, _last: u64) {}
+
+    /// Called at startup when the member makes itself the only member of a new cluster (`--force-new-cluster`). `meta`
+    /// describes the first state of that cluster, which is not durable yet.
+    fn forced_new_cluster(&self, _meta: StateMeta) {}
 }
 
 /// An [`Observer`] that ignores all events.

@@ -360,11 +360,20 @@ pub enum Bug {
     AuditChangesReordered,
     /// An auth change that was rejected is recorded as applied. Detected by property P24 (audit log).
     AuditRecordsRejectedChange,
+    /// `--force-new-cluster` discards the log after the stored commit index, which lags behind what the member had
+    /// applied when it crashed. Detected by property P25 (forced recovery).
+    RecoveryDropsLogTail,
+    /// `--force-new-cluster` keeps the tokens, including those that were revoked in entries that the member lacks.
+    /// Detected by property P25 (forced recovery).
+    RecoveryKeepsTokensA,
+    /// `--force-new-cluster` raises the auth revision by only one, so the new cluster reuses auth revisions and accepts
+    /// JWTs that the former cluster signed for them. Detected by property P25 (forced recovery).
+    RecoveryKeepsTokensB,
 }
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 113] = [
+    pub const ALL: [Bug; 116] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -478,6 +487,9 @@ impl Bug {
         Bug::AuditOnlyOwnChanges,
         Bug::AuditChangesReordered,
         Bug::AuditRecordsRejectedChange,
+        Bug::RecoveryDropsLogTail,
+        Bug::RecoveryKeepsTokensA,
+        Bug::RecoveryKeepsTokensB,
     ];
 
     /// Returns the bug's name, as used on the command line and in reports. An example is `root-unprotected`. If a bug
@@ -598,6 +610,9 @@ impl Bug {
             Bug::AuditOnlyOwnChanges => "audit-log/c",
             Bug::AuditChangesReordered => "audit-log/d",
             Bug::AuditRecordsRejectedChange => "audit-log/e",
+            Bug::RecoveryDropsLogTail => "recovery-drops-log-tail",
+            Bug::RecoveryKeepsTokensA => "recovery-keeps-tokens/a",
+            Bug::RecoveryKeepsTokensB => "recovery-keeps-tokens/b",
         }
     }
 
@@ -707,6 +722,9 @@ impl Bug {
             | Bug::AuditOnlyOwnChanges
             | Bug::AuditChangesReordered
             | Bug::AuditRecordsRejectedChange => &["P24"],
+            Bug::RecoveryDropsLogTail | Bug::RecoveryKeepsTokensA | Bug::RecoveryKeepsTokensB => {
+                &["P25"]
+            }
         }
     }
 

@@ -114,6 +114,12 @@ pub(crate) struct Args {
           default_value_t = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     strict_reconfig_check: bool,
 
+    /// Make this member the only member of a new cluster, with the data that it has, after the quorum is lost for good.
+    /// Ignored if the previous start had this flag too.
+    #[arg(long, env = "ETCD_FORCE_NEW_CLUSTER", value_name = "BOOL", num_args = 0..=1, require_equals = true,
+          default_value_t = false, default_missing_value = "true", action = clap::ArgAction::Set)]
+    force_new_cluster: bool,
+
     /// Kind of token that logins return: `simple`, or `jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=5m` for
     /// JWTs. A member without the private key verifies tokens but issues none. The options `jwks=FILE`, `iss`,
     /// `aud`, `user-claim`, `user-prefix` and `require-revision=false` accept the tokens of an identity provider. Key
@@ -390,6 +396,7 @@ impl Args {
         self.observation.add_to(&mut extras);
         extras.audit = self.audit.config()?;
         extras.age.version = self.emulated_version.unwrap_or(Version::CURRENT);
+        extras.force_new_cluster = self.force_new_cluster;
         Ok(extras)
     }
 

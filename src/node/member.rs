@@ -9,9 +9,10 @@ use super::failure::MemberError;
 use super::join;
 use super::lease::LeaseExpirer;
 use super::log::RaftLogStore;
-use super::open_store::open;
+use super::open_store::{initial_members, open, open_as};
 use super::peer::PeerTransport;
 use super::proposal::ProposalTracker;
+use super::recovery::{self, ForcedStart};
 use super::shared::SharedNodeState;
 use super::snapshot::inbox::SnapshotInbox;
 use super::snapshot::offers::SnapshotOffers;
@@ -27,7 +28,7 @@ use crate::planted::{Bug, planted};
 use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
-use crate::state::{MaintenanceRole, State, StateImage};
+use crate::state::{MaintenanceRole, MemberRecord, State, StateImage, Version};
 use crate::storage::{
     CommitCounter, CommitDurability, LoadedStore, Storage, StorageError, StoreContents,
 };
@@ -61,6 +62,8 @@ pub struct StartOptions {
     pub is_unknown: bool,
     /// Whether leases keep their remaining time under a new leader.
     pub lease_checkpoints: bool,
+    /// Whether the member has the flag `--force-new-cluster`.
+    pub force_new_cluster: bool,
 }
 
 impl From<(VersionConfig, bool)> for StartOptions {
@@ -147,10 +150,9 @@ impl RunningMember {
         stop: watch::Receiver<bool>,
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
-        let (version_config, is_unknown) = (options.version_config, options.is_unknown);
         let (storage, loaded, commits) =
-            open_or_create_store(&mut config, version_config, tls, &disk, is_unknown).await?;
-        let (own, cluster) = (version_config.version, loaded.image.meta.version);
+            prepare_store(&mut config, options, tls, &disk, observer.as_ref()).await?;
+        let (own, cluster) = (options.version_config.version, loaded.image.meta.version);
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
         }
@@ -284,8 +286,50 @@ fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<St
     Ok(state)
 }
 
-/// Opens the member's store, or creates it if it is missing. Then copies the cluster id and the member id from the
-/// store into `config`.
+/// Opens or creates the member's store, and carries out `--force-new-cluster`. Then copies the cluster id and the
+/// member id from the store into `config`.
+async fn prepare_store(
+    config: &mut Config,
+    options: StartOptions,
+    tls: Option<&ClientTls>,
+    disk: &Disk,
+    observer: &dyn Observer,
+) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
+    let mut existing = None;
+    if options.force_new_cluster {
+        // Any member's store is accepted, because it may have been moved to a machine with another name and address.
+        existing = match open_as((0, 0), (&[], Version::OLDEST), false, disk).await {
+            Err(MemberError::Open {
+                cause: StorageError::Unclaimed,
+                ..
+            }) => None,
+            opened => Some(opened?),
+        };
+    }
+    let (version_config, is_unknown) = (options.version_config, options.is_unknown);
+    let (storage, loaded, commits) = match existing {
+        Some(opened) => opened,
+        None => open_or_create_store(config, version_config, tls, disk, is_unknown).await?,
+    };
+    let forced = options.force_new_cluster.then(|| {
+        let members = initial_members(&config.members, tls.is_some()).into_iter();
+        let mut records = members.map(|(_, record)| record);
+        let own = records.find(|record| record.name == config.name);
+        ForcedStart {
+            configured: MemberRecord {
+                name: config.name.clone(),
+                ..own.unwrap_or_default()
+            },
+            version: version_config.version,
+            observer,
+        }
+    });
+    let loaded = recovery::apply_flag(forced, (&storage, &commits, disk), loaded).await?;
+    (config.cluster_id, config.member_id) = (loaded.cluster_id, loaded.member_id);
+    Ok((storage, loaded, commits))
+}
+
+/// Opens the member's store, or creates it if it is missing.
 ///
 /// A member that joins a running cluster and has no store yet first fetches both ids from its peers. `is_unknown` is
 /// true if the peers have confirmed that this member has never run before.
@@ -301,7 +345,7 @@ async fn open_or_create_store(
         || config.joins
         || !join::is_recognisable_by_peers(config)
         || planted(Bug::BlankVotesAtOnce);
-    let opened = match open(config, version_config, uses_tls, may_create, disk).await {
+    match open(config, version_config, uses_tls, may_create, disk).await {
         Err(MemberError::Open {
             cause: StorageError::Unclaimed,
             ..
@@ -314,10 +358,7 @@ async fn open_or_create_store(
             ..
         }) => Err(MemberError::Blank),
         opened => opened,
-    };
-    let (storage, loaded, commits) = opened?;
-    (config.cluster_id, config.member_id) = (loaded.cluster_id, loaded.member_id);
-    Ok((storage, loaded, commits))
+    }
 }
 
 fn start_raft(

@@ -20,6 +20,8 @@ pub(super) enum ProgramError {
     Output(io::Error),
     #[error("{0}")]
     Mirror(String),
+    #[error("cannot use the password on standard input: {0}")]
+    Password(String),
     #[error(transparent)]
     Server(#[from] server::ServerError),
 }

@@ -13,6 +13,7 @@ mod log;
 mod mirror;
 mod output;
 mod restore;
+mod root_password;
 mod runtime;
 mod save;
 mod self_signed;
@@ -51,6 +52,7 @@ pub(crate) fn run() -> ExitCode {
             CliSubcommand::Restore(args) => restore::run(*args),
             CliSubcommand::Snapshot { command } => backup::run(command),
             CliSubcommand::Mirror(args) => mirror::run(*args),
+            CliSubcommand::ResetRootPassword(args) => root_password::run(&args),
         };
         return match done {
             Ok(()) => ExitCode::SUCCESS,
@@ -200,6 +202,7 @@ fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), Pro
     restore::reject_unfinished(&settings.data_dir).map_err(unusable)?;
     etcd_conversion::convert_if_needed(&settings)?;
     create_private(&settings.data_dir).map_err(unusable)?;
+    let new_password = root_password::pending(&settings.data_dir).map_err(unusable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -216,9 +219,13 @@ fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), Pro
             jwt,
             tls,
         };
-        let (ready, is_ready) = oneshot::channel();
+        let (mut ready, is_ready) = oneshot::channel();
         tokio::spawn(systemd::notify_lifecycle(is_ready, stopped.clone()));
-        let ServerSettings { config, extras, .. } = settings;
+        let (config, mut extras) = (settings.config, settings.extras);
+        if new_password.is_some() {
+            extras.root_password = new_password;
+            ready = root_password::remove_when_ready(settings.data_dir, ready);
+        }
         let report_status = &systemd::notify_status;
         Ok(server::run_with_wait_callback(
             config,

@@ -9,10 +9,12 @@ pub use parts::{Parts, ServerError, Tls, WaitCallback};
 
 use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers};
 use crate::audit::AuditLog;
-use crate::config::{Config, CorruptionCheckConfig, ExtraConfig, HttpRules, Retention};
+use crate::config::{
+    Config, CorruptionCheckConfig, ExtraConfig, HttpRules, PasswordHash, Retention,
+};
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
-use crate::node::{MemberError, Node, NodeError, RunningMember, StartOptions};
+use crate::node::{MemberError, Node, NodeError, RunningMember, StartOptions, reset_root_password};
 use crate::platform::{WatchedValue, watched};
 use binding::{ListenerList, listen_mixed};
 use listeners::{Listeners, peer_options, serve_peers, spawn_all};
@@ -132,11 +134,8 @@ async fn run_member(
     let comparison = checks_corruption.then(|| tokio::spawn(member.comparison.run(verified)));
     let compacts = extras.retention != Retention::Everything;
     let compaction = compacts.then(|| tokio::spawn(member.compaction.run(extras.retention)));
-    let announcement = tokio::spawn(announce_ready(
-        member.node.clone(),
-        verified_receiver,
-        ready,
-    ));
+    let (node, password) = (member.node.clone(), extras.root_password.clone());
+    let announcement = tokio::spawn(announce_ready(node, password, verified_receiver, ready));
     let ended = tokio::select! {
         biased;
         ended = &mut member.task => Some(ended),
@@ -185,6 +184,7 @@ async fn start_member(
     let mut options = StartOptions {
         version_config,
         lease_checkpoints: extras.lease_checkpoints,
+        force_new_cluster: extras.force_new_cluster,
         ..StartOptions::default()
     };
     loop {
@@ -231,10 +231,11 @@ fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>, audit: &AuditLog
     }
 }
 
-/// Waits until a quorum exists and this member has caught up with the cluster. Then logs that clients can be served and
-/// signals `ready`.
+/// Waits until a quorum exists and this member has caught up with the cluster. Then sets `root_password` if there is
+/// one, logs that clients can be served and signals `ready`.
 async fn announce_ready(
     node: Node,
+    root_password: Option<PasswordHash>,
     verified: WatchedValue<bool>,
     ready: Option<oneshot::Sender<()>>,
 ) {
@@ -244,7 +245,11 @@ async fn announce_ready(
     let timeout = node.config().request_timeout();
     let members = node.config().members.len();
     loop {
-        match node.introduce(Instant::now() + timeout).await {
+        let mut introduced = node.introduce(Instant::now() + timeout).await;
+        if let (Ok(()), Some(hash)) = (&introduced, &root_password) {
+            introduced = reset_root_password(&node, hash, Instant::now() + timeout).await;
+        }
+        match introduced {
             Ok(()) => {
                 tracing::info!("ready to serve client requests");
                 if let Some(ready) = ready {

@@ -31,6 +31,7 @@ mod name;
 mod outcome;
 mod password;
 mod record;
+mod recovery;
 pub mod v2;
 mod values;
 mod version;

@@ -563,7 +563,7 @@ impl MetaTable {
     }
 
     /// Reads the number stored under `key`, or returns 0 if the row does not exist.
-    fn number_or_zero(&self, key: &str) -> Result<u64, StorageError> {
+    pub(super) fn number_or_zero(&self, key: &str) -> Result<u64, StorageError> {
         match self.0.get(key)? {
             Some(_) => self.number(key),
             None => Ok(0),

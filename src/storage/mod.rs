@@ -15,6 +15,7 @@ mod load;
 mod log_size;
 mod panic_guard;
 mod reader;
+mod recovery;
 mod revision_gaps;
 mod rows;
 mod snapshot;

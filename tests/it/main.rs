@@ -205,6 +205,10 @@ mod mirror;
 #[cfg(not(simulated))]
 mod corruption;
 
+/// Tests of disaster recovery: a forced new cluster, and a new root password.
+#[cfg(not(simulated))]
+mod recovery;
+
 /// Stress test that repeatedly kills members.
 #[cfg(not(simulated))]
 mod kills;

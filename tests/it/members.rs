@@ -7,7 +7,7 @@ use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
 use gatehouse::pb::etcdserverpb as pb;
 
 /// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
-fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
+pub(crate) fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
     let output = etcdctl.run("member list");
     let row = |line: &str| line.split_once(", ").map(|(_, row)| row.to_owned());
     let mut rows: Vec<String> = output.stdout.lines().filter_map(row).collect();
@@ -17,7 +17,7 @@ fn member_rows(etcdctl: &EtcdctlRunner) -> Vec<String> {
 
 /// Returns the row that `etcdctl member list` is expected to print for `member`, if it is a voting member that has
 /// started. The member id is left out.
-fn started_row(member: &GatehouseMember) -> String {
+pub(crate) fn started_row(member: &GatehouseMember) -> String {
     let (name, peer, client) = (member.name(), member.peer_url(), member.address());
     format!("started, {name}, {peer}, http://{client}, false")
 }
@@ -62,13 +62,13 @@ fn start_first_member(size: usize) -> (GatehouseCluster, String) {
 }
 
 /// Returns the member's entry in `--initial-cluster`: `name=peer-url`.
-fn cluster_entry(member: &GatehouseMember) -> String {
+pub(crate) fn cluster_entry(member: &GatehouseMember) -> String {
     format!("{}={}", member.name(), member.peer_url())
 }
 
 /// Adds `member` to the cluster by running `etcdctl member add` with `extra_flags`. Then starts the member and waits
 /// until it is ready. `list` is the cluster's `--initial-cluster` value, and the new member is appended to it.
-fn join(
+pub(crate) fn join(
     etcdctl: &EtcdctlRunner,
     member: &mut GatehouseMember,
     extra_flags: &str,

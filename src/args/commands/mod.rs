@@ -2,10 +2,12 @@
 
 pub(crate) mod backup;
 pub(crate) mod mirror;
+pub(crate) mod root_password;
 
 use backup::{RestoreArgs, SnapshotCommand};
 use clap::Subcommand;
 use mirror::MirrorArgs;
+use root_password::ResetRootPasswordArgs;
 
 /// A subcommand that runs instead of the server.
 #[derive(Debug, Subcommand)]
@@ -20,4 +22,7 @@ pub(crate) enum CliSubcommand {
     },
     /// Copies keys from one running cluster to another and follows every change until it is stopped.
     Mirror(Box<MirrorArgs>),
+    /// Reads a new password for the user root from standard input. The member sets it for the whole cluster at its next
+    /// start.
+    ResetRootPassword(ResetRootPasswordArgs),
 }

@@ -22,7 +22,7 @@ pub(super) const FLAGS: &[FlagDefinition] = &[
     supported("initial-cluster-state", ALL, Text),
     supported("initial-cluster-token", ALL, Text),
     supported("strict-reconfig-check", ALL, Bool),
-    rejected("force-new-cluster", ALL, Bool, &["false"], "make a backup with `gatehouse snapshot save FILE --data-dir DIR`, then create a new cluster from it with `gatehouse restore FILE`"),
+    supported("force-new-cluster", ALL, Bool),
     ignored("max-learners", SINCE_6, Count, &["1"], "the learner limit is always 1, because all members must use the same value"),
     rejected("discovery", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),
     rejected("discovery-srv", ALL, Text, &[""], DISCOVERY_ALTERNATIVE),

@@ -309,7 +309,10 @@ impl PeerServiceInner {
     ) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {
-            self.check_cluster(frame.cluster_id)?;
+            // A member that `--force-new-cluster` removed has the former cluster id, and must learn of its removal.
+            if !self.view.get().state.is_removed(frame.sender) {
+                self.check_cluster(frame.cluster_id)?;
+            }
             self.check_sender(frame.sender)?;
             self.report_unknown_peer(frame.sender, &frame.sender_url);
             // All frames of a stream come from the same member.

@@ -1,14 +1,12 @@
 //! Creates a backup from the store of a stopped member, for disaster recovery.
 
-use crate::node::conf_change::command_in;
 use crate::node::failure::MemberError;
 use crate::node::open_store::open_as;
+use crate::node::recovery::apply_log;
+use crate::observer::NoopObserver;
 use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
 use crate::storage::{BackupStream, CommitDurability, LoadedStore, Storage};
-
-/// Maximum total size of the log entries read in one batch, in bytes.
-const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
 
 /// Creates a backup from `copy`, which is a copy of the disk of a stopped member.
 ///
@@ -29,19 +27,7 @@ pub async fn back_up(copy: &Disk) -> Result<BackupStream, MemberError> {
 
 fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> {
     let mut state = State::restore(loaded.image);
-    loop {
-        let next = state.meta().applied_index + 1;
-        if next > loaded.last_index {
-            break;
-        }
-        for entry in storage.entries(next, loaded.last_index + 1, ENTRY_BATCH_BYTES_MAX)? {
-            let index = entry.index;
-            let command = command_in(&entry);
-            let command = command.map_err(|cause| MemberError::Entry { index, cause })?;
-            let applied = state.apply(index, entry.term, command, &storage.reader()?)?;
-            storage.buffer_writes(&applied.writes);
-        }
-    }
+    apply_log(storage, &mut state, loaded.last_index, &NoopObserver)?;
     storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
     storage.begin(CommitDurability::Synced)?.commit()?;
     Ok(())

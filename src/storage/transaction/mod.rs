@@ -442,7 +442,7 @@ impl<'t> TransactionTables<'t> {
         })
     }
 
-    fn put_number(&mut self, key: &str, number: u64) -> Result<(), StorageError> {
+    pub(super) fn put_number(&mut self, key: &str, number: u64) -> Result<(), StorageError> {
         self.put_meta_row(key, &number.to_be_bytes())
     }
 

@@ -1,0 +1,126 @@
+//! `gatehouse reset-root-password`: leaves the hash of a new password for `root` in a member's data directory. The
+//! member passes it to the cluster at its next start, and then removes the file.
+//!
+//! The command does not edit the store, because that member would then differ from the others.
+
+use super::data_dir::{STORE_FILE, rename_durably};
+use super::error::ProgramError;
+use super::output::print_line;
+use crate::args::commands::root_password::ResetRootPasswordArgs;
+use gatehouse::state::PasswordHash;
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _, Read, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+use tokio::sync::oneshot;
+
+/// Name of the file in the data directory that holds the bcrypt hash of the new password.
+const RESET_FILE: &str = "root-password.reset";
+
+/// Maximum length of a password, in bytes. bcrypt ignores the rest.
+const PASSWORD_BYTES_MAX: usize = 72;
+
+/// Number of bytes that are read from standard input: enough to tell that a password is too long.
+const INPUT_BYTES_MAX: u64 = 1024;
+
+/// Runs the subcommand, which reads the password from standard input.
+pub(super) fn run(args: &ResetRootPasswordArgs) -> Result<(), ProgramError> {
+    let unusable = |error| ProgramError::data_dir(&args.data_dir, error);
+    let store =
+        fs::metadata(args.data_dir.join(STORE_FILE)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => unusable(io::Error::other("it contains no member's store")),
+            _ => unusable(error),
+        })?;
+    if io::stdin().is_terminal() {
+        let reason = "a terminal would show it; use `read -rs PASSWORD`, and pipe `printf %s \"$PASSWORD\"` into this \
+                      command";
+        return Err(ProgramError::Password(reason.to_owned()));
+    }
+    let password = read_password(io::stdin()).map_err(ProgramError::Password)?;
+    let hash = bcrypt::hash(password, args.bcrypt_cost);
+    let hash = hash.map_err(|error| ProgramError::Password(error.to_string()))?;
+    write_hash(&args.data_dir, &hash, &store).map_err(unusable)?;
+    print_line(format_args!(
+        "the password of root changes when this member is next started and reaches a quorum"
+    ))
+}
+
+/// Reads one line, without its line ending or a byte order mark. An error never quotes the input.
+fn read_password(input: impl Read) -> Result<String, String> {
+    let mut text = String::new();
+    let read = input.take(INPUT_BYTES_MAX).read_to_string(&mut text);
+    read.map_err(|error| error.to_string())?;
+    let password = text.trim_start_matches('\u{feff}');
+    let password = password.trim_end_matches(['\r', '\n']);
+    if password.is_empty() {
+        Err("it is empty".to_owned())
+    } else if password.contains(['\r', '\n', '\0']) {
+        Err("it must be one line of UTF-8 text".to_owned())
+    } else if password.len() > PASSWORD_BYTES_MAX {
+        Err(format!("it is longer than {PASSWORD_BYTES_MAX} bytes"))
+    } else {
+        Ok(password.to_owned())
+    }
+}
+
+fn write_hash(data_dir: &Path, hash: &str, store: &fs::Metadata) -> io::Result<()> {
+    let temporary = data_dir.join(format!("{RESET_FILE}.new"));
+    // The member's user owns the directory, so a link that is found here must not be followed under sudo.
+    if fs::symlink_metadata(&temporary).is_ok() {
+        fs::remove_file(&temporary)?;
+    }
+    let mut options = File::options();
+    options.write(true).create_new(true).mode(0o600);
+    let mut file = options.open(&temporary)?;
+    // The member must be able to read the file, although the command may run under sudo.
+    fchown(&file, Some(store.uid()), None)?;
+    file.write_all(hash.as_bytes())?;
+    file.sync_all()?;
+    rename_durably(&temporary, &data_dir.join(RESET_FILE))
+}
+
+/// Returns the hash that the subcommand has left in `data_dir`, if any.
+///
+/// # Errors
+/// Returns an error if the file cannot be read or holds no bcrypt hash.
+pub(super) fn pending(data_dir: &Path) -> io::Result<Option<PasswordHash>> {
+    let invalid = |reason: &dyn std::fmt::Display| {
+        io::Error::other(format!(
+            "cannot read {RESET_FILE}: {reason}; remove the file, or run `gatehouse reset-root-password` again"
+        ))
+    };
+    let text = match fs::read_to_string(data_dir.join(RESET_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(|error| invalid(&error))?,
+    };
+    let hash = text.trim();
+    match hash.parse::<bcrypt::HashParts>() {
+        Ok(_) => Ok(Some(PasswordHash(hash.to_owned().into()))),
+        Err(_) => Err(invalid(&"it holds no bcrypt hash")),
+    }
+}
+
+/// Returns a sender to use in place of `ready`. When the member signals it, the password has been set. The file is then
+/// removed, so that a later start does not set it again, and `ready` is signalled.
+pub(super) fn remove_when_ready(
+    data_dir: PathBuf,
+    ready: oneshot::Sender<()>,
+) -> oneshot::Sender<()> {
+    let (done, is_done) = oneshot::channel();
+    tokio::spawn(async move {
+        if is_done.await.is_err() {
+            return;
+        }
+        let path = data_dir.join(RESET_FILE);
+        if let Err(error) = fs::remove_file(&path).and_then(|()| File::open(&data_dir)?.sync_all())
+        {
+            tracing::error!(
+                "cannot remove {}: {error}; remove it, or every start resets the password of root",
+                path.display()
+            );
+        }
+        // The receiver may have been dropped.
+        let _ = ready.send(());
+    });
+    done
+}

@@ -1,0 +1,68 @@
+//! The store's part of `--force-new-cluster`: the transaction that starts the new cluster, and the record that the flag
+//! has been used.
+
+use super::load::{self, MetaTable};
+use super::tables::{CLUSTER_KEY, FORCED_KEY};
+use super::{CommitDurability, LoadedStore, Storage, StorageError};
+use crate::state::StateMeta;
+use raft::eraftpb::HardState;
+use redb::ReadableDatabase as _;
+
+impl Storage {
+    /// Whether the member's previous start had `--force-new-cluster`.
+    ///
+    /// # Errors
+    /// Returns a [`StorageError`] if the store cannot be read.
+    pub(crate) fn is_forced(&self) -> Result<bool, StorageError> {
+        self.health.guard(|| {
+            let store = self.store_file().database.begin_read()?;
+            Ok(MetaTable::open(&store)?.number_or_zero(FORCED_KEY)? != 0)
+        })
+    }
+
+    /// Records whether the member runs with `--force-new-cluster`, and syncs the store. Returns the transaction's
+    /// number.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn set_forced(&self, is_forced: bool) -> Result<u64, StorageError> {
+        let transaction = self.begin(CommitDurability::Synced)?;
+        transaction
+            .tables()
+            .put_number(FORCED_KEY, u64::from(is_forced))?;
+        transaction.commit()
+    }
+
+    /// Makes the store that of the cluster `cluster_id`, whose state is `meta` and the buffered writes. `former` is the
+    /// store as it was loaded. Returns the store as it is afterwards.
+    ///
+    /// One synced transaction makes all changes, so a crash leaves a member of either the former cluster or the new
+    /// one. It also empties the raft log: the log does not explain the new state, so later members need a snapshot.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn commit_new_cluster(
+        &self,
+        former: &LoadedStore,
+        cluster_id: u64,
+        meta: &StateMeta,
+    ) -> Result<LoadedStore, StorageError> {
+        let hard_state = HardState {
+            term: former.hard_state.term.max(meta.applied_term),
+            commit: meta.applied_index,
+            ..former.hard_state.clone()
+        };
+        let transaction = self.begin(CommitDurability::Synced)?;
+        let mut tables = transaction.tables();
+        tables.truncate(former.first_index..former.last_index + 1, meta.applied_term)?;
+        tables.put_log_start(meta.applied_index + 1, meta.applied_term)?;
+        tables.put_state(meta)?;
+        tables.put_hard_state(&hard_state)?;
+        tables.put_number(CLUSTER_KEY, cluster_id)?;
+        tables.put_number(FORCED_KEY, 1)?;
+        drop(tables);
+        let number = transaction.commit()?;
+        self.health
+            .guard(|| Ok(load::load(&self.store_file().database, number, false)?.0))
+    }
+}

@@ -1,0 +1,223 @@
+//! Tests of `--force-new-cluster` and `gatehouse reset-root-password`, following `docs/recovery.md`.
+
+use crate::client::{GrpcTestClient, block_on, grpc_error};
+use crate::etcdctl::{EtcdctlRunner, set_up_auth};
+use crate::harness::{GatehouseCluster, GatehouseMember, eventually, gatehouse};
+use crate::members::{cluster_entry, join, member_rows, started_row};
+use std::io::Write as _;
+use std::path::Path;
+use std::process::{Output, Stdio};
+
+const FORCE: &str = "--force-new-cluster";
+
+const JWT: &str = concat!(
+    "--auth-token=jwt,sign-method=EdDSA,ttl=1h,priv-key=",
+    env!("CARGO_MANIFEST_DIR"),
+    "/src/credential/testdata/ed25519.key"
+);
+
+const AUTH_FAILED: &str = "etcdserver: authentication failed, invalid user ID or password";
+
+fn log_in(member: &GatehouseMember, user: &str, password: &str) -> String {
+    block_on(async {
+        let client = GrpcTestClient::anonymous(&member.address());
+        client.login(user, password).await.unwrap()
+    })
+}
+
+#[track_caller]
+fn assert_token_is_invalid(member: &GatehouseMember, token: &str) {
+    let response = block_on(async {
+        let client = GrpcTestClient::anonymous(&member.address());
+        client.with_token("token", token).get("foo").await
+    });
+    let invalid = (16, "etcdserver: invalid auth token".to_owned());
+    assert_eq!(grpc_error(response), Some(invalid));
+}
+
+/// Starts `member` with `--force-new-cluster`, and waits until it has been ready `starts` times.
+fn force(member: &mut GatehouseMember, starts: usize) {
+    member.flags.push(FORCE.to_owned());
+    member.start();
+    member.wait_until_ready(starts);
+}
+
+#[test]
+fn survivor_keeps_its_writes_and_former_members_stop_when_they_return() {
+    let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
+    let (root, alice) = set_up_auth(&cluster.members[0].address());
+    let token = log_in(&cluster.members[0], "root", "rootpw");
+    let large = "x".repeat(5_000);
+    root.run(&format!("put foo {large}")).assert_stdout("OK\n");
+    root.run("user revoke-role alice reader")
+        .assert_contains("revoked");
+    cluster.members.iter_mut().for_each(GatehouseMember::kill);
+
+    force(&mut cluster.members[0], 2);
+    let alone = [started_row(&cluster.members[0])];
+    assert_eq!(member_rows(&root), alone);
+    root.run("get foo")
+        .assert_stdout(&format!("foo\n{large}\n"));
+    alice
+        .run("get foo")
+        .assert_error(1, "etcdserver: permission denied");
+    assert_token_is_invalid(&cluster.members[0], &token);
+
+    let former = &mut cluster.members[1..];
+    former.iter_mut().for_each(GatehouseMember::start);
+    for member in former {
+        assert!(member.wait_for_exit().success());
+        assert!(member.log().contains("has been removed from the cluster"));
+    }
+    root.run("put foo after").assert_stdout("OK\n");
+    assert_eq!(member_rows(&root), alone);
+}
+
+#[test]
+fn flag_that_stays_set_keeps_added_members_and_acts_again_after_a_start_without_it() {
+    let mut cluster = GatehouseCluster::start(2, &[]);
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
+    etcdctl.run("put before 1").assert_stdout("OK\n");
+    cluster.members.iter_mut().for_each(GatehouseMember::kill);
+    let [survivor, other] = &mut cluster.members[..] else {
+        unreachable!("the cluster has two members")
+    };
+    force(survivor, 2);
+    std::fs::remove_dir_all(&other.data_dir).unwrap();
+    let mut list = cluster_entry(survivor);
+    join(&etcdctl, other, "", &mut list);
+    other.wait_until_ready(2);
+    let at_other = EtcdctlRunner::anonymous(&other.address());
+    at_other.run("get before").assert_stdout("before\n1\n");
+
+    survivor.kill();
+    survivor.start();
+    survivor.wait_until_ready(3);
+    assert!(survivor.log().contains("--force-new-cluster is ignored"));
+    assert_eq!(member_rows(&etcdctl).len(), 2);
+
+    survivor.kill();
+    survivor.flags.retain(|flag| flag != FORCE);
+    survivor.start();
+    survivor.wait_until_ready(4);
+    other.kill();
+    survivor.kill();
+    force(survivor, 5);
+    assert_eq!(member_rows(&etcdctl), [started_row(survivor)]);
+}
+
+#[test]
+fn lagging_learner_becomes_the_voter_and_rejects_a_jwt_that_was_revoked_without_it() {
+    let mut cluster = GatehouseCluster::prepare(2, &["--bcrypt-cost=4", JWT]);
+    let [voter, learner] = &mut cluster.members[..] else {
+        unreachable!("the cluster has two members")
+    };
+    let mut list = cluster_entry(voter);
+    voter.set_initial_cluster("new", &list);
+    voter.start();
+    voter.wait_until_ready(1);
+    let (root, _) = set_up_auth(&voter.address());
+    root.run("put foo bar").assert_stdout("OK\n");
+    join(&root, learner, "--learner", &mut list);
+    learner.kill();
+    root.run("role add missed").assert_contains("created");
+    let token = log_in(voter, "alice", "alicepw");
+    root.run("user delete alice").assert_contains("deleted");
+    voter.kill();
+
+    force(learner, 2);
+    let root = root.with_endpoints(&learner.address());
+    assert_eq!(member_rows(&root), [started_row(learner)]);
+    root.run("get foo").assert_stdout("foo\nbar\n");
+    // This change would give the cluster the auth revision of the JWT, if revisions were reused.
+    root.run("role add missed").assert_contains("created");
+    assert_token_is_invalid(learner, &token);
+}
+
+#[test]
+fn data_directory_can_be_forced_under_another_name_and_address() {
+    let mut lost = GatehouseCluster::start(2, &[]);
+    let etcdctl = EtcdctlRunner::anonymous(&lost.members[1].address());
+    etcdctl.run("put foo bar").assert_stdout("OK\n");
+    lost.members.iter_mut().for_each(GatehouseMember::kill);
+    let mut cluster = GatehouseCluster::prepare(1, &[]);
+    let moved = &mut cluster.members[0];
+    moved.data_dir.clone_from(&lost.members[1].data_dir);
+    force(moved, 1);
+    assert!(moved.log().contains("keeps its stored peer URLs"));
+    moved.kill();
+    moved.flags.retain(|flag| flag != FORCE);
+    moved.start();
+    moved.wait_until_ready(2);
+    let etcdctl = etcdctl.with_endpoints(&moved.address());
+    etcdctl.run("get foo").assert_stdout("foo\nbar\n");
+}
+
+#[test]
+fn flag_has_no_effect_on_a_member_without_data() {
+    let cluster = GatehouseCluster::start(2, &[FORCE]);
+    let etcdctl = EtcdctlRunner::anonymous(&cluster.addresses());
+    assert_eq!(member_rows(&etcdctl).len(), 2);
+    assert!(cluster.members[0].log().contains("has no effect"));
+}
+
+fn reset_root_password(data_dir: &Path, input: &[u8]) -> Output {
+    let mut command = gatehouse();
+    command.args(["reset-root-password", "--bcrypt-cost=4", "--data-dir"]);
+    let command = command.arg(data_dir).stdin(Stdio::piped());
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    // The command may have exited before it reads its input.
+    let _ = child.stdin.take().unwrap().write_all(input);
+    child.wait_with_output().unwrap()
+}
+
+#[test]
+fn root_password_is_reset_once_for_the_whole_cluster() {
+    let mut cluster = GatehouseCluster::start(2, &["--bcrypt-cost=4"]);
+    let [member, other] = &mut cluster.members[..] else {
+        unreachable!("the cluster has two members")
+    };
+    let (forgotten, alice) = set_up_auth(&other.address());
+    let token = log_in(other, "root", "rootpw");
+    let output = reset_root_password(&member.data_dir, "\u{feff}newpw\r\n".as_bytes());
+    assert!(output.status.success(), "{output:?}");
+    let file = member.data_dir.join("root-password.reset");
+    assert!(!std::fs::read_to_string(&file).unwrap().contains("newpw"));
+
+    member.kill();
+    member.start();
+    member.wait_until_ready(2);
+    let root = forgotten.clone().with_user("root:newpw");
+    root.run("put foo bar").assert_stdout("OK\n");
+    forgotten.run("get foo").assert_error(2, AUTH_FAILED);
+    assert_token_is_invalid(other, &token);
+    alice.run("get foo").assert_stdout("foo\nbar\n");
+    eventually("the removal of the file", || (!file.exists()).then_some(()));
+}
+
+#[test]
+fn unusable_root_passwords_and_reset_files_are_rejected() {
+    let mut cluster = GatehouseCluster::start_in_memory(&[]);
+    let directory = cluster.directory().to_owned();
+    let member = &mut cluster.members[0];
+    let data_dir = member.data_dir.clone();
+    for (directory, input, message) in [
+        (&data_dir, &b"\n"[..], "it is empty"),
+        (&data_dir, b"one\ntwo\n", "must be one line"),
+        (&data_dir, b"\xff\xfep\0w\0", "UTF-8"),
+        (&data_dir, &[b'x'; 73], "longer than 72 bytes"),
+        (&directory, b"pw", "contains no member's store"),
+    ] {
+        let output = reset_root_password(directory, input);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{stderr}");
+        assert!(stderr.contains(message), "{stderr}");
+    }
+    member.kill();
+    std::fs::write(data_dir.join("root-password.reset"), "plain-secret").unwrap();
+    member.start();
+    assert_eq!(member.wait_for_exit().code(), Some(1));
+    let log = member.log();
+    assert!(log.contains("holds no bcrypt hash") && !log.contains("plain-secret"));
+}
