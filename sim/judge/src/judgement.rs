@@ -3,6 +3,7 @@
 
 use crate::checker::{ParsedHistory, Staleness};
 use crate::record::{Failure, History};
+use crate::recovery::ForcedRecovery;
 use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
@@ -32,7 +33,33 @@ pub fn verdict_of(history: &History) -> Verdict {
 /// clients' calls are checked against those events. The search then has two smaller tasks. It explains the violations
 /// that were found, and it double-checks a sample of the histories that pass.
 pub fn assess(history: &History) -> Judgement {
-    with_run_failure(history, with_v2(history, examine_v3))
+    with_run_failure(history, with_recovery(history, examine_v3))
+}
+
+/// Checks `history` with the function `examine`. If a member forced a new cluster, the former cluster and the new one
+/// are checked as two histories, and the step between them is checked for property P25.
+fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
+    let Some(recovery) = ForcedRecovery::find(history) else {
+        return with_v2(history, examine);
+    };
+    let before = recovery.former_history();
+    let former = before.map(|before| with_v2(&before, examine));
+    let former = former.unwrap_or_else(|| Judgement {
+        verdict: Verdict::ok(),
+        staleness: Staleness::default(),
+    });
+    if former.verdict.kind == VerdictKind::Violation {
+        return former;
+    }
+    // The search for a linearization is left out, because it cannot explain why all tokens became invalid.
+    let verdict = match recovery.recovered_history() {
+        Ok(after) => examine_v3_briefly(&after).verdict,
+        Err(verdict) => verdict,
+    };
+    match verdict.kind {
+        VerdictKind::Ok => former,
+        _ => Judgement { verdict, ..former },
+    }
 }
 
 /// Splits `history` into the calls of etcd's v2 API and all other events, and checks the two parts separately. The
@@ -93,7 +120,7 @@ fn examine_v3(history: &History) -> Judgement {
 /// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
 /// [search](crate::search) for a linearization. That search takes longer than all other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
-    with_run_failure(history, with_v2(history, examine_v3_briefly))
+    with_run_failure(history, with_recovery(history, examine_v3_briefly))
 }
 
 fn examine_v3_briefly(history: &History) -> Judgement {

@@ -88,6 +88,9 @@ mod reply_comparison;
 // Checks for the v2 API.
 mod v2;
 
+// Histories in which a member forced a new cluster.
+mod recovery;
+
 // Generated histories.
 #[doc(hidden)]
 pub mod synthetic;

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // formatVersion is the newest version of the file format that Read accepts.
@@ -53,6 +54,9 @@ type Entry struct {
 }
 
 type reader struct {
+	// stopped is set once a new cluster is forced. That cluster has another log, so its events are left out.
+	stopped bool
+
 	history  History
 	calls    map[int64]*Call
 	proposed map[uint64]*Call
@@ -93,7 +97,15 @@ func (r *reader) add(line []byte, now int64) error {
 	if err := json.Unmarshal(line, &tag); err != nil {
 		return err
 	}
+	if r.stopped && tag.Event != "" {
+		return nil
+	}
 	switch tag.Event {
+	case "fault":
+		var fault struct{ What string }
+		err := json.Unmarshal(line, &fault)
+		r.stopped = strings.HasPrefix(fault.What, "force a new cluster ")
+		return err
 	case "":
 		if tag.End != nil {
 			r.history.End = now

@@ -38,6 +38,7 @@ pub(super) enum GeneratedPlanPart {
     Pollers = 25,
     Transports = 26,
     Costs = 40,
+    Recovery = 44,
     MaintenanceRoles = 47,
     KeyRotation = 57,
     Audit = 67,

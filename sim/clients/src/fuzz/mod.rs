@@ -6,7 +6,7 @@
 //! part of a plan has its own RNG, so that a change in one part does not affect the others.
 //!
 //! The `topics` module holds the workloads, such as leases or watches. `broad` combines many workloads in one plan, and
-//! `focused` combines one workload with one fault scenario.
+//! `focused` combines one workload with one fault scenario. `recovery` generates plans that force a new cluster.
 
 mod base;
 mod broad;
@@ -22,6 +22,7 @@ mod initial_state;
 mod live;
 mod ops;
 mod profile;
+mod recovery;
 mod steps;
 mod topics;
 mod transports;
@@ -51,7 +52,8 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
         );
         return costs::plan(base_plan, liveness(), rng);
     }
-    let mut plan = plan_without_costs(profile, seed);
+    let recovery = recovery::plan(profile, seed);
+    let mut plan = recovery.unwrap_or_else(|| plan_without_costs(profile, seed));
     costs::add_moderate(&mut plan, rng);
     topics::audit::add(
         profile,

@@ -75,11 +75,14 @@ impl FuzzProfile {
             | Bug::AuditOnlyOwnChanges
             | Bug::AuditChangesReordered
             | Bug::AuditRecordsRejectedChange
+            | Bug::RecoveryDropsLogTail
+            | Bug::RecoveryKeepsTokensA
             | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,
             // These bugs concern the claims of JWTs.
-            Bug::AuthRevisionIgnoredB | Bug::ClaimExpiryIgnored | Bug::ClaimIgnoredWhileOff => {
-                FuzzProfile::Jwt
-            }
+            Bug::AuthRevisionIgnoredB
+            | Bug::ClaimExpiryIgnored
+            | Bug::ClaimIgnoredWhileOff
+            | Bug::RecoveryKeepsTokensB => FuzzProfile::Jwt,
             // These bugs need JWT keys that rotate, or an identity provider.
             Bug::KeyRotationA
             | Bug::KeyRotationB

@@ -77,6 +77,12 @@ impl AuthAccounts {
         self.epoch_floor
     }
 
+    /// Sets the auth revision to `revision`, and invalidates the tokens of all earlier revisions.
+    pub(super) fn start_epoch_at(&mut self, revision: u64) {
+        self.generation += 1;
+        (self.revision, self.epoch_floor) = (revision, revision);
+    }
+
     /// Returns a hash of the auth state. Collisions are negligible.
     ///
     /// The hash leaves out one detail: the auth revision at which each user's tokens were last invalidated. Two states

@@ -67,6 +67,18 @@ impl Membership {
         Err(Refusal::NoSpace)
     }
 
+    /// Removes every member except `survivor`, which becomes a voter even if it had been removed.
+    pub(super) fn keep_only(&mut self, survivor: u64) {
+        let members = self.initial.clone().union(self.added.clone());
+        for old in members.without(&survivor) {
+            self.perform(&Op::MemberRemove { old });
+        }
+        self.learners.remove(&survivor);
+        if self.removed.remove(&survivor).is_some() {
+            self.added.insert(survivor);
+        }
+    }
+
     /// Applies an accepted membership or alarm change.
     pub(super) fn perform(&mut self, op: &Op) {
         match op {

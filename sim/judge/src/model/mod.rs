@@ -308,6 +308,15 @@ impl ReferenceModel {
         }
     }
 
+    /// Applies the log entry at `index` with which `survivor` became the only member of a new cluster. All tokens
+    /// become invalid, and the auth revision continues at `auth_revision`, which the member chooses.
+    pub(crate) fn force_new_cluster(&mut self, index: u64, survivor: u64, auth_revision: u64) {
+        self.accounts.start_epoch_at(auth_revision);
+        self.passwords.record_floor(index, &self.accounts);
+        self.tokens.invalidate_user_tokens(None, index);
+        self.members.keep_only(survivor);
+    }
+
     /// Applies a `lease-expire` log entry to the model.
     pub(crate) fn expire_lease(&mut self, note: &LeaseNote) {
         self.keys.expire_lease(note);

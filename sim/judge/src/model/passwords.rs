@@ -42,9 +42,15 @@ impl PasswordHistory {
                     user: user_now,
                 });
             }
-            Op::AuthDisable {} => self.floors.push_back((index, accounts.epoch_floor())),
+            Op::AuthDisable {} => self.record_floor(index, accounts),
             _ => {}
         }
+    }
+
+    /// Records that the log entry at `index` invalidated the tokens of all users. `accounts` is the auth state after
+    /// that entry.
+    pub(super) fn record_floor(&mut self, index: u64, accounts: &AuthAccounts) {
+        self.floors.push_back((index, accounts.epoch_floor()));
     }
 
     /// Returns the credential epochs in which `user` had the password `password`, oldest first. Only the log indices in

@@ -30,6 +30,15 @@ pub const FORMAT: &str = "gatehouse-history";
 /// version.
 pub const FORMAT_VERSION: u32 = 1;
 
+/// Start of the description of the [`What::Fault`] that stops all members and forces a new cluster. The number of the
+/// surviving member follows.
+#[doc(hidden)]
+pub const FORCE_NEW_CLUSTER_FAULT: &str = "force a new cluster from n";
+
+/// The [`Applied::kind`] of the log entry with which a forced new cluster begins.
+#[doc(hidden)]
+pub const FORCE_NEW_CLUSTER_KIND: &str = "force-new-cluster";
+
 /// The record of one run: a header and the events in the order in which they happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct History {

@@ -173,6 +173,12 @@ const PROPERTIES: &[PropertyDescription] = &[
         rule: "each member's audit log has every auth change that the member applied, in log order, and marks gaps",
     },
     PropertyDescription {
+        id: "P25",
+        name: "forced recovery",
+        headline: "a forced new cluster lost an entry or kept a token valid",
+        rule: "a forced new cluster has every entry that its member had applied, and accepts no earlier token",
+    },
+    PropertyDescription {
         id: "scenario",
         name: "the scenario's own expectation",
         headline: "a step of the scenario had an unexpected outcome",

@@ -4,6 +4,7 @@
 mod audit_logs;
 mod costs;
 mod disks;
+mod recovery;
 
 use crate::run::credentials::key_files::SimulatedJwtKeys;
 use crate::run::credentials::tls;
@@ -424,6 +425,7 @@ fn boot_member(
             },
         };
         let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
+        extras.force_new_cluster = recorder.is_survivor(member);
         extras.age.version = Version::from_number(boot_version.load(Ordering::Relaxed));
         if extras.age.version == Version::OLDEST {
             // The oldest version has no v2 API.

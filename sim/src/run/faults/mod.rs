@@ -138,6 +138,9 @@ async fn inject(context: &RunContext, fault: &Fault, duration: Option<Duration>,
             let member = pick(member);
             disk::inject(cluster, &fault.kind, member, duration, rng).await;
         }
+        FaultKind::ForceNewCluster { member } => {
+            cluster.force_new_cluster(pick(member), duration).await;
+        }
         FaultKind::Heal {} => heal(context),
     }
 }

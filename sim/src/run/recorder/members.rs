@@ -21,6 +21,10 @@ pub(super) struct MembershipTracker {
     learners: BTreeSet<u64>,
     /// Raft ids of the removed members.
     removed: BTreeSet<u64>,
+    /// The machine that runs with `--force-new-cluster`, if any.
+    pub(super) survivor: Option<u64>,
+    /// The machines that were left behind when a new cluster was forced.
+    pub(super) former: BTreeSet<u64>,
 }
 
 impl MembershipTracker {
@@ -48,17 +52,31 @@ impl MembershipTracker {
         id.is_some_and(|id| self.learners.contains(&id) && !self.removed.contains(&id))
     }
 
+    /// Whether a machine was left behind when a new cluster was forced.
+    pub(super) fn is_former(&self, machine: u64) -> bool {
+        self.former.contains(&machine)
+    }
+
+    /// Records that the machine `survivor` has become the only member, and a voter.
+    pub(super) fn keep_only(&mut self, survivor: u64) {
+        let machines = self.machines.iter();
+        let others = machines.filter(|(_, machine)| **machine != survivor);
+        self.removed = others.map(|(id, _)| *id).collect();
+        self.learners.clear();
+    }
+
     /// Records that `machine` started as the member with raft id `id`.
     pub(super) fn started(&mut self, id: u64, machine: u64) {
         self.machines.insert(id, machine);
     }
 
-    /// Updates the tracked membership after a member has successfully applied `op`. Does nothing if `op` is not a
+    /// Updates the tracked membership after `member` has successfully applied `op`. Does nothing if `op` is not a
     /// membership change. The function is called once per member for the same change, and a lagging member may call it
     /// much later than the others.
-    pub(super) fn applied(&mut self, op: &Op) {
+    pub(super) fn applied(&mut self, member: u64, op: &Op) {
         let Op::Member(op) = op else { return };
         match op.change() {
+            _ if self.is_former(member) => {}
             MemberOp::Add(add) if !self.machines.contains_key(&add.id) => {
                 let mut machines = 1..=MEMBERS_MAX;
                 let machine = machines.find(|machine| add.peer_urls.contains(&peer_url(*machine)));

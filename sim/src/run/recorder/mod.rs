@@ -7,6 +7,7 @@ mod members;
 mod messages;
 mod note_hooks;
 mod notes;
+mod recovery;
 mod stop_reason;
 mod trace;
 mod votes;
@@ -325,6 +326,10 @@ impl Observer for MemberEventRecorder {
         });
     }
 
+    fn forced_new_cluster(&self, meta: StateMeta) {
+        self.recorder.record().record_new_cluster(self.member, meta);
+    }
+
     fn observe(&self, event: ObservedEvent<'_>) {
         let member = self.member;
         let mut record = self.recorder.record();
@@ -383,7 +388,7 @@ impl Observer for MemberEventRecorder {
                 meta,
             } => {
                 if let Some(command) = command.filter(|_| applied.result.is_ok()) {
-                    record.members.applied(&command.op);
+                    record.members.applied(member, &command.op);
                 }
                 record.push(applied_entry(member, term, command, applied, &meta));
             }
@@ -474,6 +479,7 @@ impl RecordedRun {
             (noted.term, noted.is_leader) = (term, is_leader)
         });
         match (is_leader, self.leader) {
+            _ if self.members.is_former(member) => {}
             (true, Some((newest, _))) if newest > term => {}
             (true, _) => self.leader = Some((term, member)),
             (false, Some((_, leader))) if leader == member => self.leader = None,

@@ -7,6 +7,7 @@ mod cost;
 mod credentials;
 mod disk;
 mod race;
+mod recovery;
 mod retention;
 mod sending;
 mod snapshot;
@@ -76,6 +77,7 @@ impl Plan {
             self.check_fault(&format!("fault {}", at + 1), fault)?;
         }
         self.check_quorum_survives_data_loss()?;
+        self.check_forced_recovery()?;
         self.check_waits()
     }
 
@@ -523,6 +525,7 @@ impl Plan {
             | FaultKind::Resume { member }
             | FaultKind::CutOff { member, .. }
             | FaultKind::CutPeers { member }
+            | FaultKind::ForceNewCluster { member }
             | FaultKind::Isolate { member } => {
                 self.check_members(&format!("{field}, member"), member)?;
                 versions::check_fault(field, &fault.kind)

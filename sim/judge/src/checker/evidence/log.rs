@@ -7,7 +7,7 @@ use super::describe;
 use super::run::{ClientCallTable, EventPosition};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
-use crate::record::{Applied, Event, History, Installed, Op, What};
+use crate::record::{Applied, Event, FORCE_NEW_CLUSTER_KIND, History, Installed, Op, What};
 use crate::words;
 use std::collections::BTreeMap;
 
@@ -15,9 +15,10 @@ use std::collections::BTreeMap;
 ///
 /// The cluster proposes most of them by itself: token refreshes, token expiries, lease expiries, lease checkpoints,
 /// automatic compactions, updates of the cluster version, and the attributes that a member publishes after it joins.
+/// A forced new cluster begins with such an entry too.
 ///
 /// Requests to the v2 API are listed too. They do not affect the v3 state, and they are checked separately.
-pub(crate) const INTERNAL_KINDS: [&str; 8] = [
+pub(crate) const INTERNAL_KINDS: [&str; 9] = [
     "token-refresh",
     "token-expire",
     "lease-expire",
@@ -25,6 +26,7 @@ pub(crate) const INTERNAL_KINDS: [&str; 8] = [
     "member-publish",
     "auto-compact",
     "cluster-version",
+    FORCE_NEW_CLUSTER_KIND,
     "v2",
 ];
 

@@ -7,7 +7,7 @@ use crate::checker::findings::CheckFindings;
 use crate::checker::pass::ReplayState;
 use crate::checker::token_lifetimes;
 use crate::model::Refusal;
-use crate::record::Op;
+use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
 
 /// Replays an internal log entry, which is an entry that no client proposed, such as a token expiry. The function
 /// applies the entry to the reference model, and checks the result that the members recorded for it.
@@ -50,6 +50,10 @@ pub(super) fn apply(
             return Err(ModelDivergence);
         }
         ("auto-compact", _) => return compact(pass, findings, entry, Ok(())),
+        (FORCE_NEW_CLUSTER_KIND, _) => {
+            let (survivor, revision) = (applied.member, applied.auth_revision);
+            pass.model.force_new_cluster(index, survivor, revision);
+        }
         // Lease checkpoints affect only the time of an expiry, and the other kinds do not affect the model.
         _ => {}
     }

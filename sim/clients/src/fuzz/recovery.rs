@@ -1,0 +1,149 @@
+//! Generates plans in which one member forces a new cluster in the middle of a workload.
+//!
+//! The survivor is a leader, a follower or a learner, and is often cut off beforehand, so that it lacks committed
+//! entries or holds uncommitted ones. It may crash during or after the recovery. The former members may return, and a
+//! new member may join.
+
+use super::base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
+use super::calls::mix::WorkloadCallKind::{
+    Admin, AuthQuery, Compact, Delete, Get, Lease, Login, PermissionChange, Put, ShortWatch, Txn,
+};
+use super::calls::mix::{WorkloadGenerator, grant_leases};
+use super::focused_builder::FocusedPlanBuilder;
+use super::initial_state::InitialKeysAndPermissions;
+use super::ops::{login_as, plain_get};
+use super::profile::FuzzProfile;
+use super::steps::{after, exactly};
+use super::topics::{jwt, membership};
+use crate::plan::{
+    ClusterSpec, FaultKind, LinkDirection, MemberSelector, NetworkSpec, Plan, RandomRange,
+};
+use crate::rng::Rng;
+use gatehouse_judge::record::Op;
+
+/// Fraction of the seeds whose plan forces a new cluster.
+const SEED_SHARE: f64 = 0.03;
+
+/// Label of the step after which the new cluster is forced.
+const DISASTER: &str = "disaster";
+
+/// Number of the spare machine.
+const SPARE: u64 = 4;
+
+/// Returns the plan for `profile` and `seed` if it is one that forces a new cluster.
+pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
+    let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Recovery);
+    if matches!(profile, FuzzProfile::V2 | FuzzProfile::Auth) || !rng.chance(SEED_SHARE) {
+        return None;
+    }
+    let cluster = ClusterSpec {
+        members: 3,
+        spares: 1,
+        heartbeat_ms: 60,
+        election_ms: 360,
+        ..ClusterSpec::default()
+    };
+    let mut plan = empty_plan(profile, seed, cluster, NetworkSpec::default());
+    if rng.chance(0.3) {
+        plan.cluster.snapshot_count = rng.between(3, 8);
+    }
+    plan.network.latency_ms = RandomRange { low: 1, high: 5 };
+    plan.liveness = Some(liveness());
+    let mut initial_state = InitialKeysAndPermissions::generate(rng);
+    initial_state.auth_on = true;
+    plan.setup = initial_state.setup();
+    let mut builder = FocusedPlanBuilder::new(plan);
+    builder.duration_ms = 2_500;
+    let survivor = rng.between(1, SPARE);
+    add_recovery(&mut builder, survivor, rng);
+    add_workload(&mut builder, survivor, rng);
+    let mut plan = builder.plan;
+    if profile == FuzzProfile::Jwt || rng.chance(0.3) {
+        jwt::add_focused(&mut plan, rng);
+    }
+    Some(plan)
+}
+
+/// Adds the faults, and the operator who times them and may add a member afterwards.
+fn add_recovery(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) {
+    let member = || MemberSelector::One(survivor);
+    let at_ms = rng.between(900, 1_500);
+    if survivor == SPARE {
+        membership::add_focused(builder, rng);
+    }
+    if rng.chance(0.6) {
+        let direction = rng.one_of(&[LinkDirection::Both, LinkDirection::OneWay]);
+        let (member, lag_ms) = (member(), rng.between(10, 800));
+        let cut_off = FaultKind::CutOff { member, direction };
+        builder.add_fault(cut_off, at_ms - lag_ms, lag_ms + rng.between(100, 600));
+    }
+    let force = FaultKind::ForceNewCluster { member: member() };
+    let forced = builder.add_fault(force, 0, rng.between(0, 1_000));
+    forced.wait_for_start = Some(DISASTER.to_owned());
+    forced.for_ms = forced.for_ms.filter(|_| rng.chance(0.7));
+    if rng.chance(0.5) {
+        // Opening the store takes about 50 disk operations, and the recovery follows.
+        let operations = exactly(rng.between(40, 110));
+        let member = member();
+        let power_cut = FaultKind::PowerCut { member, operations };
+        builder.add_fault(power_cut, 1, 20).wait_for_start = Some(DISASTER.to_owned());
+    }
+    let operator = builder.add_client("root", member(), Vec::new());
+    let mut disaster = after(at_ms, at_ms, Op::AuthStatus {});
+    disaster.when.label = Some(DISASTER.to_owned());
+    operator.steps = vec![disaster, after(100, 300, login_as("root"))];
+    if survivor != SPARE && rng.chance(0.6) {
+        let (new, learner) = (SPARE, rng.chance(0.5));
+        let mut add = after(0, 200, Op::MemberAdd { new, learner });
+        add.when.label = Some("added".to_owned());
+        let list = after(
+            300,
+            600,
+            Op::MemberList {
+                serializable: false,
+            },
+        );
+        operator.steps.extend([add, list]);
+        let joins = builder.add_fault(FaultKind::Join { member: new }, 0, 0);
+        (joins.wait_for, joins.for_ms) = (Some("added".to_owned()), None);
+        let kill = FaultKind::Kill { member: member() };
+        builder.add_fault(kill, rng.between(0, 600), 20).wait_for = Some("added".to_owned());
+    }
+}
+
+fn add_workload(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) {
+    grant_leases(builder, rng.between_i64(1, 4));
+    let mut workload = WorkloadGenerator::new(0.2, rng);
+    let first = builder.plan.clients.len();
+    let changes = [(6, Put), (3, Admin), (3, PermissionChange), (1, Compact)];
+    workload.add(builder, "root", 20, &changes, rng);
+    let mix = [
+        (6, Put),
+        (4, Get),
+        (1, Delete),
+        (2, Txn),
+        (2, Lease),
+        (1, ShortWatch),
+        (1, AuthQuery),
+        (1, Login),
+    ];
+    workload.add(builder, "boss", 16, &mix, rng);
+    workload.add_users(builder, 12, &mix, rng);
+    for client in &mut builder.plan.clients[first..] {
+        // A client of one fixed member would spend the rest of the run on timeouts.
+        client.member = MemberSelector::Rotate(vec![survivor, rng.between(1, 3), survivor]);
+        for step in &mut client.steps {
+            step.when.timeout_ms = Some(300);
+        }
+    }
+    // This client logs in shortly before the recovery, if possible elsewhere, and keeps its token afterwards.
+    let elsewhere = MemberSelector::One(survivor % 3 + 1);
+    let holder = builder.add_client("boss", MemberSelector::One(survivor), Vec::new());
+    let (mut login, mut read) = (
+        after(500, 900, login_as("boss")),
+        after(100, 300, plain_get("a")),
+    );
+    login.when.member = Some(elsewhere);
+    (read.when.wait_for, read.when.repeat) = (Some(DISASTER.to_owned()), Some(3));
+    (holder.steps, holder.retry) = (vec![login, read], false);
+}

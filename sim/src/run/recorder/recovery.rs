@@ -1,0 +1,42 @@
+//! Records a forced new cluster: the fault that stops the former cluster, and the first state of the new one.
+
+use super::{HistoryRecorder, RecordedRun, applied_entry};
+use gatehouse::state::{AppliedEntry, ApplyResponse, StateMeta};
+use gatehouse_judge::record::{FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, What};
+
+impl HistoryRecorder {
+    /// Records that the machine `survivor` is about to force a new cluster, and leaves the machines `former` behind.
+    pub(crate) fn begin_recovery(&self, survivor: u64, former: &[u64]) {
+        self.fault(format!("{FORCE_NEW_CLUSTER_FAULT}{survivor}"));
+        let mut record = self.record();
+        record.leader = None;
+        record.members.survivor = Some(survivor);
+        record.members.former.extend(former);
+        record.members.keep_only(survivor);
+    }
+
+    /// Whether a machine runs with `--force-new-cluster`.
+    pub(crate) fn is_survivor(&self, machine: u64) -> bool {
+        self.record().members.survivor == Some(machine)
+    }
+}
+
+impl RecordedRun {
+    /// Records the first state of a forced new cluster as a log entry that `member` has applied.
+    pub(super) fn record_new_cluster(&mut self, member: u64, meta: StateMeta) {
+        // The member has just applied its whole log, which may have held membership changes.
+        self.members.keep_only(member);
+        let entry = AppliedEntry {
+            index: meta.applied_index,
+            revision: meta.kv_revision,
+            result: Ok(ApplyResponse::Done),
+            writes: Vec::new(),
+            events: Vec::new(),
+        };
+        let mut what = applied_entry(member, meta.applied_term, None, &entry, &meta);
+        if let What::Applied(applied) = &mut what {
+            applied.kind = FORCE_NEW_CLUSTER_KIND.into();
+        }
+        self.push(what);
+    }
+}
