@@ -3,6 +3,7 @@
 
 mod cycles;
 mod layers;
+mod messages;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,27 @@
+//! Checks that `docs/troubleshooting.md` quotes messages that the server really has.
+
+use super::{assert_none, sources};
+
+/// A message that gRPC clients produce themselves.
+const CLIENT_MESSAGE: &str = "context deadline exceeded";
+
+#[test]
+fn every_message_in_the_troubleshooting_page_is_in_the_source() {
+    let mut source = String::new();
+    for file in sources(&["src"]) {
+        // Join the parts of string literals that continue on the next line.
+        source.extend(file.text.split("\\\n").map(str::trim_start));
+    }
+    let page = include_str!("../../../docs/troubleshooting.md");
+    let rows = page.lines().filter(|line| line.starts_with("| `"));
+    let first_cells = rows.filter_map(|row| row.split(" | ").next());
+    let quoted = first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    let quoted: Vec<&str> = quoted.collect();
+    assert!(quoted.len() > 20, "too few messages were parsed");
+    let is_missing = |message: &&str| *message != CLIENT_MESSAGE && !source.contains(*message);
+    let missing = quoted.into_iter().filter(is_missing);
+    assert_none(
+        "these messages of docs/troubleshooting.md are not in the source",
+        missing.map(ToOwned::to_owned).collect(),
+    );
+}
