@@ -6,7 +6,8 @@
 //! had applied, and no token of the former cluster is valid in the new one.
 
 use crate::record::{
-    Applied, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History, Op, Outcome, What,
+    Applied, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History, Op, Outcome, Signed,
+    What,
 };
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
@@ -189,6 +190,14 @@ impl<'h> ForcedRecovery<'h> {
         let former = self.former_members();
         // A call that was sent early may still have been handled by the new cluster.
         let mut former_tokens = former_calls.clone();
+        for event in &self.history.events {
+            // The cluster neither issues nor revokes an identity provider's tokens.
+            if let What::Signed(signed) = &event.what
+                && signed.revision == Signed::NO_REVISION
+            {
+                former_tokens.remove(&signed.call);
+            }
+        }
         let mut pending = BTreeMap::new();
         for event in &self.history.events[start.position..] {
             match &event.what {

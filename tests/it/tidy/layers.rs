@@ -79,9 +79,10 @@ const JUDGE: &ModuleLayerTable = &[
             "words",
         ],
     ),
+    ("recovery", &["record", "v2", "verdict", "words"]),
     (
         "judgement",
-        &["checker", "record", "search", "v2", "verdict"],
+        &["checker", "record", "recovery", "search", "v2", "verdict"],
     ),
     ("marks", &["clocks", "record", "model", "text"]),
 ];
