@@ -405,8 +405,7 @@ impl Observer for MemberEventRecorder {
     }
 }
 
-/// Converts an event that a member reported into an event of the history. It handles only events about the raft log,
-/// about snapshots and about the member's check of its own state. Returns `None` for any other event.
+/// Converts a member's event about its raft log, a snapshot or its self-check. Returns `None` for any other event.
 fn storage_event(
     member: u64,
     event: &ObservedEvent<'_>,
