@@ -58,7 +58,7 @@ impl EtcdPermissionChecks<'_> {
         })
     }
 
-    /// Whether the outcome of the request under an alarm may be that of an administrator's request.
+    /// Whether the release checks no permission while an alarm is active (etcd pull request 22386).
     fn is_unchecked(&self) -> bool {
         self.early_release && !self.alarms.is_empty()
     }
