@@ -214,7 +214,8 @@ impl RunningMember {
             ticks_since_removal: 0,
             deferred: DeferredEventLoopWork::default(),
         };
-        let peers = PeerService::new(&config, views.clone(), &common, events.clone());
+        let committed = event_loop.raft.raft.raft_log.committed;
+        let peers = PeerService::new(&config, views.clone(), &common, events.clone(), committed);
         let startup = StartupCatchUpTracker::new(loaded.last_index);
         let node = Node::new(config, observer, events, views, statuses, common, startup);
         Ok(RunningMember {

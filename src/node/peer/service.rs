@@ -69,6 +69,8 @@ struct PeerServiceInner {
     metrics: Arc<MemberMetrics>,
     version: Version,
     timeouts: PeerTimeouts,
+    /// Commit index that the member had on disk when it started.
+    committed_at_start: u64,
 }
 
 impl PeerService {
@@ -77,6 +79,7 @@ impl PeerService {
         view: WatchedValue<Arc<ReadView>>,
         common: &SharedNodeState,
         events: mpsc::Sender<EventLoopInput>,
+        committed_at_start: u64,
     ) -> PeerService {
         PeerService {
             member: Arc::new(PeerServiceInner {
@@ -88,6 +91,7 @@ impl PeerService {
                 metrics: Arc::clone(&common.metrics),
                 version: common.version,
                 timeouts: PeerTimeouts::new(config),
+                committed_at_start,
             }),
         }
     }
@@ -193,7 +197,17 @@ impl Peer for PeerService {
     ) -> Result<Response<MembersResponse>, Status> {
         self.member.check_version(request.metadata())?;
         let MembersRequest {} = request.into_inner();
-        let view = self.member.view.get();
+        // The store lags behind the log after a crash. Its state could tell a member that has lost its data that it has
+        // never run. This wait needs no quorum, and the caller has a deadline.
+        let PeerServiceInner {
+            view,
+            committed_at_start,
+            ..
+        } = &*self.member;
+        let view = view
+            .wait_for(|view| view.applied_index() >= *committed_at_start)
+            .await;
+        let view = view.ok_or_else(|| Status::unavailable("the member is stopping"))?;
         let members = view.state.members();
         Ok(Response::new(MembersResponse {
             cluster_id: self.member.cluster_id,
