@@ -138,9 +138,9 @@ fn usage_error_names_the_problem_and_the_source_of_the_value() {
              (ETCD_INITIAL_CLUSTER_STATE)\n  [possible values: new, existing]",
         ),
         (
-            "ETCD_FORCE_NEW_CLUSTER",
+            "ETCD_UNSAFE_NO_FSYNC",
             "yes",
-            "invalid value for '--force-new-cluster': must be true or false (ETCD_FORCE_NEW_CLUSTER)",
+            "invalid value for '--unsafe-no-fsync': must be true or false (ETCD_UNSAFE_NO_FSYNC)",
         ),
     ] {
         assert_rejected("", &[(variable, value)], expected);
