@@ -4,6 +4,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::cluster::assert_members_agree;
 use crate::etcdctl::{EtcdctlRunner, set_up_auth};
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually};
+use crate::http::client::http_request;
 use gatehouse::pb::etcdserverpb as pb;
 
 /// Returns the sorted output lines of `etcdctl member list`, with the member ids removed.
@@ -376,6 +377,14 @@ fn learner_can_be_added_while_one_of_four_members_is_down() {
 #[test]
 fn member_without_strict_reconfig_check_makes_changes_that_risk_the_quorum() {
     let mut cluster = GatehouseCluster::start(3, &["--strict-reconfig-check=false"]);
+    // The flag needs the current cluster version, which rises only while all members run.
+    eventually("the cluster version to rise", || {
+        let has_risen = cluster.members.iter().all(|member| {
+            let versions = http_request(&member.address(), "GET /version", &[], "").json();
+            versions["gatehousecluster"] == versions["gatehouseserver"]
+        });
+        has_risen.then_some(())
+    });
     let (etcdctl, add_learner) = kill_follower(&mut cluster);
     run_until_success(&etcdctl, &add_learner);
 }
