@@ -1,11 +1,14 @@
 //! Finds the history files for the path arguments of `check`.
 
-use super::{FORMAT_PREFIX_BYTES, jepsen};
+use super::jepsen;
 use crate::cli::commands::CommandError;
 use crate::cli::file_error::with_path;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+
+/// Number of leading bytes that are read to detect a history's format.
+pub(super) const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
 /// File extensions of histories.
 const EXTENSIONS: [&str; 4] = ["jsonl", "edn", "log", "txt"];

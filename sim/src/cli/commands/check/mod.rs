@@ -7,7 +7,7 @@ mod native;
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::options::OutputFormat;
-use files::find_histories;
+use files::{FORMAT_PREFIX_BYTES, find_histories};
 use gatehouse_judge::history_file::HistoryError;
 use gatehouse_judge::input_file;
 use gatehouse_judge::jepsen::DataModel;
@@ -15,9 +15,6 @@ use gatehouse_judge::verdict::VerdictKind;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read as _, Write};
 use std::path::{Path, PathBuf};
-
-/// Number of leading bytes that are read to detect a history's format.
-const FORMAT_PREFIX_BYTES: u64 = 1 << 10;
 
 /// Runs the `check` command on the histories in `paths`. Each path is a history file or a directory of such files.
 ///
