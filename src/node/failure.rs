@@ -43,7 +43,8 @@ pub enum MemberError {
     /// The member has been removed from the cluster. This does not indicate a malfunction, but the member can never be
     /// started again.
     #[error(
-        "this member has been removed from the cluster and its data can no longer be used; add a new member to rejoin"
+        "this member has been removed from the cluster and its data can no longer be used; to rejoin, add a new member \
+         and start it with an empty data directory"
     )]
     Removed,
     /// A corruption check found that this member's state differs from the state of other members at the same applied

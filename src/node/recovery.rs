@@ -54,7 +54,10 @@ pub(super) async fn apply_flag(
         }
         // A joining member has no members in its store until it has received a snapshot.
         (Some(_), false) if loaded.created || loaded.image.members.is_empty() => {
-            tracing::warn!("--force-new-cluster has no effect, because this member has no data");
+            tracing::warn!(
+                "--force-new-cluster has no effect, because this member has no data; to recover a cluster, stop the \
+                 member and check --data-dir"
+            );
             blocking(|| storage.set_forced(true))?
         }
         (Some(forced), false) => {

@@ -201,6 +201,13 @@ fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), Pro
     let unusable = |error| ProgramError::data_dir(&settings.data_dir, error);
     restore::reject_unfinished(&settings.data_dir).map_err(unusable)?;
     etcd_conversion::convert_if_needed(&settings)?;
+    // A member without data may wait for its peers for ever, and would then never get to the flag.
+    if extras.force_new_cluster && !settings.data_dir.join(STORE_FILE).exists() {
+        tracing::warn!(
+            data_dir = %settings.data_dir.display(),
+            "--force-new-cluster found no store to recover in the data directory; starting as a member without data"
+        );
+    }
     create_private(&settings.data_dir).map_err(unusable)?;
     let new_password = root_password::pending(&settings.data_dir).map_err(unusable)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -28,7 +28,7 @@ pub(super) fn run(args: &ResetRootPasswordArgs) -> Result<(), ProgramError> {
     let unusable = |error| ProgramError::data_dir(&args.data_dir, error);
     let store =
         fs::metadata(args.data_dir.join(STORE_FILE)).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => unusable(io::Error::other("it contains no member's store")),
+            io::ErrorKind::NotFound => unusable(io::Error::other("it contains no member's store; if it is etcd's directory, first start Gatehouse on it once")),
             _ => unusable(error),
         })?;
     if io::stdin().is_terminal() {

@@ -243,7 +243,6 @@ async fn announce_ready(
         return;
     }
     let timeout = node.config().request_timeout();
-    let members = node.config().members.len();
     loop {
         let mut introduced = node.introduce(Instant::now() + timeout).await;
         if let (Ok(()), Some(hash)) = (&introduced, &root_password) {
@@ -261,6 +260,7 @@ async fn announce_ready(
             Err(NodeError::Stopped) => return,
             // There is no quorum yet, or the member is overloaded.
             Err(reason) => {
+                let members = node.view().state.members().count();
                 tracing::warn!(%reason, members, "not ready: waiting for a majority of the members");
                 tokio::time::sleep(node.config().heartbeat).await;
             }

@@ -156,6 +156,11 @@ fn data_directory_can_be_forced_under_another_name_and_address() {
 #[test]
 fn flag_has_no_effect_on_a_member_without_data() {
     let cluster = GatehouseCluster::start(2, &[FORCE]);
+    assert!(
+        cluster.members[0]
+            .log()
+            .contains("found no store to recover")
+    );
     let etcdctl = EtcdctlRunner::anonymous(&cluster.addresses());
     assert_eq!(member_rows(&etcdctl).len(), 2);
     assert!(cluster.members[0].log().contains("has no effect"));
