@@ -114,6 +114,9 @@ func TestRequireLeaderFailsWithoutQuorum(t *testing.T) {
 	plainWatch := client.Watch(ctx, "app/leader", clientv3.WithCreatedNotify())
 	next(t, plainWatch)
 	for _, name := range members.Names[1:] {
+		// Keep the token alive on a slow machine, because the client cannot log in again without a quorum.
+		_, err := client.Get(ctx, "app/leader", clientv3.WithSerializable())
+		must(t, "serializable get", err)
 		must(t, "kill", members.Kill(name))
 	}
 	t.Cleanup(func() {
