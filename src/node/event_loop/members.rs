@@ -82,6 +82,22 @@ impl EventLoop {
         Ok(())
     }
 
+    /// Makes it durable that all applied entries are committed. Call this after a membership change.
+    ///
+    /// The commit index is otherwise synced only together with later entries. After a crash, the member would go back to
+    /// the previous membership, whose quorum may include a member that has left.
+    ///
+    /// # Errors
+    /// Every error is fatal: the member must stop.
+    pub(super) async fn sync_commit_index(&mut self) -> Result<(), MemberError> {
+        let (log, observer) = (self.raft.mut_store(), self.observer.as_ref());
+        let mut hard_state = log.hard_state().clone();
+        hard_state.commit = self.applier.state.meta().applied_index;
+        self.applier
+            .append(Vec::new(), Some(hard_state), true, log, observer)
+            .await
+    }
+
     /// Stops a member that has applied its own removal, once the others no longer need it. Call this on every tick.
     ///
     /// The member keeps running for one election timeout, because it may be the only one that knows that the removal is

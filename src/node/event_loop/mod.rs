@@ -371,9 +371,7 @@ impl EventLoop {
         charge_rows(self.raft.raft.id, rows).await;
         self.apply_conf_changes(&results.conf_changes)?;
         if !results.conf_changes.is_empty() && !self.applier.state.is_removed(self.raft.raft.id) {
-            // The commit index is not synced. After a crash, this member would go back to the previous membership, whose
-            // quorum may include a member that has left.
-            self.applier.sync_store().await?;
+            self.sync_commit_index().await?;
         }
         if cfg!(simulated) && results.includes_membership_change {
             self.check_raft_membership();
