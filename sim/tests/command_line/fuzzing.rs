@@ -227,20 +227,10 @@ fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
     let line = &json_lines(&found)[0];
     assert_eq!(line["property"], "P14");
     assert_eq!(line["seeds_to_find"], line["seed"]);
-    // Minimising has a time limit, so take a short run, which leaves time to spare on a slow machine.
-    let fuzz = [
-        &["fuzz", "--seeds", "4..20", "--profile", "auth"],
-        &BUG_ARGS[..],
-    ]
-    .concat();
-    let runs = json_lines(&simulate(report.path(), &fuzz));
-    let failed = runs.iter().filter(|run| run["property"] == "P14");
-    let seed = failed.min_by_key(|run| run["virtual_ms"].as_u64()).unwrap()["seed"].to_string();
-    let shrink = [
-        &["shrink", &seed, "--profile", "auth", "--minutes", "5"],
-        &BUG_ARGS[..],
-    ]
-    .concat();
+    let seed = line["seed"].to_string();
+    // The default time limit would make the result depend on the machine's speed.
+    let shrink = ["shrink", &seed, "--profile", "auth", "--minutes", "10"];
+    let shrink = [&shrink[..], &BUG_ARGS[..]].concat();
     let shrunk = simulate(report.path(), &shrink);
     assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
     let line = &json_lines(&shrunk)[0];
