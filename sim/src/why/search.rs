@@ -23,6 +23,9 @@ const PASSES_TOLERATED: usize = 1;
 /// Number of branches on each side of the decisive event.
 const FINAL_BRANCHES: usize = 20;
 
+/// Number of the branches after the decisive event that may pass.
+const FINAL_PASSES_TOLERATED: usize = 2;
+
 /// Runs the branches with the given keys after `event` events. Passes whether each one fails to the callback, in order,
 /// until the callback returns `Break`.
 pub(super) trait BranchRunner {
@@ -58,26 +61,43 @@ impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
             self.sample(*event, SAMPLE_BRANCHES, usize::MAX);
         }
         let mut high = total;
-        let last_open = points.iter().rev().find(|event| {
-            let is_open = !self.is_inevitable(**event);
-            if !is_open {
-                high = **event;
+        for event in points.into_iter().rev() {
+            if !self.is_inevitable(event) {
+                return self.bisect(event, high, total);
             }
-            is_open
-        });
-        let Some(mut low) = last_open.copied() else {
-            return 0;
-        };
-        while high > low + 1 {
-            let middle = low.midpoint(high);
-            match self.is_inevitable(middle) {
-                true => high = middle,
-                false => low = middle,
-            }
+            high = event;
         }
-        self.sample(low, FINAL_BRANCHES, usize::MAX);
-        self.sample(high, FINAL_BRANCHES, usize::MAX);
-        high
+        0
+    }
+
+    /// Returns the decisive event above `low`, given that the failure seems inevitable after `high` events.
+    fn bisect(&mut self, mut low: usize, mut high: usize, total: usize) -> usize {
+        loop {
+            while high > low + 1 {
+                let middle = low.midpoint(high);
+                match self.is_inevitable(middle) {
+                    true => high = middle,
+                    false => low = middle,
+                }
+            }
+            // Among the many events that were tested, one may have seemed decisive by chance.
+            if self.sample(high, FINAL_BRANCHES, usize::MAX) <= FINAL_PASSES_TOLERATED
+                || high == total
+            {
+                self.sample(low, FINAL_BRANCHES, usize::MAX);
+                return high;
+            }
+            low = high;
+            let later: Vec<usize> = self
+                .outcomes
+                .range(low + 1..)
+                .map(|(event, _)| *event)
+                .collect();
+            high = later
+                .into_iter()
+                .find(|event| self.is_inevitable(*event))
+                .unwrap_or(total);
+        }
     }
 
     fn is_inevitable(&mut self, event: usize) -> bool {
@@ -138,6 +158,14 @@ mod tests {
     #[test]
     fn earlier_period_of_certain_failure_is_ignored_if_branches_pass_after_it() {
         assert_eq!(decisive_event(|event, _| !(70..130).contains(&event)), 130);
+    }
+
+    #[test]
+    fn event_whose_further_branches_pass_is_not_decisive() {
+        assert_eq!(
+            decisive_event(|event, key| event >= 90 || (event >= 50 && key <= 12)),
+            90
+        );
     }
 
     #[test]
