@@ -275,7 +275,8 @@ pub struct ExtraConfig {
     /// Whether the member makes itself the only member of a new cluster, with the data that it has
     /// (`--force-new-cluster`). The setting has no effect if the previous start had it too.
     pub force_new_cluster: bool,
-    /// Password hash that the member gives the user `root` before it reports that it is ready.
+    /// Hash of a new password for the user `root`, from `gatehouse reset-root-password`. The member sets this password
+    /// for the whole cluster before it reports that it is ready.
     #[doc(hidden)]
     pub root_password: Option<PasswordHash>,
     /// Settings of the audit log. `None` disables it.
@@ -303,11 +304,11 @@ impl AuditConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum AuditLevel {
-    /// Records auth changes, logins and refusals.
+    /// Records auth changes, logins and denied calls.
     Auth,
-    /// Also records writes.
+    /// Records writes, in addition to auth changes, logins and denied calls.
     Writes,
-    /// Also records reads, and thus every call.
+    /// Records every call, including reads.
     Reads,
 }
 

@@ -24,7 +24,8 @@ pub(crate) struct ApiOptions {
     /// Whether the JSON gateway (`/v3/`) is enabled.
     pub(crate) gateway: bool,
     pub(crate) browsers: BrowserAccessRules,
-    /// Whether `--strict-reconfig-check` is off.
+    /// Whether membership changes are allowed even if they may cost the cluster its quorum
+    /// (`--strict-reconfig-check=false`).
     pub(crate) skips_reconfig_check: bool,
     /// Whether the metrics include histograms of call durations.
     pub(crate) record_call_durations: bool,

@@ -85,7 +85,8 @@ fn add<T: PartialEq>(values: &mut Vec<T>, value: T) -> bool {
     is_duplicate
 }
 
-/// Rejects options that would have no effect, or would accept more tokens than they seem to.
+/// Checks that the JWT options of `--auth-token` fit together. Rejects an option that would have no effect, and a
+/// combination that would make the member accept tokens that were issued for other services.
 fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
     let has_only_jwks =
         options.jwks.is_some() && options.private.is_none() && options.public.is_empty();
@@ -124,7 +125,8 @@ impl JwtOptions {
 /// Reads key files from the file system.
 #[derive(Default)]
 struct DiskKeyFiles {
-    /// Contents of the files that are not regular files. A pipe, such as `/dev/stdin`, can be read only once.
+    /// Cached contents of the key files that are not regular files. The cache is needed because key files are polled
+    /// for changes, but a pipe such as `/dev/stdin` can be read only once.
     pipes: BTreeMap<PathBuf, Vec<u8>>,
 }
 

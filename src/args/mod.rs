@@ -289,7 +289,8 @@ pub(crate) struct ServerSettings {
 }
 
 impl ServerSettings {
-    /// Returns the files for connections to other members, given those of the peer listener.
+    /// Returns the TLS files for outgoing connections to other members. They are the peer listener's files, `listener`,
+    /// except that a separately configured client certificate and key take precedence.
     pub(crate) fn outgoing_peer_files(&self, listener: &TlsFiles) -> TlsFiles {
         let mut files = listener.clone();
         if let Some(separate) = self.peer_client_files.clone() {

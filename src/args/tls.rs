@@ -255,8 +255,8 @@ impl TlsArgs {
         files(https, certificate, key, &self.peer_trusted_ca_file)
     }
 
-    /// Returns the requirements on the certificates of clients and of peers, in that order. `sources` are the member's
-    /// own certificates, in the same order.
+    /// Returns two certificate policies: one for the certificates that clients present, and one for those that peers
+    /// present. `sources` says where this member's own certificates for client and for peer connections come from.
     ///
     /// # Errors
     /// Returns an error if two flags conflict, or if a requirement cannot be checked because there is no CA.
@@ -422,8 +422,10 @@ impl TlsArgs {
     }
 }
 
-/// Builds a policy from the flags for allowed common names and allowed host names, each given with its name.
-/// `missing_ca` names the CA flag if TLS is in use without a CA.
+/// Builds the policy that restricts which names a certificate may have. `common_names` and `hostnames` are each a pair
+/// of a flag's name and the names that this flag allows.
+///
+/// `missing_ca` is set if TLS is used without a CA, and holds the name of the CA flag for the error message.
 fn allowed_names(
     common_names: (&'static str, &[String]),
     hostnames: (&'static str, &[String]),

@@ -1,6 +1,6 @@
-//! The audit record of one client call. The steps of the call add what they learn, and the record is made when the call
-//! ends. A call that is cancelled after it may have had an effect is recorded too, so a client cannot hide a write by
-//! disconnecting.
+//! The audit record of one client call. The code that handles the call adds facts as it learns them, and the record is
+//! queued when the call ends. A cancelled call is recorded too if it may have had an effect, so a client cannot hide a
+//! write by disconnecting.
 
 use super::line::AuditLineBuilder;
 use super::missing::MissingPermission;
@@ -16,12 +16,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub(crate) enum Protocol {
     #[default]
     Grpc,
-    /// The JSON gateway.
+    /// The call arrived over HTTP, at the JSON gateway to the v3 API.
     Json,
     V2,
 }
 
-/// The connection over which a call arrived.
+/// The client address and the protocol of a call, for its audit record.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CallOrigin {
     /// Address of the client. It is known only while the audit log is on.
@@ -38,9 +38,10 @@ pub(crate) enum CredentialKind {
     SimpleToken,
     Jwt,
     Certificate,
-    /// A token that identifies no user.
+    /// The caller sent an auth token that is not valid, so no user was identified.
     InvalidToken,
-    /// The log entry does not say who the caller was (`--v2-auth=receiver`).
+    /// The credential is unknown, because the log entry does not name its caller. This is the case for v2 API requests
+    /// under `--v2-auth=receiver`, which are authorised before they are proposed.
     Unknown,
 }
 
@@ -81,10 +82,11 @@ impl CredentialKind {
     }
 }
 
-/// The way in which a call ended.
+/// The outcome of a client call, as the audit log records it.
 pub(crate) enum CallOutcome {
     Allowed,
-    /// The state machine rejected the call, for its credential, its permissions or another reason.
+    /// The state machine rejected the call with this error. The cause may be an invalid credential, a missing
+    /// permission, or anything else.
     Rejected(ApplyError),
     /// The call had no effect, for a reason other than its credential or permissions.
     Failed(String),
@@ -92,8 +94,8 @@ pub(crate) enum CallOutcome {
     Unknown(String),
 }
 
-/// Collects the facts for the audit record of one call. Clones refer to the same record. If the audit log is off, no
-/// method does anything.
+/// Handle through which the code that serves a client call fills in the call's audit record. Clones refer to the same
+/// record. If the audit log is off, all methods do nothing.
 #[derive(Clone, Default)]
 pub(crate) struct CallAudit(Option<Arc<Mutex<AuditedCallDetails>>>);
 
@@ -107,15 +109,18 @@ struct AuditedCallDetails {
     credential: Option<CredentialKind>,
     subject: Subject,
     is_proposed: bool,
-    /// Log index and auth revision at which the call was decided.
+    /// Raft log index and auth revision of the state against which the call was authorised. If the call was proposed to
+    /// raft, the index is that of its own log entry.
     position: Option<(u64, u64)>,
-    /// State in which the call was decided. It explains a denial.
+    /// State of the member against which the call was authorised. If the call is denied, this state is used to find out
+    /// why, for example which permission was missing.
     state: Option<State>,
     is_finished: bool,
 }
 
 impl CallAudit {
-    /// Begins the record of a call named `call`, which goes to `queue` if `level` includes it.
+    /// Starts to collect the audit record of a client call. `call` is the name of the RPC. The finished record is added
+    /// to `queue` if the configured audit `level` covers such a call.
     pub(super) fn begin(
         queue: &Arc<RecordQueue>,
         level: AuditLevel,
@@ -143,32 +148,38 @@ impl CallAudit {
         }
     }
 
-    /// Sets the name of a v2 call, which is known only once the request has been parsed.
+    /// Sets the call's name in the audit record, such as `V2Get`. Requests to the v2 API need this, because their
+    /// operation is known only after the request has been parsed.
     pub(crate) fn rename(&self, call: &'static str) {
         self.update(|facts| facts.call = call);
     }
 
-    /// Notes the objects that the call concerns.
+    /// Sets the keys, leases, users, roles or members that the audit record lists for the call. The closure `subject`
+    /// is not called if the audit log is off.
     pub(crate) fn describe(&self, subject: impl FnOnce() -> Subject) {
         self.update(|facts| facts.subject = subject());
     }
 
-    /// Notes who makes the call. With a password, `user` is the name that the client claims.
+    /// Sets the caller's user name and kind of credential in the audit record. If the credential is a password, `user`
+    /// is the name that the client sent, even if the password is wrong.
     pub(crate) fn identify(&self, (user, credential): (Option<&UserName>, CredentialKind)) {
         self.update(|facts| (facts.user, facts.credential) = (user.cloned(), Some(credential)));
     }
 
-    /// Notes that the call is proposed as a log entry, which will decide it.
+    /// Marks the call as proposed to raft. The call will be authorised when its log entry is applied, so any state that
+    /// was stored for the audit record earlier is discarded.
     pub(crate) fn proposing(&self) {
         self.update(|facts| (facts.is_proposed, facts.position, facts.state) = (true, None, None));
     }
 
-    /// Notes that the call is decided in `state`.
+    /// Stores `state` for the audit record, as the state against which the call is authorised. The record reports the
+    /// applied index and the auth revision of that state.
     pub(crate) fn decided_in(&self, state: &State) {
         self.update(|facts| facts.set_state(state.clone()));
     }
 
-    /// Notes that the call's log entry was applied at `index`. `rejected_in` is the state if the entry was rejected.
+    /// Stores for the audit record that the call's log entry was applied at `index`. If the entry was rejected,
+    /// `rejected_in` is the state that rejected it, which is used to explain a denial.
     pub(crate) fn applied(&self, index: u64, auth_revision: u64, rejected_in: Option<&State>) {
         self.update(|facts| {
             facts.position = Some((index, auth_revision));
@@ -176,8 +187,11 @@ impl CallAudit {
         });
     }
 
-    /// Records the call, if the log's level includes it. A stream that was allowed gets a second record if it ends with
-    /// an error. `current` returns the member's state, which is used if no other state has decided a rejection.
+    /// Adds the call's record to the audit log, if the audit level covers the call. A stream is recorded when it is
+    /// allowed, and a second time if it later ends with an error.
+    ///
+    /// The record of a rejected call is based on the state that rejected it. If no such state has been stored, the
+    /// closure `current` supplies the member's current state.
     pub(crate) fn finish(
         &self,
         outcome: impl FnOnce() -> CallOutcome,
@@ -197,12 +211,13 @@ impl CallAudit {
                 CallOutcome::Failed(reason) => facts.record("failed", Some(&reason), None),
                 CallOutcome::Unknown(reason) => facts.record("unknown", Some(&reason), None),
             }
-            // A stream keeps its record for a long time, and must not keep an old state in memory.
+            // This value lives as long as its stream, so it must not keep an old state in memory.
             facts.state = None;
         });
     }
 
-    /// Records a v2 call whose caller was identified and lacks the permission.
+    /// Adds a "permission denied" record to the audit log for a v2 API call. It is for callers whose credentials are
+    /// valid but who lack a permission.
     pub(crate) fn finish_v2_denied(&self) {
         self.update(|facts| {
             facts.is_finished = true;
@@ -212,7 +227,7 @@ impl CallAudit {
         });
     }
 
-    /// Whether the call has been recorded already.
+    /// Whether the call's outcome has already been reported to the audit log.
     pub(crate) fn is_finished(&self) -> bool {
         let mut is_finished = false;
         self.update(|facts| is_finished = facts.is_finished);
@@ -220,7 +235,8 @@ impl CallAudit {
     }
 }
 
-/// The decision of a call that was refused for its credential or its permissions.
+/// Value of an audit record's `decision` field if the call was rejected because of a missing or invalid credential, or
+/// a missing permission.
 const DENIED: &str = "denied";
 
 impl AuditedCallDetails {
@@ -234,7 +250,7 @@ impl AuditedCallDetails {
         let caller = state.zip(self.user.as_ref());
         let is_auth_on = state.is_some_and(State::auth_enabled);
         let (decision, reason) = match error {
-            // This is also the error for an attempt to add a user without a name.
+            // `UserEmpty` is also the error for adding a user with an empty name, which is not a denial.
             ApplyError::UserEmpty if is_auth_on && self.user.is_none() => {
                 (DENIED, Some("no credential"))
             }
@@ -284,7 +300,7 @@ impl AuditedCallDetails {
         self.subject.write_to(&mut line);
         line.text("decision", decision);
         if let Some(reason) = reason {
-            // The reasons of the v2 API contain names.
+            // The error messages of the v2 API contain names that clients chose, so they must be escaped.
             line.bytes("reason", reason.as_bytes());
         }
         if let Some(missing) = missing {
@@ -296,7 +312,8 @@ impl AuditedCallDetails {
         self.queue.push(line);
     }
 
-    /// Returns the lowest level at which the call is recorded although it was not denied.
+    /// Returns the lowest audit level that records this kind of call. It does not apply to denied calls, which are
+    /// recorded at every level.
     fn level(&self) -> AuditLevel {
         match self.call {
             "Authenticate" | "AuthEnable" | "AuthDisable" | "UserAdd" | "UserDelete" => {
@@ -321,14 +338,15 @@ impl AuditedCallDetails {
 impl Drop for AuditedCallDetails {
     fn drop(&mut self) {
         let may_have_effect = self.is_proposed || self.position.is_some();
-        // A simulation that panics drops its tasks when its clock can no longer be read.
+        // When a simulation panics, its tasks are dropped after its clock has become unavailable. A record needs the
+        // clock.
         if may_have_effect && !self.is_finished && !std::thread::panicking() {
             self.record("unknown", Some("the call was cancelled"), None);
         }
     }
 }
 
-/// Adds the fields that say who made a call.
+/// Adds the fields `user` and `credential`, which say who made a call, to an audit record.
 pub(super) fn write_identity(
     line: &mut AuditLineBuilder,
     user: Option<&UserName>,

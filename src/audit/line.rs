@@ -6,10 +6,11 @@ use std::fmt::Write as _;
 /// a few large requests.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Maximum number of items of a list in a record. A transaction with the default `--max-txn-ops` fits.
+/// Maximum number of items in one list of an audit record, such as the list of keys. The limit is high enough for a
+/// transaction of the size that the default `--max-txn-ops` allows.
 const ITEMS_MAX: usize = 512;
 
-/// A record that is being formatted.
+/// Builder for one audit record, which is a JSON object on a single line.
 pub(super) struct AuditLineBuilder(Vec<u8>);
 
 impl AuditLineBuilder {
@@ -19,13 +20,15 @@ impl AuditLineBuilder {
         AuditLineBuilder(bytes)
     }
 
-    /// Adds a text that the server has chosen.
+    /// Adds the string field `name` to the audit record. `text` gets only JSON's own escaping, so it must come from the
+    /// server and not from a client.
     pub(super) fn text(&mut self, name: &str, text: &str) {
         self.name(name);
         self.string(text);
     }
 
-    /// Adds a name or key that a client may have chosen, in the form of [`printable`].
+    /// Adds the string field `name` to the audit record, for `bytes` that may come from a client, such as a user name
+    /// or a key. The bytes are escaped and truncated by [`printable`].
     pub(super) fn bytes(&mut self, name: &str, bytes: &[u8]) {
         let is_plain = |byte: &u8| (b' '..=b'~').contains(byte) && *byte != b'\\';
         match str::from_utf8(bytes) {
@@ -46,19 +49,20 @@ impl AuditLineBuilder {
         self.0.extend(b"true");
     }
 
-    /// Adds the id of a member, cluster or lease in hexadecimal, as `etcdctl` prints it. Many JSON parsers would round
-    /// a number of 64 bits.
+    /// Adds the id of a member, cluster or lease to the audit record as a hexadecimal string, as `etcdctl` prints it.
+    /// The id is not written as a number, because many JSON parsers round 64-bit integers.
     pub(super) fn id(&mut self, name: &str, id: u64) {
         self.text(name, &format!("{id:x}"));
     }
 
-    /// Adds a log index and the auth revision at that index.
+    /// Adds the fields `index` (a raft log index) and `auth_revision` (the auth revision at that index) to the audit
+    /// record.
     pub(super) fn position(&mut self, index: u64, auth_revision: u64) {
         self.number("index", index);
         self.number("auth_revision", auth_revision);
     }
 
-    /// Adds an object whose fields `fill` adds.
+    /// Adds the field `name`, whose value is a nested JSON object. The closure `fill` adds the fields of that object.
     pub(super) fn object(&mut self, name: &str, fill: impl FnOnce(&mut AuditLineBuilder)) {
         self.name(name);
         self.0.push(b'{');
@@ -66,8 +70,11 @@ impl AuditLineBuilder {
         self.0.push(b'}');
     }
 
-    /// Adds a list with one object for each of `items`, unless there are none. The number of items that exceed the
-    /// limit goes into a second field, whose name ends with `_omitted`.
+    /// Adds the field `name`, a JSON array with one object for each of `items`. The closure `fill` adds the fields of
+    /// each object. Nothing is added if `items` is empty.
+    ///
+    /// The array holds at most [`ITEMS_MAX`] items. If there are more, a second field, `<name>_omitted`, says how many
+    /// were left out.
     pub(super) fn list<T>(
         &mut self,
         name: &str,
@@ -89,13 +96,14 @@ impl AuditLineBuilder {
         }
     }
 
-    /// Returns the record, with its line break.
+    /// Completes the audit record and returns it as one line of JSON, including the final newline.
     pub(super) fn finish(mut self) -> Vec<u8> {
         self.0.extend(b"}\n");
         self.0
     }
 
-    /// Begins a field. Names are constants of this crate and need no escapes.
+    /// Writes the name of the next JSON field. The name is not escaped, because all field names are constants in this
+    /// crate.
     fn name(&mut self, name: &str) {
         if self.0.last() != Some(&b'{') {
             self.0.push(b',');
@@ -110,10 +118,10 @@ impl AuditLineBuilder {
     }
 }
 
-/// Converts a name or key to text that is safe to print even after a JSON parser has removed JSON's own escapes.
+/// Escapes a name or key for the audit log. The result is safe to print even after a JSON parser has decoded it.
 ///
-/// Invalid UTF-8 and the bytes of [unsafe characters](is_unsafe) become `\xNN`, and a backslash becomes `\\`. A text
-/// that exceeds the limit is cut and ends with `\...` and its full length.
+/// Invalid UTF-8 and the bytes of [unsafe characters](is_unsafe) become `\xNN`, and a backslash becomes `\\`. Input
+/// that is longer than [`TEXT_BYTES_MAX`] is truncated, and `\...` and the original length are appended.
 fn printable(bytes: &[u8]) -> String {
     let mut text = String::new();
     let escape = |text: &mut String, bytes: &[u8]| {

@@ -1,4 +1,4 @@
-//! Finds the permission whose lack caused a denial, so that an administrator knows what to grant.
+//! Finds the permission that the caller of a denied call lacked, so that an administrator knows what to grant.
 
 use super::line::AuditLineBuilder;
 use super::subject::{Subject, write_range};
@@ -9,18 +9,21 @@ use crate::state::{
 /// A permission that a denied call needed.
 pub(super) enum MissingPermission {
     Role(&'static str),
-    /// A maintenance role, and whether a role of that name exists but allows no maintenance calls.
+    /// The call needs this maintenance role, such as `gatehouse:backup`. The boolean is true if the cluster has an
+    /// ordinary role with the same name, which does not allow maintenance calls.
     Maintenance(MaintenanceRole, bool),
     Keys {
         kind: PermissionKind,
         range: RawRange,
-        /// The lease to which the key is attached, if the request names the lease and not the key.
+        /// Id of a lease that the request named, if the permission is needed only because the key is attached to that
+        /// lease.
         lease: Option<i64>,
     },
 }
 
 impl MissingPermission {
-    /// Returns the first permission that `user` lacks in `state` for the RPC `call`.
+    /// Returns the first permission that the RPC named `call` needs and that `user` does not have in `state`. `subject`
+    /// lists the keys and leases of the request.
     pub(super) fn find(
         state: &State,
         user: &UserName,
@@ -52,11 +55,13 @@ impl MissingPermission {
         let mut keys = subject.keys.iter();
         keys.find_map(|(kind, range)| check(*kind, range, None))
             .or_else(|| subject.leases.iter().copied().find_map(check_lease))
-            // A watch may learn of a revocation only after the permission has been granted again.
+            // A watch is cancelled some time after its permission was revoked. By then the permission may have been
+            // granted again, so that `state` shows nothing missing.
             .or_else(|| MissingPermission::only_key(subject))
     }
 
-    /// Returns the permission that a v2 request needs: that for its key, or else the role `root`.
+    /// Returns the permission that a denied v2 API request needed. A request for a key needs access to that key. Every
+    /// other request needs the role `root`.
     pub(super) fn of_v2(call: &str, subject: &Subject) -> Option<MissingPermission> {
         match call {
             "V2Get" | "V2Watch" | "V2Put" | "V2Post" | "V2Delete" => {

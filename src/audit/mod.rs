@@ -1,14 +1,16 @@
-//! The audit log: a file of JSON lines that says who did what, and what was refused. `docs/audit.md` describes it.
+//! The audit log: a file of JSON lines that says who did what, and what was denied. `docs/audit.md` describes it.
 //!
 //! Every member records the auth changes that it applies. The member that receives a call records the call ([`call`]).
-//! The task that causes a record formats it and adds it to a bounded [`queue`], and never waits. One task, the
-//! [`writer`], moves the queue to the file and syncs it about once a second.
+//! The task in which an event happens formats the record and adds it to a bounded [`queue`], without waiting. A single
+//! task, the [`writer`], appends the queued records to the file and syncs the file about once a second.
 //!
-//! A member applies an entry again after a crash unless its store was synced after that entry. The record of an auth
-//! change therefore survives every crash if it is durable before the store's next sync, which
-//! [`AuditLog::sync_changes`] ensures. No request waits for a sync of the audit log otherwise.
+//! The record of an auth change must survive a crash. If the store was not synced after the change, the member applies
+//! the log entry again after the crash, and so records it again. It is therefore enough that the record is durable
+//! before the store's next sync, which [`AuditLog::sync_changes`] ensures. Apart from that, no request waits for a sync
+//! of the audit log.
 //!
-//! This module never sees a password or a token, and copies no hash and no value ([`subject`]).
+//! This module never sees a password or a token. It copies neither password hashes nor the values of keys into a record
+//! ([`subject`]).
 
 mod call;
 mod line;
@@ -34,7 +36,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use writer::AuditWriter;
 
-/// Maximum time for which a member waits for the audit log's disk, before it syncs its store or exits.
+/// Maximum time for which a member waits for the audit log to be synced. A member waits for that before it syncs its
+/// store, and before it exits.
 const SYNC_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Handle to a member's audit log. Clones refer to the same log. The default value is a log that is switched off.
@@ -44,12 +47,13 @@ pub(crate) struct AuditLog(Option<Arc<OpenAuditLog>>);
 struct OpenAuditLog {
     level: AuditLevel,
     queue: Arc<RecordQueue>,
-    /// Number of the latest sync request that the writer has carried out, successfully or not.
+    /// Number of the latest request to sync the audit log that the writer task has handled, whether or not the sync
+    /// succeeded. Sync requests are numbered from 1.
     answered: WatchedValue<u64>,
     observer: Arc<dyn Observer>,
 }
 
-/// The task that writes the audit log. Dropping it ends the task.
+/// Handle to the task that writes the audit log. Dropping the handle aborts the task.
 pub(crate) struct AuditWriterTask(JoinHandle<()>);
 
 impl Drop for AuditWriterTask {
@@ -59,7 +63,8 @@ impl Drop for AuditWriterTask {
 }
 
 impl AuditLog {
-    /// Opens the file and starts the task that writes it. Nothing is written before [`AuditLog::started`].
+    /// Opens the audit log file and starts the task that writes to it. Nothing is written until [`AuditLog::started`]
+    /// is called.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -90,13 +95,13 @@ impl AuditLog {
         self.0.is_some()
     }
 
-    /// Returns the figures for `/metrics`.
+    /// Returns the audit log's counts of records and errors, for `/metrics`.
     pub(crate) fn counts(&self) -> AuditCounts {
         let counts = self.0.as_ref().map(|log| log.queue.counts());
         counts.unwrap_or_default()
     }
 
-    /// Begins the record of a call named `call`.
+    /// Starts to collect the audit record of a client call. `call` is the name of the RPC.
     pub(crate) fn begin_call(&self, call: &'static str, origin: CallOrigin) -> CallAudit {
         match &self.0 {
             Some(log) => CallAudit::begin(&log.queue, log.level, call, origin),
@@ -104,7 +109,8 @@ impl AuditLog {
         }
     }
 
-    /// Records that the member has loaded its store, whose state is described by `meta`.
+    /// Adds a `start` record to the audit log, once the member has loaded its store. `meta` supplies the store's
+    /// applied index and auth revision.
     pub(crate) fn started(&self, config: &Config, meta: &StateMeta) {
         let Some(log) = &self.0 else { return };
         log.queue.set_member(config.member_id);
@@ -116,8 +122,9 @@ impl AuditLog {
         log.queue.push(line);
     }
 
-    /// Records an applied log entry if it has changed users, roles or whether auth is enabled. `is_own` says whether a
-    /// call on this member waits for the entry.
+    /// Adds a `change` record to the audit log if an applied log entry has changed a user or a role, or has enabled or
+    /// disabled auth. `is_own` returns true if the entry belongs to a call that this member received. Only a planted
+    /// bug uses it.
     pub(crate) fn applied(
         &self,
         command: &Command,
@@ -148,7 +155,8 @@ impl AuditLog {
         log.queue.push_change(line, applied.index, applied.index);
     }
 
-    /// Records that the member is about to skip the log entries from `first` to `last` by installing a snapshot.
+    /// Adds a `gap` record to the audit log. The record says that the member is about to install a raft snapshot, and
+    /// so will not apply or record the log entries from `first` to `last`.
     pub(crate) fn skipping(&self, first: u64, last: u64) {
         let Some(log) = &self.0 else { return };
         if planted(Bug::AuditGapUnmarked) {
@@ -161,10 +169,12 @@ impl AuditLog {
         log.queue.push_change(line, first, last);
     }
 
-    /// Waits until the records of all auth changes and gaps are durable. Call this before the store is synced.
+    /// Waits until all `change` records (auth changes) and `gap` records (log entries skipped by a raft snapshot) in
+    /// the audit log are durable. Call this before the member's store is synced.
     ///
-    /// If the file cannot be synced within [`SYNC_WAIT_MAX`], the member continues: anybody can fill the audit log with
-    /// refusals, and that must not stop the cluster. The records stay in the queue, and an error names their indices.
+    /// The wait ends after [`SYNC_WAIT_MAX`], and the member then continues. Any client can fill the audit log's disk
+    /// by making calls that are denied, and that must not stop the cluster. The records stay queued, and their log
+    /// indexes are logged as an error.
     pub(crate) async fn sync_changes(&self) {
         let Some(log) = &self.0 else { return };
         if log.queue.unsynced_changes().is_none() || planted(Bug::AuditSyncedAfterStore) {
@@ -181,7 +191,8 @@ impl AuditLog {
         }
     }
 
-    /// Records that the member stops, and waits for at most [`SYNC_WAIT_MAX`] until all records are durable.
+    /// Adds a `stop` record to the audit log, and waits until all records are durable. The wait ends after
+    /// [`SYNC_WAIT_MAX`].
     pub(crate) async fn close(&self) {
         let Some(log) = self.0.as_ref().filter(|log| log.queue.has_member()) else {
             return;
@@ -199,10 +210,12 @@ impl AuditLog {
 }
 
 impl OpenAuditLog {
-    /// Asks the writer to sync all records, and waits until it has tried or the time is up.
+    /// Asks the writer task to sync the audit log. Waits until the writer has made the attempt, but no longer than
+    /// [`SYNC_WAIT_MAX`].
     async fn sync(&self) {
         let request = self.queue.request_sync();
-        // If an earlier request is still unanswered, the disk hangs and has already had its time.
+        // If an earlier request is still unanswered, the disk hangs. The member has already waited for that request,
+        // and does not wait again.
         if self.answered.get() + 1 >= request {
             let answered = self.answered.wait_for(|answered| *answered >= request);
             // The caller looks at the queue for the result.

@@ -1,5 +1,9 @@
-//! The bounded queue between the tasks that make audit records and the task that writes them. A record that does not
-//! fit is dropped and counted, and a `dropped` record with the count takes its place.
+//! The bounded queue between the tasks that create audit records and the task that writes them. A record that does not
+//! fit is dropped and counted. A `dropped` record with the count is later written where the dropped records would have
+//! been.
+//!
+//! The queue treats two kinds of record specially. A `change` record describes an auth change. A `gap` record names the
+//! log entries that the member skipped by installing a raft snapshot.
 
 use super::line::AuditLineBuilder;
 use crate::planted::{Bug, planted};
@@ -7,59 +11,72 @@ use crate::platform::{Clock, rfc3339};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::Notify;
 
-/// Maximum size in bytes of the records that are not durable yet. Further records are dropped.
+/// Maximum total size, in bytes, of the audit records that are held in memory because they are not durable yet. Records
+/// that would exceed the limit are dropped.
 const PENDING_BYTES_MAX: usize = 16 << 20;
 
-/// Additional room in bytes for records of auth changes and gaps, so that a flood of calls cannot displace them.
+/// Additional queue space, in bytes, that only two kinds of audit record may use: `change` (an auth change) and `gap`
+/// (log entries skipped by a raft snapshot). A flood of client calls therefore cannot cause these records to be
+/// dropped.
 const RESERVED_BYTES: usize = 16 << 20;
 
-/// Size of the queued records, in bytes, at which the writer is told not to wait for more.
+/// Total size of the queued audit records, in bytes, at which the writer task is woken to write them at once. Below
+/// this size, the writer waits briefly to collect more records.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Figures of the audit log since the member started.
+/// Counts of the audit log's records and errors since the member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AuditCounts {
     /// Number of records that were accepted for writing.
     pub(crate) records: u64,
     /// Number of records that were dropped because the queue was full.
     pub(crate) dropped: u64,
-    /// Number of records that are not durable yet, including dropped ones whose count is not durable yet.
+    /// Number of audit records that are not durable yet. A record that was dropped from the full queue is included
+    /// until the `dropped` record that reports the loss is durable.
     pub(crate) pending: u64,
     /// Number of failed attempts to write, sync or reopen the file.
     pub(crate) errors: u64,
 }
 
-/// Records that wait for the writer.
+/// Bounded queue of the audit records that have not been written to the file yet.
 pub(super) struct RecordQueue {
     clock: Clock,
-    /// Id of this member in hexadecimal. A joining member learns it only when it starts.
+    /// Id of this member in hexadecimal. It is set after the queue is created, because a member that joins a cluster
+    /// learns its id only during startup.
     member: OnceLock<String>,
     state: Mutex<AuditQueueState>,
-    /// Tells the writer that the queue is no longer empty.
+    /// Wakes the audit log's writer task when a record is added to the empty queue.
     pub(super) filled: Notify,
-    /// Tells the writer to act without delay.
+    /// Wakes the audit log's writer task to write at once, instead of collecting more records first. It is signalled
+    /// when a sync is requested or many records are queued.
     pub(super) urgent: Notify,
 }
 
 #[derive(Default)]
 struct AuditQueueState {
     lines: Vec<u8>,
-    /// Size of `lines` and of the lines that the writer has taken but not made durable.
+    /// Total size, in bytes, of the audit records that are not durable yet. It includes the queued records in `lines`,
+    /// and the records that the writer task has taken from the queue but not yet synced.
     pending_bytes: usize,
     counts: AuditCounts,
-    /// Number of records that were dropped since the last `dropped` record.
+    /// Number of audit records that were dropped because the queue was full, and that no `dropped` record has reported
+    /// yet.
     unreported: u64,
-    /// First and last log index of the auth changes and gaps among those records.
+    /// First and last raft log index of the `change` and `gap` records that were dropped from the full queue and have
+    /// not been reported yet. The next `dropped` record includes both indexes.
     unreported_changes: Option<(u64, u64)>,
-    /// First and last log index of the auth changes and gaps whose records may not be durable.
+    /// First and last raft log index of the `change` records (auth changes) and `gap` records (log entries skipped by a
+    /// raft snapshot) that may not be durable yet.
     unsynced_changes: Option<(u64, u64)>,
-    /// Sequence number of the latest record of an auth change or a gap.
+    /// Sequence number of the latest audit record of the kind `change` (an auth change) or `gap` (log entries skipped
+    /// by a raft snapshot).
     last_change: u64,
     sync_requests: u64,
 }
 
 impl AuditQueueState {
-    /// Returns the sequence number of the latest record, whether it was accepted or dropped.
+    /// Returns the sequence number of the latest audit record. Records are numbered from 1, and a record that was
+    /// dropped because the queue was full has a number too.
     fn sequence(&self) -> u64 {
         self.counts.records + self.counts.dropped
     }
@@ -84,7 +101,7 @@ impl RecordQueue {
         self.member.get().is_some()
     }
 
-    /// Begins a record with the fields that all records have.
+    /// Starts a new audit record with the fields that every record has: `time`, `member` and `event`.
     pub(super) fn begin(&self, event: &str) -> AuditLineBuilder {
         let mut line = AuditLineBuilder::new();
         line.text("time", &rfc3339(self.clock.unix_nanos()));
@@ -93,13 +110,15 @@ impl RecordQueue {
         line
     }
 
-    /// Adds a record, or counts it as dropped.
+    /// Queues an audit record. If the queue is full, the record is dropped and the loss is counted.
     pub(super) fn push(&self, line: AuditLineBuilder) {
         let line = line.finish();
         self.add(&mut self.state(), &line, PENDING_BYTES_MAX);
     }
 
-    /// Adds the record of an auth change or a gap that concerns the log entries from `first` to `last`.
+    /// Queues a `change` record (an auth change) or a `gap` record (log entries skipped by a raft snapshot). `first`
+    /// and `last` are the indexes of the raft log entries that the record covers. These records may use the queue's
+    /// reserved space.
     pub(super) fn push_change(&self, line: AuditLineBuilder, first: u64, last: u64) {
         let line = line.finish();
         let extended = |range: Option<(u64, u64)>| Some((range.map_or(first, |old| old.0), last));
@@ -113,7 +132,8 @@ impl RecordQueue {
         state.last_change = state.sequence();
     }
 
-    /// Adds `line` unless the pending bytes would then exceed `limit`. Returns whether it was added.
+    /// Queues the audit record `line` and returns true. If the records that are not durable yet would then exceed
+    /// `limit` bytes, counts `line` as dropped and returns false.
     fn add(&self, state: &mut AuditQueueState, line: &[u8], limit: usize) -> bool {
         let queued = state.lines.len();
         if queued == 0 && state.unreported == 0 {
@@ -150,19 +170,20 @@ impl RecordQueue {
         state.lines.extend(line);
     }
 
-    /// Removes all queued lines. Returns them with the sequence number of the last record.
+    /// Removes all audit records from the queue. Returns their JSON lines, and the sequence number of the last record.
     pub(super) fn take(&self) -> (Vec<u8>, u64) {
         let state = &mut *self.state();
         self.report_dropped(state);
         (std::mem::take(&mut state.lines), state.sequence())
     }
 
-    /// Frees the room of `bytes` that the writer has made durable.
+    /// Frees `bytes` bytes of the queue's capacity. The writer task calls this after it has synced that many bytes of
+    /// audit records.
     pub(super) fn release(&self, bytes: usize) {
         self.state().pending_bytes -= bytes;
     }
 
-    /// Notes that all records up to the sequence number `sequence` are durable.
+    /// Marks all audit records up to the sequence number `sequence` as durable.
     pub(super) fn synced(&self, sequence: u64) {
         let state = &mut *self.state();
         state.counts.pending = state.sequence() - sequence;
@@ -171,12 +192,14 @@ impl RecordQueue {
         }
     }
 
-    /// Returns the first and last log index of the auth changes and gaps whose records may not be durable.
+    /// Returns the first and last raft log index of the `change` records (auth changes) and `gap` records (log entries
+    /// skipped by a raft snapshot) that may not be durable yet.
     pub(super) fn unsynced_changes(&self) -> Option<(u64, u64)> {
         self.state().unsynced_changes
     }
 
-    /// Asks the writer to sync all records now. Returns the number of this request.
+    /// Asks the writer task to sync the audit log now. Returns the serial number of this sync request, which the writer
+    /// publishes once it has handled the request.
     pub(super) fn request_sync(&self) -> u64 {
         let mut state = self.state();
         state.sync_requests += 1;

@@ -1,5 +1,5 @@
-//! Extracts from a request the keys, leases, users, roles and members that it concerns. Nothing else of a request
-//! reaches the audit log, so this file is the place that keeps values and password hashes out of it.
+//! Extracts the keys, leases, users, roles and members that a request refers to. No other part of a request reaches the
+//! audit log, so this file is responsible for keeping values and password hashes out of the log.
 
 use super::line::AuditLineBuilder;
 use crate::state::v2::{self, AuthChange, AuthWrite, RecordChange, V2KeyScope, V2WriteMethod};
@@ -8,19 +8,21 @@ use crate::state::{
 };
 use bytes::Bytes;
 
-/// The objects that a request concerns.
+/// The keys, leases, user, role or member that a request refers to, as its audit record lists them.
 #[derive(Default)]
 pub(crate) struct Subject {
-    /// Keys that the request uses, or that the permission in it covers. A revocation names no kind of access.
+    /// Key ranges that the request reads or writes, each with the kind of access. If the request grants or revokes a
+    /// role's permission, this is the range of that permission. The kind is `None` for a revocation.
     pub(super) keys: Vec<(Option<PermissionKind>, RawRange)>,
-    /// Leases that the request uses, each with the access to the attached keys that this requires.
+    /// Ids of the leases that the request uses. Each id is paired with the permission that the request needs on the
+    /// keys attached to that lease, or with `None` if it needs none.
     pub(super) leases: Vec<(Option<PermissionKind>, i64)>,
     /// Whether the request lists all leases.
     pub(super) lists_leases: bool,
     pub(super) user: Option<UserName>,
     role: Option<RoleName>,
     member: Option<u64>,
-    /// Whether a v2 request covers everything below its key.
+    /// Whether a v2 API request is recursive, that is, also applies to all keys below its directory.
     is_recursive: bool,
     /// Whether a v2 request sets a password.
     sets_password: bool,
@@ -28,7 +30,9 @@ pub(crate) struct Subject {
     granted: Vec<V2Grant>,
     /// Roles or key patterns that a v2 request revokes.
     revoked: Vec<V2Grant>,
-    /// All roles or key patterns of a v2 user or role whose record is replaced (`--v2-auth=receiver`).
+    /// The complete new list of a v2 user's roles, or of a v2 role's key patterns. It is set under
+    /// `--v2-auth=receiver`, where a log entry replaces the whole user or role instead of granting and revoking single
+    /// items.
     holds: Vec<V2Grant>,
 }
 
@@ -38,7 +42,7 @@ enum V2Grant {
 }
 
 impl Subject {
-    /// Describes the operation of a log entry.
+    /// Returns the keys, leases, user, role or member that `op`, the operation of a log entry, refers to.
     pub(crate) fn of(op: &Op) -> Subject {
         let mut subject = Subject::default();
         match op {
@@ -75,7 +79,7 @@ impl Subject {
         subject
     }
 
-    /// Describes a read or a watch of `range`.
+    /// Returns the audit record's targets for a read or a watch of the keys in `range`.
     pub(crate) fn range(range: &RawRange) -> Subject {
         Subject {
             keys: vec![(Some(PermissionKind::Read), range.clone())],
@@ -83,14 +87,15 @@ impl Subject {
         }
     }
 
-    /// Describes a transaction, with its comparisons and both branches.
+    /// Returns the keys and leases that a transaction refers to, in its comparisons and in both branches.
     pub(crate) fn txn(txn: &Txn) -> Subject {
         let mut subject = Subject::default();
         subject.add_txn(txn);
         subject
     }
 
-    /// Describes a query of the lease `id`, which may also read the attached keys.
+    /// Returns the audit record's targets for a request that looks up the lease `id`. `reads_keys` is true if the
+    /// request also asks for the keys that are attached to the lease.
     pub(crate) fn lease(id: i64, reads_keys: bool) -> Subject {
         Subject {
             leases: vec![(reads_keys.then_some(PermissionKind::Read), id)],
@@ -98,7 +103,7 @@ impl Subject {
         }
     }
 
-    /// Describes a request for the list of all leases.
+    /// Returns the audit record's targets for a request that lists all leases.
     pub(crate) fn all_leases() -> Subject {
         Subject {
             lists_leases: true,
@@ -106,7 +111,7 @@ impl Subject {
         }
     }
 
-    /// Describes a query of the user `name`.
+    /// Returns the audit record's targets for a request that looks up the user `name`.
     pub(crate) fn user(name: &str) -> Subject {
         Subject {
             user: Some(name.into()),
@@ -114,7 +119,7 @@ impl Subject {
         }
     }
 
-    /// Describes a query of the role `name`.
+    /// Returns the audit record's targets for a request that looks up the role `name`.
     pub(crate) fn role(name: &str) -> Subject {
         Subject {
             role: Some(name.into()),
@@ -122,7 +127,7 @@ impl Subject {
         }
     }
 
-    /// Describes an access to v2 keys.
+    /// Returns the audit record's targets for a v2 API request that reads or writes the keys in `scope`.
     pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyScope) -> Subject {
         let key = Bytes::copy_from_slice(scope.path.as_bytes());
         Subject {
@@ -132,7 +137,7 @@ impl Subject {
         }
     }
 
-    /// Describes the operation of a v2 request.
+    /// Returns the key, user or role that `op`, an operation of the v2 API, refers to.
     pub(crate) fn of_v2(op: &v2::Op) -> Subject {
         let mut subject = Subject::default();
         match op {
@@ -282,7 +287,8 @@ fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2Grant
     grants
 }
 
-/// Adds the fields that describe an access to `range`.
+/// Adds the fields `access`, `key` and `range_end` to an audit record. They describe an access of type `kind` to the
+/// keys in `range`.
 pub(super) fn write_range(
     line: &mut AuditLineBuilder,
     kind: Option<PermissionKind>,
@@ -297,7 +303,7 @@ pub(super) fn write_range(
     }
 }
 
-/// Returns the word for `kind` that `etcdctl role grant-permission` takes.
+/// Returns the name of the permission type `kind` as `etcdctl role grant-permission` spells it, such as `readwrite`.
 fn access_name(kind: PermissionKind) -> &'static str {
     match kind {
         PermissionKind::Read => "read",
@@ -307,7 +313,8 @@ fn access_name(kind: PermissionKind) -> &'static str {
     }
 }
 
-/// Returns the name of the call if `op` changes users, roles or whether auth is enabled.
+/// Returns the RPC name of `op`, such as `UserAdd`, if `op` changes a user or a role, or enables or disables auth.
+/// Returns `None` for all other operations.
 pub(super) fn auth_change_name(op: &Op) -> Option<&'static str> {
     Some(match op {
         Op::AuthEnable => "AuthEnable",
@@ -328,7 +335,8 @@ pub(super) fn auth_change_name(op: &Op) -> Option<&'static str> {
     })
 }
 
-/// Returns the name under which a v2 operation is recorded. The v2 API has no names for its calls.
+/// Returns the name that the audit log uses for a v2 API operation, such as `V2Put`. Gatehouse defines these names,
+/// because the v2 API has no RPC names.
 pub(crate) fn v2_call_name(op: &v2::Op) -> &'static str {
     match op {
         v2::Op::Write(write) => match write.method {

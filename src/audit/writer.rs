@@ -1,5 +1,5 @@
-//! The task that moves audit records from the queue to the file. It keeps every record until a sync has made it
-//! durable, so a write or sync that fails loses nothing and is repeated.
+//! The task that moves audit records from the queue to the file. It keeps every record in memory until a sync has made
+//! it durable. A failed write or sync therefore loses nothing, and is retried.
 
 use super::queue::RecordQueue;
 use crate::platform::{AppendFile, HangupSignal, WatchedValueSetter};
@@ -9,36 +9,40 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Time for which records are collected, so that many share one write.
+/// Time for which the writer collects audit records, so that it can write many of them at once.
 const WRITE_DELAY: Duration = Duration::from_millis(50);
 
-/// Time after which a written record is synced.
+/// Delay between writing an audit record to the file and syncing the file.
 const SYNC_DELAY: Duration = Duration::from_secs(1);
 
-/// Size of the unsynced records, in bytes, at which they are synced early to free their room in the queue.
+/// Total size of the unsynced audit records, in bytes, at which the file is synced without the usual delay. Records
+/// count against the queue's capacity until they are synced.
 const UNSYNCED_BYTES_MAX: usize = 4 << 20;
 
-/// Time between two attempts while the file cannot be written.
+/// Delay before the next attempt after writing or syncing the audit log has failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) struct AuditWriter {
     file: AppendFile,
     path: PathBuf,
     queue: Arc<RecordQueue>,
-    /// Publishes the number of the latest sync request that has been carried out.
+    /// Publishes the serial number of the latest request to sync the audit log that this writer has handled. The task
+    /// that made the request waits for this number.
     answer: WatchedValueSetter<u64>,
     last_request: u64,
     /// Whole lines that were taken from the queue and are not durable yet.
     unsynced: Vec<u8>,
-    /// Time at which the first line of `unsynced` was taken.
+    /// Time at which the oldest audit record that is not synced yet was taken from the queue.
     unsynced_since: Instant,
-    /// Length of the lines at the start of `unsynced` that are in the file.
+    /// Number of bytes at the start of the buffer `unsynced` that have already been written to the file. Only complete
+    /// lines are counted.
     written: usize,
     /// Sequence number of the last record that was taken from the queue.
     taken: u64,
     /// Whether the file may end in the middle of a line.
     may_be_torn: bool,
-    /// Whether a sync has failed, so that the next lines may already be in the file.
+    /// Whether the last sync of the audit log failed. The unsynced records are then written again, so they may appear
+    /// twice in the file. A `rewrite` record is written before them to say so.
     is_rewriting: bool,
     is_failing: bool,
 }
@@ -117,7 +121,8 @@ impl AuditWriter {
     /// Writes the lines that have been taken from the queue, and syncs them if `must_sync` is set.
     async fn flush(&mut self, must_sync: bool) -> io::Result<()> {
         let result = self.write().await;
-        // On a full disk, the lines that still fitted are synced, so that a new file need not repeat them.
+        // If the disk is full, the lines that did fit are synced. They then need not be written again if the log is
+        // reopened as a new file.
         if self.written > 0 && (must_sync || result.is_err()) {
             self.sync().await?;
         }
@@ -133,7 +138,8 @@ impl AuditWriter {
             preface.push(b'\n');
         }
         if self.is_rewriting {
-            // This line also keeps the next record apart from the damaged end of the lines that failed.
+            // The failed sync may have left a damaged line. The `rewrite` record also separates the next record from
+            // that line.
             preface.extend(self.queue.begin("rewrite").finish());
         }
         self.may_be_torn = true;
@@ -151,7 +157,8 @@ impl AuditWriter {
 
     async fn sync(&mut self) -> io::Result<()> {
         let written = std::mem::take(&mut self.written);
-        // A second sync would not bring back the pages that a failed one has lost, so the lines are written again.
+        // A failed sync may lose written pages, and a second sync would not bring them back. After a failure, the lines
+        // are therefore written again.
         self.is_rewriting = true;
         self.file.sync().await?;
         self.is_rewriting = false;
@@ -164,7 +171,7 @@ impl AuditWriter {
     }
 
     async fn reopen(&mut self) {
-        // Lines that the old file does not take go to the new one.
+        // Lines that cannot be written to the old file stay in memory, and are written to the new file.
         let result = self.write_queue(true).await;
         self.report(result);
         match self.file.reopen().await {
@@ -179,7 +186,8 @@ impl AuditWriter {
         }
     }
 
-    /// Counts a failure, and logs the first failure and the recovery.
+    /// Handles the `result` of an attempt to write the audit log. Every failure is counted. Only the first of
+    /// consecutive failures is logged, and so is the first success after them.
     fn report(&mut self, result: io::Result<()>) {
         let path = self.path.display();
         match (&result, self.is_failing) {

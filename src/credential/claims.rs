@@ -7,24 +7,29 @@ use crate::planted::{Bug, planted};
 use crate::state::UserName;
 use serde_json::{Map, Value};
 
-/// Time by which an identity provider's clock may be ahead of the member's, in seconds. Providers set `nbf` to the time
-/// of issue, so without a tolerance a new token would be rejected at first.
+/// Time by which an identity provider's clock may be ahead of the member's, in seconds. Providers set a JWT's `nbf`
+/// (not before) claim to the time of issue. Without this tolerance, a member with a slower clock would reject a new
+/// token.
 const PROVIDER_CLOCK_SKEW_S: u64 = 60;
 
-/// Requirements for the claims of JWTs. The default accepts etcd's own format: `username` and `revision`.
+/// Requirements for the claims of JWTs. The default value accepts tokens in etcd's own format, which have the claims
+/// `username` and `revision`.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClaimRules {
     /// Accepted values of `iss`. If the list is empty, the claim is not checked.
     pub issuers: Vec<String>,
-    /// Accepted values of `aud`, of which a token must name one. If the list is empty, the claim is not checked.
+    /// Accepted values of a JWT's `aud` (audience) claim. A token must contain at least one of them. If the list is
+    /// empty, the claim is not checked.
     pub audiences: Vec<String>,
     /// Claim that holds the user name, if it is not `username`.
     pub user_claim: Option<String>,
-    /// Text that is put before the claimed name to form the user name.
+    /// Prefix that is added to the name in a JWT to form the etcd user name. For example, `sso:` turns `alice` into
+    /// `sso:alice`.
     pub user_prefix: Option<String>,
-    /// Whether tokens need no `revision` claim. They must then expire, and cannot name `root`.
+    /// Whether JWTs without etcd's `revision` claim are accepted, such as those of an external identity provider. If
+    /// so, every token must have an `exp` claim, and tokens for the user `root` are rejected.
     pub revision_optional: bool,
 }
 
@@ -37,7 +42,8 @@ pub(crate) struct JwtClaims {
 }
 
 impl ClaimRules {
-    /// Checks `claims` at the Unix time `now`.
+    /// Checks the `claims` of a JWT against these rules at the Unix time `now`. Returns the token's user and auth
+    /// revision.
     ///
     /// # Errors
     /// Returns the reason why the token is invalid. It quotes nothing from the token.
@@ -98,7 +104,7 @@ impl ClaimRules {
             return Err("its email address is not verified");
         }
         let user = format!("{}{name}", self.user_prefix.as_deref().unwrap_or_default());
-        // Every cluster has this user, and an identity provider may let anyone choose the name.
+        // Every cluster has the user `root`, and an identity provider may let anyone register under that name.
         if self.revision_optional && user == "root" && !planted(Bug::ProviderTokenB) {
             return Err("a token from an identity provider cannot name the user root");
         }
@@ -106,7 +112,8 @@ impl ClaimRules {
     }
 }
 
-/// Whether one of the `claimed` values is in the list `accepted`, or that list is empty.
+/// Whether a JWT claim passes the allow list `accepted`. It passes if the list is empty, or if the list contains at
+/// least one of the `claimed` values.
 fn is_accepted(claimed: &[Value], accepted: &[String]) -> bool {
     let is_claimed = |accepted: &String| claimed.iter().any(|value| value == accepted);
     accepted.is_empty() || accepted.iter().any(is_claimed)

@@ -8,17 +8,19 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
 use serde_json::Value;
 
-/// A key of a key set, with the restrictions that the set gives it.
+/// One key of a JSON Web Key Set (JWKS). Its key id and signing method, if the set gives them, limit which tokens it
+/// may verify.
 #[derive(Clone)]
 pub(super) struct JwksKey {
     pub(super) key: VerificationKey,
-    /// The key's `kid`. A key without one is tried for every token.
+    /// The key id (`kid`) from the JWKS. A key without an id is tried for every token, whichever `kid` the token names.
     pub(super) id: Option<String>,
-    /// The only signing method for which the key may be used. `None` allows every method for its type.
+    /// The only signing method, such as `RS256`, that this key may verify. `None` allows every method that fits the
+    /// type of the key.
     pub(super) method: Option<String>,
 }
 
-/// The contents of a key set file.
+/// The keys that were read from a JSON Web Key Set (JWKS) file, and the reasons why other keys in it were skipped.
 #[derive(Default)]
 pub(super) struct JwksContents {
     pub(super) keys: Vec<JwksKey>,
@@ -26,7 +28,8 @@ pub(super) struct JwksContents {
     pub(super) skipped: Vec<String>,
 }
 
-/// Reads a JWKS, a single JWK, or public keys in PEM format. A set with an empty list is valid and trusts no key.
+/// Parses a file of public keys: a JSON Web Key Set (JWKS), a single JWK, or keys in PEM format. A JWKS whose `keys`
+/// list is empty is valid and yields no keys.
 ///
 /// # Errors
 /// Returns a message if the file is malformed, or lists keys of which none can be used.
@@ -99,7 +102,8 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
                 EllipticCurve::P521 => (KeyKind::P521, 66),
                 EllipticCurve::Ed25519 => return Err("Ed25519 needs the type OKP".to_owned()),
             };
-            // An uncompressed point is the byte 4 and both coordinates. Some providers drop their leading zeros.
+            // An uncompressed point is the byte 4 followed by both coordinates. Some providers omit the leading zeros
+            // of a coordinate.
             let mut point = vec![4];
             for coordinate in [decode(&key.x)?, decode(&key.y)?] {
                 point.resize(point.len() + width.saturating_sub(coordinate.len()), 0);

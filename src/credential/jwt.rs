@@ -28,7 +28,7 @@ const DEFAULT_TTL: Duration = Duration::from_secs(300);
 /// output does not contain the keys.
 pub struct Jwt {
     current: WatchedValue<LoadedKeys>,
-    /// Source of new keys, if the keys came from files.
+    /// Reloads the keys when their files change. It is `None` if the keys did not come from files.
     reloader: Option<Arc<Mutex<KeyReloader>>>,
     ttl: Duration,
 }
@@ -36,11 +36,12 @@ pub struct Jwt {
 /// The state of a member's JWT keys, for its metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JwtKeyStatus {
-    /// Number of keys whose tokens the member accepts.
+    /// Number of keys that the member trusts to verify JWTs.
     pub(crate) trusted: usize,
-    /// Number of times that changed key files were loaded.
+    /// Number of times that the JWT keys were reloaded because their files had changed.
     pub(crate) reloads: u64,
-    /// Whether the key files are unreadable or invalid, so that the member uses earlier keys.
+    /// Whether the latest reload failed because the key files are unreadable or invalid. The member then still uses the
+    /// last valid keys.
     pub(crate) is_outdated: bool,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct JwtKeyStatus {
 pub(crate) struct KeyRemoval(Option<(WatchedValue<LoadedKeys>, Arc<TrustedKey>)>);
 
 impl KeyRemoval {
-    /// Whether the key has been removed.
+    /// Whether the member has stopped trusting the key that signed the call's JWT.
     pub(crate) fn has_happened(&self) -> bool {
         let is_removed = |(current, key): &(WatchedValue<LoadedKeys>, Arc<TrustedKey>)| {
             !current.get().keys.trusts(key)
@@ -58,7 +59,8 @@ impl KeyRemoval {
         self.0.as_ref().is_some_and(is_removed)
     }
 
-    /// Waits until the key has been removed, which may be never.
+    /// Waits until the member stops trusting the key that signed the call's JWT. If that never happens, the future
+    /// never completes.
     pub(crate) async fn wait(&self) {
         if let Some((current, key)) = &self.0
             && let Some(_) = current.wait_for(|now| !now.keys.trusts(key)).await
@@ -149,7 +151,7 @@ impl Jwt {
         self.current.get().keys
     }
 
-    /// Returns the state of the keys.
+    /// Returns the number of trusted JWT keys and the results of reloading them, for the metrics.
     pub(crate) fn key_status(&self) -> JwtKeyStatus {
         let loaded = self.current.get();
         JwtKeyStatus {

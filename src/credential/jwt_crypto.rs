@@ -30,11 +30,12 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 /// Makes `ring` the crypto provider of the `jsonwebtoken` crate for this process, unless the process already has one.
 #[doc(hidden)]
 pub fn install_crypto_provider() {
-    // Any provider computes the same signatures, so one that was installed earlier may stay.
+    // All providers compute the same signatures, so a provider that is already installed can be kept.
     let _ = PROVIDER.install_default();
 }
 
-/// Rejects a key of another family than `algorithm`, so that a public key is never used as an HMAC secret.
+/// Checks that a key's `family` (HMAC, RSA, elliptic curve or EdDSA) fits the signing `algorithm`. This ensures that a
+/// public key is never used as an HMAC secret.
 fn check_family(algorithm: Algorithm, family: AlgorithmFamily) -> Result<(), ErrorKind> {
     match family.algorithms().contains(&algorithm) {
         true => Ok(()),

@@ -81,7 +81,8 @@ impl SigningKey {
         })
     }
 
-    /// Returns a JWT with `claims`, and with `id` as the `kid` of its header.
+    /// Returns a JWT with `claims`, signed with this key. If `id` is given, it becomes the key id (`kid`) in the
+    /// token's header.
     pub(super) fn sign(&self, id: Option<&str>, claims: &Value) -> Option<String> {
         match &self.private {
             PrivateKey::Other(key) => {

@@ -1,7 +1,8 @@
 //! Reads a member's JWT key files, and reads them again when they change.
 //!
-//! The files are polled by path and compared by content. This also notices a symbolic link that now points elsewhere,
-//! which is how Kubernetes updates a mounted Secret, and a replacement with the same size and modification time.
+//! The files are polled by path and compared by content. Polling therefore notices a symbolic link that now points
+//! elsewhere, which is how Kubernetes updates a mounted Secret. It also notices a new file that has the same size and
+//! modification time as the old one.
 
 use super::claims::ClaimRules;
 use super::key_set::{KeyFile, KeyFileContents, KeySet};
@@ -13,7 +14,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval at which the key files are read. A change takes effect within two intervals.
+/// Interval at which a member reads its JWT key files to detect changes. A change takes effect within two intervals,
+/// because two consecutive reads must return the same contents.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The options of `--auth-token jwt,…`.
@@ -21,21 +23,23 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JwtSettings {
-    /// Signing method of the keys in `private` and `public`. It may be empty if there are no such keys.
+    /// Signing method, such as `RS256`, of the keys in the files `private` and `public`. It may be empty if neither
+    /// field names a file.
     pub method: String,
     /// Lifetime of the tokens that logins return. The default is five minutes.
     pub ttl: Option<Duration>,
     /// File with the signing key.
     pub private: Option<PathBuf>,
-    /// PEM files with the public keys that verify the tokens of logins.
+    /// PEM files with the public keys that verify the JWTs which members issue at login.
     pub public: Vec<PathBuf>,
-    /// JWKS or PEM file with further public keys.
+    /// File with additional public keys that verify JWTs, typically those of an identity provider. It is a JSON Web Key
+    /// Set (JWKS) or a PEM file.
     pub jwks: Option<PathBuf>,
-    /// Rules for the tokens that the keys in `jwks` verify.
+    /// Requirements on the claims of a JWT that was signed by one of the keys in the file `jwks`.
     pub claims: ClaimRules,
 }
 
-/// Access to the key files of a member, which are real or simulated.
+/// Source from which a member reads its JWT key files: the real file system, or a simulated one.
 #[doc(hidden)]
 pub trait KeyFileReader: Send + 'static {
     /// Returns the current contents of the file at `path`.
@@ -52,9 +56,10 @@ pub trait KeyFileReader: Send + 'static {
 #[derive(Clone, Default)]
 pub(super) struct LoadedKeys {
     pub(super) keys: Arc<KeySet>,
-    /// Number of times that changed key files were loaded.
+    /// Number of times that the JWT keys were reloaded because their files had changed.
     pub(super) reloads: u64,
-    /// Whether the files are unreadable or invalid, so that `keys` are older than the files.
+    /// Whether the latest reload failed because the key files are unreadable or invalid. `keys` then still holds the
+    /// last valid keys.
     pub(super) is_outdated: bool,
 }
 
@@ -65,12 +70,13 @@ type ReadResult = Result<KeyFileContents, String>;
 pub(super) struct KeyReloader {
     settings: JwtSettings,
     reader: Box<dyn KeyFileReader>,
-    /// The HMAC secret, if the member has one. It is read only once, because a half-written secret would be a valid
-    /// but guessable one.
+    /// The HMAC secret, if the member signs JWTs with one. It is never reloaded, because a half-written file would be
+    /// accepted as a short secret that is easy to guess.
     secret: Option<KeyFile>,
-    /// Result of the previous poll.
+    /// Contents of the key files, or the read error, at the previous poll.
     previous: ReadResult,
-    /// The last result that was loaded or reported as invalid.
+    /// Contents of the key files, or the read error, at the last attempt to load them. They are kept so that unchanged
+    /// files are not loaded, or reported as invalid, a second time.
     handled: ReadResult,
     current: WatchedValueSetter<LoadedKeys>,
 }
@@ -106,10 +112,11 @@ impl KeyReloader {
         self.current.watched()
     }
 
-    /// Reads the files once, and loads them if they have changed and are valid.
+    /// Reads the JWT key files once, and loads them if they have changed and are valid.
     ///
-    /// Only contents that two successive polls agree on count. A file that is being written can be valid while it lacks
-    /// its last key, and two files that are replaced together can be read in different versions.
+    /// New contents are loaded only after two consecutive polls have read the same bytes. A single read may see a
+    /// half-written file that is valid but lacks its last key. It may also see the old version of one file and the new
+    /// version of another.
     pub(super) fn poll(&mut self) {
         let read = read_files(&self.settings, &mut *self.reader, self.secret.as_ref());
         if read != self.previous {
@@ -152,7 +159,8 @@ fn planted_keep_old_keys(new: &mut KeySet, old: &KeySet) {
     }
 }
 
-/// Logs `message` with the names of the keys in `keys`, so that an operator can compare the members.
+/// Logs `message` together with the ids or fingerprints of the JWT `keys`. An operator can then check that all members
+/// use the same keys.
 pub(super) fn log_keys(message: &str, keys: &KeySet) {
     let signing = keys.signing.as_ref().map(|key| key.public.fingerprint());
     let signing = signing.as_deref().unwrap_or("none");
@@ -166,7 +174,8 @@ fn parse(settings: &JwtSettings, files: &KeyFileContents) -> Result<KeySet, Stri
     KeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
 }
 
-/// Reads all files that `settings` name. If `secret` is given, it stands for the file with the signing key.
+/// Reads all JWT key files that `settings` name. If `secret` is given, it is used as the signing key, and that key's
+/// file is not read again.
 fn read_files(
     settings: &JwtSettings,
     reader: &mut dyn KeyFileReader,

@@ -1,7 +1,8 @@
-//! The JWT keys that a member uses at one moment: one signing key at most, and the keys whose tokens it accepts.
+//! The JWT keys that a member currently uses: at most one signing key, and the keys that verify tokens.
 //!
-//! The claim rules belong to a key. The rules for an identity provider therefore never apply to the tokens of logins,
-//! and a provider cannot bypass them with a token in the format of a login.
+//! Each verification key has its own rules for claims. The rules for an identity provider therefore never apply to the
+//! tokens that members issue at login. Nor can a provider bypass its rules by signing a token that looks like a login
+//! token.
 
 use super::claims::{ClaimRules, JwtClaims};
 use super::jwks::{self, JwksKey};
@@ -21,7 +22,8 @@ const JWKS_KEYS_MAX: usize = 64;
 /// The contents of one key file. The type does not implement `Debug`, because the file may hold a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct KeyFile {
-    /// Text that precedes an error about the file, such as `/etc/jwt.pub: `. It is empty if the file has no path.
+    /// Prefix for error messages about this key file, such as `/etc/jwt.pub: `. It is empty if the key was not read
+    /// from a path.
     pub(super) error_prefix: String,
     pub(super) bytes: Vec<u8>,
 }
@@ -40,14 +42,15 @@ pub(super) struct KeyFileContents {
     pub(super) jwks: Option<KeyFile>,
 }
 
-/// A key whose tokens a member accepts, with the rules for their claims.
+/// A key that a member trusts to verify JWTs, together with the rules that the claims of those JWTs must meet.
 pub(super) struct TrustedKey {
     listed: JwksKey,
     rules: ClaimRules,
 }
 
 impl TrustedKey {
-    /// Whether a token with this signing `method` and `kid` may have been signed with this key.
+    /// Whether this key should be tried for a JWT whose header has the signing `method` and the key id (`kid`) `id`.
+    /// Both must match the key's own, unless the key or the token leaves them unspecified.
     fn is_candidate(&self, method: &str, id: Option<&str>) -> bool {
         let JwksKey {
             id: own_id,
@@ -69,8 +72,11 @@ pub(super) struct KeySet {
 }
 
 impl KeySet {
-    /// Parses `files`. The keys of `priv-key` and `pub-key` are for the signing `method`, which may be empty if there
-    /// are no such keys. `rules` apply to the keys of the JWKS file.
+    /// Builds the key set from the contents of the key `files`.
+    ///
+    /// `method` is the signing method of the keys that the options `priv-key` and `pub-key` name. It may be empty if
+    /// neither option is given. `rules` are the requirements on the claims of tokens that a key from the JWKS file
+    /// verifies.
     ///
     /// # Errors
     /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or `pub-key` lacks the public key
@@ -143,14 +149,14 @@ impl KeySet {
         }
     }
 
-    /// Whether the set has `key`, with the same claim rules.
+    /// Whether this set trusts `key`: it contains the same key material, with the same rules for claims.
     pub(super) fn trusts(&self, key: &TrustedKey) -> bool {
         let mut trusted = self.trusted.iter();
         trusted.any(|own| own.listed.key == key.listed.key && own.rules == key.rules)
     }
 
-    /// Signs `claims`, or returns `None` if the set has no signing key. If the JWKS file lists the signing key, the
-    /// token names its `kid`.
+    /// Returns a signed JWT with `claims`, or `None` if there is no signing key. If the member's JWKS file gives the
+    /// signing key a key id (`kid`), that id goes into the token's header.
     pub(super) fn sign(&self, claims: &Value) -> Option<String> {
         let signing = self.signing.as_ref()?;
         let listed = self.trusted.iter().map(|trusted| &trusted.listed);
@@ -158,8 +164,9 @@ impl KeySet {
         signing.sign(own.find_map(|listed| listed.id.as_deref()), claims)
     }
 
-    /// Verifies `token` at the Unix time `now`. Returns its claims and the key that signed it. Keys that the token's
-    /// header carries or points to (`jwk`, `jku`, `x5c`, `x5u`) are ignored.
+    /// Verifies the JWT `token` at the Unix time `now`. Returns its claims and the trusted key that verified it.
+    ///
+    /// A token cannot supply its own key: the header fields `jwk`, `jku`, `x5c` and `x5u` are ignored.
     ///
     /// # Errors
     /// Returns the reason why the token is invalid. It quotes nothing from the token.
@@ -183,7 +190,7 @@ impl KeySet {
             {
                 continue;
             }
-            // etcd ignores `crit`, so only tokens in another format than etcd's are held to it.
+            // etcd ignores the header field `crit`, so it is enforced only for tokens that are not in etcd's format.
             if header.contains_key("crit") && trusted.rules != ClaimRules::default() {
                 reason = "its header requires an extension (crit)";
                 continue;
@@ -197,7 +204,8 @@ impl KeySet {
         Err(reason)
     }
 
-    /// Returns the names of the trusted keys for the log: the `kid`, or else a fingerprint.
+    /// Returns a name for each trusted JWT key, for log messages. The name is the key id (`kid`), or the key's
+    /// fingerprint if it has no id.
     pub(super) fn trusted_names(&self) -> Vec<String> {
         let name = |trusted: &Arc<TrustedKey>| {
             let JwksKey { key, id, .. } = &trusted.listed;

@@ -60,12 +60,14 @@ impl KeyKind {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct VerificationKey {
     pub(super) kind: KeyKind,
-    /// The secret, the RSA key in PKCS#1 format, the uncompressed curve point, or the Ed25519 key.
+    /// The key material. Depending on `kind`, it is an HMAC secret, an RSA public key in PKCS#1 format, an uncompressed
+    /// elliptic-curve point, or an Ed25519 public key.
     bytes: Vec<u8>,
 }
 
 impl VerificationKey {
-    /// Creates a key of type `kind` from its secret, its PKCS#1 encoding or its curve point.
+    /// Creates a verification key of type `kind`. Depending on `kind`, `bytes` is an HMAC secret, an RSA public key in
+    /// PKCS#1 format, or an elliptic-curve point.
     ///
     /// # Errors
     /// Returns a message that explains why the key cannot be used.
@@ -124,7 +126,8 @@ impl VerificationKey {
         VerificationKey::new(kind, info.subject_public_key.raw_bytes())
     }
 
-    /// Returns a short name of the key for the log. It is the same on every member and reveals nothing of a secret.
+    /// Returns a short fingerprint of the key for log messages, which is the same on every member. For an HMAC secret
+    /// it is just the word `secret`, so that nothing about the secret is revealed.
     pub(super) fn fingerprint(&self) -> String {
         if self.kind == KeyKind::Hmac {
             return "secret".to_owned();
@@ -136,8 +139,10 @@ impl VerificationKey {
         )
     }
 
-    /// Whether `signature`, in base64url, is this key's signature of `message` with the signing `method`. A method for
-    /// another type of key never verifies, so a token cannot have a public key used as an HMAC secret.
+    /// Whether `signature`, in base64url, is a valid signature of `message` for this key and the signing `method`.
+    ///
+    /// The result is false if `method` is meant for another type of key. A forged token therefore cannot make the
+    /// member use a public key as an HMAC secret.
     pub(super) fn verifies(&self, method: &str, message: &[u8], signature: &str) -> bool {
         if KeyKind::of_method(method) != Some(self.kind) {
             return false;
@@ -182,8 +187,8 @@ fn check_rsa_size(der: &[u8]) -> Result<(), String> {
     ))
 }
 
-/// Reads the public keys of a PEM file. A file that starts with a certificate yields that certificate's key alone,
-/// because any further certificates belong to its issuers, which must not be able to sign tokens.
+/// Reads the public keys in a PEM file. If the file starts with a certificate, only that certificate's key is returned.
+/// Any further certificates belong to its issuers, whose keys must not be trusted to sign tokens.
 ///
 /// # Errors
 /// Returns a message if the file has no key, ends within a block, or has a key that cannot be used.

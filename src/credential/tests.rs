@@ -62,7 +62,8 @@ fn load(settings: &JwtSettings, jwks: impl AsRef<[u8]>) -> Result<Jwt, String> {
     )
 }
 
-/// Returns a member with the keys `key` and `pub`, and its files.
+/// Returns a `Jwt` that is loaded from in-memory key files, and those files. The file named `key` holds `private`, and
+/// the file named `pub` holds `public`.
 fn signer(method: &str, private: &str, public: &str) -> (Jwt, InMemoryKeyFiles) {
     let files = InMemoryKeyFiles::default();
     files.write("key", private).write("pub", public);
@@ -100,7 +101,8 @@ fn sign(header: &Value, claims: &Value) -> String {
     sign_with(header, claims, &key, Algorithm::EdDSA)
 }
 
-/// Returns valid claims of a provider's token with `changes` applied. `null` removes a claim.
+/// Returns the claims of a valid token from an identity provider, overwritten with the fields of `changes`. A field
+/// whose value is `null` removes that claim.
 fn claims_with(changes: &Value) -> Value {
     let mut claims = json!({ "iss": ISSUER, "aud": "etcd", "sub": "alice", "exp": NOW + 1 });
     let fields = claims.as_object_mut().unwrap();
@@ -326,7 +328,7 @@ fn broken_key_file_keeps_the_previous_keys_until_it_is_corrected() {
         is_outdated: true,
     };
     let first_block = data!("ed25519.pub").len();
-    // A file that ends with the first block is complete.
+    // A file that is cut exactly after the first PEM block is still valid, so those lengths are skipped.
     let is_cut = |length: &usize| !(first_block - 1..=first_block).contains(length);
     let cut = (0..both.len() - 1).filter(is_cut).map(|end| &both[..end]);
     for broken in cut.chain([data!("ed25519-next.pub"), data!("rsa.pub")]) {

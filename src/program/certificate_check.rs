@@ -11,7 +11,8 @@ use gatehouse::platform::{
 pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
     let ([clients, peers], config) = (&settings.tls, &settings.config);
     if let Some(CertificateSource::Files(files)) = clients {
-        // The requirements on clients' certificates do not apply to the server's.
+        // The configured certificate policy is for the certificates that clients present, so it is not applied to the
+        // server's own certificate.
         let policy = CertificatePolicy::default();
         let urls = config
             .advertise_client

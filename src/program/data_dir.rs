@@ -47,8 +47,8 @@ pub(super) fn rename_durably(temporary: &Path, path: &Path) -> io::Result<()> {
 }
 
 /// Moves the files of a complete store from `staging`, a subdirectory of `data_dir`, into `data_dir`, and removes
-/// `staging`. The store file comes last, so the store is complete as soon as that file is there. The function can be
-/// called again after an interruption.
+/// `staging`. The main file, [`STORE_FILE`], is moved last, so its presence shows that all files have been moved. The
+/// function can be called again after an interruption.
 pub(super) fn move_store_files(staging: &Path, data_dir: &Path) -> io::Result<()> {
     let names = staging.read_dir()?.map(|entry| Ok(entry?.file_name()));
     let mut names = names.collect::<io::Result<Vec<_>>>()?;

@@ -20,14 +20,16 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Subdirectory of the data directory in which the store is built.
+/// Subdirectory of the data directory in which Gatehouse's store is built while etcd's data is being converted.
 const STAGING_DIR: &str = "converting";
 
-/// Subdirectory of the data directory that keeps etcd's `member` directory.
+/// Subdirectory of the data directory into which the conversion moves etcd's `member` directory, as a backup.
 const BACKUP_DIR: &str = "etcd-backup";
 
-/// Name of the guard file while `member` is still etcd's directory. etcd takes it for the data of its v2 proxy. It
-/// refuses a data directory that has both, and cannot run a proxy in a file.
+/// Name of a file that keeps etcd from starting while its data directory is being converted.
+///
+/// etcd takes an entry called `proxy` for the data of its v2 proxy mode. It refuses to start if both `proxy` and
+/// `member` exist. Once `member` has been moved away, etcd still fails, because `proxy` is not a directory.
 const EARLY_GUARD: &str = "proxy";
 
 const GUARD_TEXT: &str = "\
@@ -127,7 +129,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
         .map_err(unusable)
 }
 
-/// Runs steps 2 and 3.
+/// Writes a guard file that keeps etcd from starting, and then moves etcd's `member` directory into [`BACKUP_DIR`].
 fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     let (backup_dir, guard) = (data_dir.join(BACKUP_DIR), data_dir.join(EARLY_GUARD));
     create_private(&backup_dir)?;
@@ -154,7 +156,8 @@ fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     File::open(data_dir)?.sync_all()
 }
 
-/// Runs steps 4 and 5.
+/// Completes the conversion of etcd's data directory. Renames the guard file, which keeps etcd from starting, to
+/// `member`. Then moves the new store from [`STAGING_DIR`] into the data directory.
 fn finish(data_dir: &Path) -> io::Result<()> {
     let (early_guard, guard) = (data_dir.join(EARLY_GUARD), data_dir.join(MEMBER_DIR));
     if !guard.exists() {
@@ -175,7 +178,8 @@ fn write_guard(path: &Path) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Explains how to move a cluster of several etcd members, with the commands for this one.
+/// Returns the error message for an etcd data directory that cannot be converted in place, because its cluster has
+/// other members. The message explains how to migrate the whole cluster, and includes the commands for this member.
 fn steps_for_larger_cluster(settings: &ServerSettings, etcd: &EtcdMembership) -> String {
     let name = &settings.config.name;
     let mut listed = Vec::new();

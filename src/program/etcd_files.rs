@@ -9,10 +9,11 @@ use std::path::{Path, PathBuf};
 /// Subdirectory of etcd's data directory that holds all its data.
 pub(super) const MEMBER_DIR: &str = "member";
 
-/// The files of an etcd member. etcd cannot start on them while this value exists.
+/// The database and write-ahead log files of a stopped etcd member. This value holds a lock on the database, so etcd
+/// cannot start on these files until it is dropped.
 pub(super) struct EtcdFiles {
     paths: EtcdMemberPaths,
-    /// etcd's database, on which a running etcd holds an exclusive lock.
+    /// etcd's database file, which is kept open to hold a lock on it. etcd needs an exclusive lock on this file to run.
     _locked: File,
 }
 
@@ -68,7 +69,8 @@ impl EtcdFiles {
     }
 }
 
-/// Returns etcd's `member` directory, given that directory itself or the data directory.
+/// Returns the path of etcd's `member` directory. `directory` may be etcd's data directory, or the `member` directory
+/// itself.
 pub(super) fn member_dir_in(directory: &Path) -> PathBuf {
     match directory.join("snap").is_dir() {
         true => directory.to_owned(),
@@ -76,7 +78,8 @@ pub(super) fn member_dir_in(directory: &Path) -> PathBuf {
     }
 }
 
-/// Returns etcd's `member` directory if `file` is the database in it and the write-ahead log is there too.
+/// Returns etcd's `member` directory if `file` is the database `snap/db` inside it, and if that directory also holds a
+/// write-ahead log. Returns `None` otherwise.
 pub(super) fn member_dir_of_database(file: &Path) -> Option<PathBuf> {
     let file = file
         .canonicalize()

@@ -15,7 +15,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Subdirectory of an existing data directory in which the store is built.
+/// Subdirectory in which `gatehouse restore` builds the store if the data directory already exists.
 const STAGING_DIR: &str = "restoring";
 
 /// etcd's default of `--bcrypt-cost`.
@@ -26,7 +26,7 @@ pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
     let restore = args
         .settings()
         .unwrap_or_else(|error| usage_error(error).exit());
-    // Without a trailing slash, a suffix gives the name of a sibling.
+    // This removes a trailing slash, so that appending a suffix names a sibling directory and not a child.
     let data_dir: PathBuf = restore.data_dir.components().collect();
     let unusable = |error| ProgramError::data_dir(&data_dir, error);
     // An existing directory may be a mount point, which a rename cannot replace.
@@ -55,8 +55,8 @@ pub(super) fn run(args: RestoreArgs) -> Result<(), ProgramError> {
     print_line(format_args!("restored to {}", restore.data_dir.display()))
 }
 
-/// Creates the directory `staging`, and lets `fill` write a store into it. No member can start from a partial store,
-/// because the caller moves it into place afterwards.
+/// Creates the temporary directory `staging`, and calls `fill` to write a store into it. The caller moves the store
+/// into the data directory only when it is complete, so a member can never start from a partial store.
 pub(super) fn build_store(
     staging: &Path,
     fill: impl AsyncFnOnce(&Disk) -> Result<(), node::MemberError>,
@@ -73,7 +73,8 @@ pub(super) fn build_store(
     built
 }
 
-/// Rejects a data directory into which a restore has not finished. The member would otherwise start without data.
+/// Returns an error if `gatehouse restore` began to write to `data_dir` but did not finish. Without this check, the
+/// member would start without data.
 pub(super) fn reject_unfinished(data_dir: &Path) -> io::Result<()> {
     if data_dir.join(STAGING_DIR).is_dir() && !data_dir.join(STORE_FILE).exists() {
         let reason = "a restore into it has not finished; empty the directory and run `gatehouse restore` again";
@@ -89,7 +90,8 @@ pub(super) fn open_backup(file: &Path, verify: bool) -> Result<BackupFile<File>,
     backup.map_err(|error| ProgramError::backup(file, error))
 }
 
-/// Returns whether `data_dir` exists, and an error if it is anything but an empty directory or a new file system.
+/// Returns true if `data_dir` is an empty directory, and false if it does not exist. Anything else is an error. The
+/// entry `lost+found`, which a new file system has, is ignored.
 fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     let entries = match data_dir.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -110,7 +112,8 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Opens what is to be restored. etcd's files stay locked for as long as the second result exists.
+/// Opens the source of a restore: a backup file, an etcd snapshot or etcd's data directory. For a data directory, the
+/// returned `EtcdFiles` keeps etcd's database locked until it is dropped.
 fn open_source(
     restore: &RestoreSettings,
 ) -> Result<(BackupFile<File>, Option<EtcdFiles>), ProgramError> {

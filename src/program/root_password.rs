@@ -20,10 +20,11 @@ const RESET_FILE: &str = "root-password.reset";
 /// Maximum length of a password, in bytes. bcrypt ignores the rest.
 const PASSWORD_BYTES_MAX: usize = 72;
 
-/// Number of bytes that are read from standard input: enough to tell that a password is too long.
+/// Maximum number of bytes that are read from standard input. It is well above the maximum length of a password, so
+/// that a password that is too long is detected.
 const INPUT_BYTES_MAX: u64 = 1024;
 
-/// Runs the subcommand, which reads the password from standard input.
+/// Runs `gatehouse reset-root-password`, which reads the new password from standard input.
 pub(super) fn run(args: &ResetRootPasswordArgs) -> Result<(), ProgramError> {
     let unusable = |error| ProgramError::data_dir(&args.data_dir, error);
     let store =
@@ -45,7 +46,8 @@ pub(super) fn run(args: &ResetRootPasswordArgs) -> Result<(), ProgramError> {
     ))
 }
 
-/// Reads one line, without its line ending or a byte order mark. An error never quotes the input.
+/// Reads a password that consists of one line, and strips the line ending and any byte order mark. Error messages never
+/// contain the input.
 fn read_password(input: impl Read) -> Result<String, String> {
     let mut text = String::new();
     let read = input.take(INPUT_BYTES_MAX).read_to_string(&mut text);
@@ -65,7 +67,8 @@ fn read_password(input: impl Read) -> Result<String, String> {
 
 fn write_hash(data_dir: &Path, hash: &str, store: &fs::Metadata) -> io::Result<()> {
     let temporary = data_dir.join(format!("{RESET_FILE}.new"));
-    // The member's user owns the directory, so a link that is found here must not be followed under sudo.
+    // The command may run under sudo, while the directory belongs to the user that runs the member. That user could
+    // have put a symbolic link here, which must not be followed.
     if fs::symlink_metadata(&temporary).is_ok() {
         fs::remove_file(&temporary)?;
     }
@@ -79,7 +82,8 @@ fn write_hash(data_dir: &Path, hash: &str, store: &fs::Metadata) -> io::Result<(
     rename_durably(&temporary, &data_dir.join(RESET_FILE))
 }
 
-/// Returns the hash that the subcommand has left in `data_dir`, if any.
+/// Returns the hash of the new `root` password that `gatehouse reset-root-password` has stored in `data_dir`. Returns
+/// `None` if no reset is pending.
 ///
 /// # Errors
 /// Returns an error if the file cannot be read or holds no bcrypt hash.
@@ -100,8 +104,11 @@ pub(super) fn pending(data_dir: &Path) -> io::Result<Option<PasswordHash>> {
     }
 }
 
-/// Returns a sender to use in place of `ready`. When the member signals it, the password has been set. The file is then
-/// removed, so that a later start does not set it again, and `ready` is signalled.
+/// Spawns a task that deletes the password reset file from `data_dir`, so that a later start does not reset the
+/// password of `root` again.
+///
+/// The member must signal the returned sender, instead of `ready`, once it has set the password and is ready. The task
+/// then deletes the file and passes the signal on to `ready`.
 pub(super) fn remove_when_ready(
     data_dir: PathBuf,
     ready: oneshot::Sender<()>,

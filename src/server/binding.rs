@@ -60,7 +60,8 @@ pub(super) async fn listen(
             BindAddress::Unix(path) => bind_unix(path).await,
         };
         let listener = listener.map_err(ServerError::Listen)?;
-        // The flags show neither the chosen port nor, in the startup message, the Unix sockets.
+        // Log the addresses that an operator cannot see elsewhere: a port that the system chose, or a Unix socket,
+        // which the startup message omits.
         if !matches!(address, BindAddress::Tcp(address) if address.port() != 0) {
             tracing::info!(address = %listener, "listening");
         }
@@ -74,8 +75,8 @@ pub(super) async fn listen(
     Ok(listeners)
 }
 
-/// Returns each socket once, in the order for binding, and whether it uses TLS. `None` stands for both TLS and
-/// plaintext.
+/// Returns the sockets to bind, without duplicates and in the order in which they must be bound. Each is paired with
+/// its TLS mode: `Some(true)` for TLS, `Some(false)` for plaintext, or `None` if it must serve both.
 fn distinct_sockets<'a>(
     tcp: &[HttpAddress],
     unix: &'a [UnixSocket],
@@ -87,7 +88,8 @@ fn distinct_sockets<'a>(
         .iter()
         .map(|one| (BindAddress::Unix(&one.path), one.secure));
     let mut listed: Vec<_> = tcp.chain(unix).collect();
-    // `0.0.0.0` takes its port on all IPv6 addresses too, unless one of those was bound first.
+    // A listener on `0.0.0.0` also takes its port on all IPv6 addresses, unless one of those is already bound. It is
+    // therefore bound last.
     listed.sort_by_key(|(address, _)| address.is_ipv4_wildcard());
     let mut sockets: Vec<(BindAddress<'a>, Option<bool>)> = Vec::new();
     for (address, secure) in listed {

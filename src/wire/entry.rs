@@ -113,7 +113,8 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     })
 }
 
-/// Adds to the membership change `op` the `MemberChangeOptions` in `message`, the encoded request that holds `op`.
+/// Applies the options of a membership change to `op`, and returns the result. The options (`MemberChangeOptions`) are
+/// decoded from `message`, the protobuf request from which `op` itself was decoded.
 fn with_change_options(op: MemberOp, message: Bytes) -> Result<MemberOp, EntryDecodeError> {
     let options =
         pb::MemberChangeOptions::decode(message).map_err(|cause| malformed(&cause.to_string()))?;

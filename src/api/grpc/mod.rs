@@ -86,7 +86,8 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
     }
 }
 
-/// Returns the origin that the JSON gateway has attached to a request, or else that of a gRPC client.
+/// Returns the client address and the protocol of a call, for the audit log. The JSON gateway attaches both to the
+/// requests that it forwards. Any other request comes directly from a gRPC client.
 fn call_origin(extensions: &tonic::Extensions) -> CallOrigin {
     let forwarded = extensions.get::<CallOrigin>().cloned();
     forwarded.unwrap_or_else(|| CallOrigin {

@@ -17,18 +17,20 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Maximum number of bytes that are read and discarded for one request.
+/// Maximum number of bytes of an unread request body that the server reads and discards before it responds.
 const DRAIN_BYTES_MAX: usize = 32 << 20;
 
-/// Maximum time for which draining delays a response.
+/// Maximum time for which the server delays a response in order to read and discard the rest of the request body.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Pause in the body after which the response is sent anyway. The client of a streaming call may never end its body.
+/// Maximum time to wait for more data while an unread request body is being discarded. After this time the response is
+/// sent anyway, because the client of a streaming call may never finish its body.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Middleware that drains the rest of the request body if the handler has dropped it.
+/// Middleware that reads and discards any part of the request body that the handler left unread, before the response is
+/// sent.
 pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response {
-    // gRPC clients read while they send.
+    // gRPC clients read the response while they are still sending, so their bodies need no draining.
     let is_grpc = header_starts_with(&request, header::CONTENT_TYPE, b"application/grpc");
     if is_grpc || request.body().is_end_stream() {
         return next.run(request).await;
@@ -63,12 +65,15 @@ async fn discard(body: Body) {
     while let Ok(Some(Ok(_))) = timeout(DRAIN_IDLE_TIMEOUT, body.frame()).await {}
 }
 
-/// A request body that returns its unread rest to the middleware when the handler drops it.
+/// Wrapper around a request body. If the handler drops it before reading to the end, the remaining body is sent back to
+/// the middleware [`drain_unread_body`], which reads and discards it.
 struct ReturnedOnDropBody {
     body: Body,
-    /// Whether the client sends the body. With `Expect: 100-continue`, it does so only once the body is read.
+    /// Whether the client is sending the request body. A client that sent `Expect: 100-continue` starts only after the
+    /// server has tried to read the body.
     is_being_sent: bool,
-    /// Sender for the rest of the body. `None` after the body has ended or failed.
+    /// Channel on which the unread part of the request body is handed back to the middleware that discards it. It is
+    /// `None` once the body has ended or failed.
     unread: Option<oneshot::Sender<Body>>,
 }
 

@@ -6,12 +6,12 @@ use crate::audit::{CallAudit, CallOutcome};
 use crate::node::NodeError;
 
 impl Api {
-    /// Records the end of a call, which has failed if there is an `error`.
+    /// Reports the outcome of a call to the audit log. `error` is `None` if the call succeeded.
     pub(super) fn audit_end(&self, audit: &CallAudit, error: Option<&ApiError>) {
         self.audit_outcome(audit, || error.map_or(CallOutcome::Allowed, outcome_of));
     }
 
-    /// Records the end of a call with the result of `outcome`.
+    /// Reports the outcome of a call to the audit log. The closure `outcome` is not called if the audit log is off.
     pub(super) fn audit_outcome(&self, audit: &CallAudit, outcome: impl FnOnce() -> CallOutcome) {
         audit.finish(outcome, || self.node.view().state.clone());
     }

@@ -48,7 +48,8 @@ pub(in crate::api) struct CallContext {
     deadline: Instant,
     /// Name of the user who makes the call, once known. It is kept for the call's log line.
     user: OnceLock<UserName>,
-    /// Reports the removal of the key that signed the call's JWT, once the JWT has been verified.
+    /// Handle that reports when the member stops trusting the key that signed the call's JWT. It is set once the JWT
+    /// has been verified.
     key_removal: OnceLock<KeyRemoval>,
     audit: CallAudit,
 }
@@ -88,13 +89,15 @@ impl CallContext {
         )
     }
 
-    /// Remembers the key that signed the call's JWT, so that a long-running call can end when the key is removed.
+    /// Stores a handle that reports when the member stops trusting the key that signed the call's JWT. A long-running
+    /// call uses the handle to end at that point.
     pub(super) fn set_key_removal(&self, removal: KeyRemoval) {
         // A call that is resolved again has the same token, and thus the same key.
         let _ = self.key_removal.set(removal);
     }
 
-    /// Returns a handle that reports the removal of the key that signed the call's JWT, if it has a valid JWT.
+    /// Returns a handle that reports when the member stops trusting the key that signed the call's JWT. Returns `None`
+    /// if the call has no verified JWT.
     pub(super) fn key_removal(&self) -> Option<&KeyRemoval> {
         self.key_removal.get()
     }

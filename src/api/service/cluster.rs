@@ -131,8 +131,8 @@ impl Api {
     }
 }
 
-/// Checks that there is at least one peer URL and that each holds an address that peers can connect to. Members
-/// before version 0.5 cannot connect to Unix sockets.
+/// Checks that `urls` is not empty, and that each peer URL holds an address that other members can connect to. The URL
+/// of a Unix socket needs cluster version 0.5 or later, because older Gatehouse versions cannot connect to one.
 fn check_urls(urls: &[String], cluster_version: Version) -> Result<(), RequestError> {
     let is_usable = |url: &String| {
         address_in(url).is_some()

@@ -157,10 +157,11 @@ impl Api {
         Ok(ResolvedCaller { caller, view })
     }
 
-    /// Identifies the caller of a call whose JWT comes from an identity provider and names `user`.
+    /// Identifies the caller of a call whose JWT was issued by an external identity provider for `user`.
     ///
-    /// Such a token is valid while its user exists. It does not tell how far this member lags, so the member catches up
-    /// before it treats a user as unknown.
+    /// Such a token is valid as long as its user exists. It contains no auth revision, so this member cannot tell
+    /// whether its own state is too old. If the user is unknown, the member therefore first catches up with the
+    /// cluster.
     async fn resolve_provider_user(
         &self,
         call: &CallContext,

@@ -100,7 +100,8 @@ pub(super) struct Api {
     /// Metrics of all gRPC calls.
     calls: Arc<RpcMetrics>,
     health_checks: HealthCheckMetrics,
-    /// Whether `--strict-reconfig-check` is off.
+    /// Whether membership changes are allowed even if they may cost the cluster its quorum
+    /// (`--strict-reconfig-check=false`).
     skips_reconfig_check: bool,
     traffic: Arc<TrafficCounters>,
     not_serving_during_defrag: bool,

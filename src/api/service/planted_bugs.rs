@@ -86,8 +86,9 @@ impl Api {
             return Ok(Caller::ANONYMOUS);
         }
         let is_stale = is_data && planted(Bug::StaleMemberCheckA);
-        // Under this bug, apply lets anonymous entries through for members that assume auth is disabled. A member that
-        // knows auth is enabled must therefore reject anonymous callers here.
+        // With this bug, the state machine accepts anonymous log entries, because they may come from a member that
+        // assumes that auth is disabled. A member that knows that auth is enabled must therefore reject anonymous
+        // callers here.
         let is_anonymous = caller == Caller::ANONYMOUS && planted(Bug::StaleMemberCheckB);
         if is_stale || is_anonymous || planted_checks_at_api_layer(op) {
             view.state.permit(&caller, op)?;

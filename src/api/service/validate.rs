@@ -18,11 +18,11 @@ pub(in crate::api) fn range(request: &pb::RangeRequest) -> Result<(), RequestErr
     Ok(())
 }
 
-/// Validates a `RangeStream` request. As in etcd, it must not filter the keys by revision, and the only sort order that
-/// it may give is ascending by key.
+/// Validates a `RangeStream` request. As in etcd, revision filters are rejected, and so is any explicit sort order
+/// other than ascending by key.
 ///
-/// A sort target without an order is accepted, and sorts the whole range as in `Range`. etcd sorts each chunk by
-/// itself, and so returns inconsistent chunks (etcd issue 22612).
+/// A request that sets a sort target but no sort order is accepted. Gatehouse then sorts the whole range, as `Range`
+/// does. etcd sorts each chunk separately, and so returns inconsistent chunks (etcd issue 22612).
 pub(in crate::api) fn range_stream(request: &pb::RangeRequest) -> Result<(), RequestError> {
     range(request)?;
     let is_by_key = request.sort_target() == pb::range_request::SortTarget::Key;

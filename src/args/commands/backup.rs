@@ -84,12 +84,13 @@ pub(crate) struct RestoreArgs {
 pub(crate) struct RestoreSettings {
     /// Path of the backup file or of etcd's data directory.
     pub(crate) file: PathBuf,
-    /// Value of `--wal-dir`.
+    /// Directory of etcd's write-ahead log (`--wal-dir`), if it is not inside etcd's data directory.
     pub(crate) wal_dir: Option<PathBuf>,
-    /// Amount by which the revision is raised, or 0.
+    /// Amount by which the restore raises the key-value revision (`--bump-revision`), or 0 to leave it unchanged.
     pub(crate) bump_revision: u64,
     pub(crate) skip_hash_check: bool,
-    /// Whether etcd's log entries of unknown fate are applied.
+    /// Whether a restore from etcd's data directory also applies the log entries that the etcd member had not seen
+    /// committed (`--apply-uncommitted`).
     pub(crate) apply_uncommitted: bool,
     /// Path of the data directory to create.
     pub(crate) data_dir: PathBuf,

@@ -68,7 +68,7 @@ const BLOCKS: [NestedConfigBlock; 4] = [
     },
 ];
 
-/// Returns the block with the top-level key `key`.
+/// Returns the nested block of the configuration file that is named `key`, such as `peer-transport-security`.
 pub(super) fn find(key: &str) -> Option<&'static NestedConfigBlock> {
     BLOCKS.iter().find(|block| block.key == key)
 }
@@ -81,7 +81,8 @@ pub(super) fn containing_block(name: &str) -> Option<&'static str> {
     tls_blocks().find(contains_flag).map(|block| block.key)
 }
 
-/// Returns the keys of the TLS blocks, and the keys inside them.
+/// Returns the YAML keys that configure TLS: the names of the blocks such as `peer-transport-security`, and the keys
+/// nested in them.
 pub(super) fn security_keys() -> impl Iterator<Item = &'static str> {
     tls_blocks().flat_map(|block| block.flags.iter().map(|(key, _)| *key).chain([block.key]))
 }

@@ -12,8 +12,8 @@ use crate::args::table::{self, FlagDefinition, FlagValueType};
 use std::path::Path;
 use yaml::{YamlEntry, YamlLocation, YamlValue};
 
-/// Keys that etcd has ignored since 3.4, each with its successor. Files that must also work with older releases set
-/// both.
+/// Obsolete configuration keys that etcd has ignored since 3.4, each paired with the key that replaces it. A file that
+/// must also work with older etcd releases sets both keys of a pair.
 const SUPERSEDED_KEYS: [(&str, &str); 2] = [
     ("ca-file", "trusted-ca-file"),
     ("peer-ca-file", "peer-trusted-ca-file"),
@@ -54,8 +54,9 @@ pub(crate) fn read(
     Ok(given)
 }
 
-/// Removes `ca-file` if `trusted-ca-file` is set beside it. On its own, `ca-file` stays and is refused later, because
-/// ignoring it would leave certificates unchecked.
+/// Removes the obsolete key `ca-file` from `given`, with a warning, if its replacement `trusted-ca-file` is also set.
+/// If only `ca-file` is set, it is kept and causes an error later, because ignoring it would leave certificates
+/// unchecked.
 fn remove_superseded_keys(given: &mut Vec<UserSuppliedFlagValue>, warnings: &mut Vec<String>) {
     for (old, new) in SUPERSEDED_KEYS {
         let position = |name: &str| {
@@ -133,7 +134,8 @@ impl ConfigFileReader<'_> {
         self.flag_input(entry, name)
     }
 
-    /// Warns about a key that names no flag, or fails if it looks like a security setting.
+    /// Handles a key of the configuration file that corresponds to no flag. Returns an error if the key looks like a
+    /// security setting, and adds a warning otherwise.
     fn report_unknown_key(&mut self, entry: &YamlEntry) -> Result<(), String> {
         let key = entry.key.escape_debug();
         let suggestion = unknown_keys::suggestion(&entry.key);

@@ -1,13 +1,13 @@
 //! Classifies the keys of a configuration file that name no flag.
 //!
-//! etcd ignores such keys, so files in use contain them. Ignoring a misspelt security setting, however, would silently
-//! leave a port unprotected.
+//! etcd ignores such keys, so real configuration files often contain them. Ignoring a misspelt security setting,
+//! however, would silently leave a port unprotected.
 
 use super::blocks;
 use super::yaml::{YamlEntry, YamlValue};
 use crate::args::table;
 
-/// Words that mark a key as a security setting.
+/// Words that suggest a security setting if they occur in an unknown key of the configuration file.
 const SECURITY_WORDS: [&str; 12] = [
     "auth",
     "authentication",
@@ -23,13 +23,15 @@ const SECURITY_WORDS: [&str; 12] = [
     "tls",
 ];
 
-/// Number of characters of a known key for which one typing error is tolerated.
+/// Controls how many typos an unknown configuration key may have and still match a known key. One typo is allowed for
+/// every this many characters of the known key.
 const CHARACTERS_PER_ERROR: usize = 4;
 
-/// Maximum number of typing errors in a key that still resembles a known one.
+/// Maximum number of typos (edit distance) with which an unknown configuration key still matches a known key.
 const ERRORS_MAX: usize = 2;
 
-/// Whether an unknown key seems meant to switch on a security setting, by its name or by the keys inside it.
+/// Whether an unknown key of the configuration file appears to enable a security setting. The guess is based on the
+/// key's name and on the names of the keys nested in it.
 pub(super) fn looks_like_security_setting(entry: &YamlEntry) -> bool {
     if is_off(&entry.value) {
         return false;
@@ -47,7 +49,8 @@ pub(super) fn looks_like_security_setting(entry: &YamlEntry) -> bool {
         || matches!(&entry.value, YamlValue::Mapping(inner) if inner.iter().any(looks_like_security_setting))
 }
 
-/// Whether `value` is empty or false, so that ignoring it switches no protection off.
+/// Whether a YAML `value` is empty or false. A setting with such a value enables nothing, so ignoring it cannot weaken
+/// security.
 pub(super) fn is_off(value: &YamlValue) -> bool {
     match value {
         YamlValue::Null => true,
@@ -67,8 +70,8 @@ fn security_keys() -> impl Iterator<Item = &'static str> {
     table::security_flag_names().chain(blocks::security_keys())
 }
 
-/// Returns the key in `known` with the fewest typing errors from `key`, if there are few enough. Separators are
-/// ignored, so that `certfile` and `cert_file` match `cert-file`.
+/// Returns the name in `known` that has the smallest edit distance to `key`, or `None` if no name is close enough.
+/// Separators are ignored, so that `certfile` and `cert_file` match `cert-file`.
 fn closest(key: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let letters = |key: &str| key.replace(['-', '_', ' ', '.'], "");
     let key = letters(key);

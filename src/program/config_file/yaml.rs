@@ -6,13 +6,16 @@ use std::collections::BTreeMap;
 /// Maximum nesting depth of lists and mappings. It bounds the recursion of the parser.
 const DEPTH_MAX: usize = 16;
 
-/// Maximum size in bytes of all values that anchors and aliases copy. Aliases of aliases grow exponentially.
+/// Maximum total size, in bytes, of the values that are copied to resolve YAML anchors and aliases. Without a limit,
+/// nested aliases could make a small file expand exponentially.
 const COPIED_BYTES_MAX: usize = 4 << 20;
 
-/// Maximum number of comments without a space before them. Each makes the parser start again.
+/// Maximum number of YAML comments that lack the required space before the `#`, as in `'value'# comment`. etcd accepts
+/// such comments. The limit exists because the file is parsed again after each missing space is inserted.
 const ADJACENT_COMMENTS_MAX: usize = 200;
 
-/// The key whose value is a mapping, or a list of mappings, with defaults for the surrounding mapping.
+/// YAML's merge key. In `<<: *name`, the entries of the mapping `name` become defaults for the mapping that contains
+/// the merge key. The value may also be a list of mappings.
 const MERGE_KEY: &str = "<<";
 
 /// Line and column in a YAML file, both starting at 1.
@@ -128,7 +131,8 @@ fn parse_document(text: &str) -> Result<Vec<YamlEntry>, YamlError> {
 
 struct YamlEventReader<'t> {
     parser: Parser<'t, saphyr_parser::StrInput<'t>>,
-    /// The value of each anchor that has been read completely, by the parser's anchor id.
+    /// Values of the YAML anchors (`&name`) that have been parsed completely, keyed by the id that the parser gave each
+    /// anchor.
     anchors: BTreeMap<usize, YamlValue>,
     copied_bytes: usize,
 }
@@ -234,7 +238,8 @@ impl<'t> YamlEventReader<'t> {
     }
 }
 
-/// Returns the entries in the value of a merge key, which starts at `marker`.
+/// Returns the entries that a YAML merge key (`<<`) adds to its mapping. `value` is the value of the merge key, and
+/// `marker` is its position in the file, for error messages.
 fn merged_entries(value: YamlValue, marker: Marker) -> Result<Vec<YamlEntry>, YamlError> {
     let sources = match value {
         YamlValue::List(items) => items,

@@ -84,8 +84,8 @@ impl<'a> MirrorDestination<'a> {
         };
         let response = self.remote.txn(txn).await?;
         if !response.succeeded {
-            // A transaction of an abandoned attempt may have been applied late. The next attempt reads the position
-            // that it wrote.
+            // A transaction from an earlier, abandoned attempt of this mirror may have been applied late. The next
+            // attempt then reads the position that this transaction wrote.
             let text = "the key that stores the mirror's progress (--position) was changed concurrently; is another mirror \
              copying the same keys?";
             return Err(MirrorError::Transient(self.remote.with_endpoint(text)));
@@ -131,7 +131,8 @@ impl<'a> MirrorDestination<'a> {
     ) -> Result<(), MirrorError> {
         let found = match source.range(single_key_request(self.position_key)).await {
             Ok(found) => found.kvs.into_iter().next(),
-            // The key is writable in the destination, so a cluster that denies reading it is a different one.
+            // The mirror has access to this key in the destination. A source that denies reading it must therefore be a
+            // different cluster.
             Err(MirrorError::Permanent(_)) => None,
             Err(error) => return Err(error),
         };

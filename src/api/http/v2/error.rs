@@ -21,8 +21,7 @@ pub(super) struct V2KeysError {
     index: u64,
 }
 
-/// etcd's v2 error code for an empty `prevValue` parameter. This constant and the following ones are the codes for
-/// invalid request parameters.
+/// etcd's v2 error code for an empty `prevValue` parameter.
 pub(super) const PREVIOUS_VALUE_REQUIRED: u16 = 201;
 pub(super) const TTL_NOT_A_NUMBER: u16 = 202;
 pub(super) const INDEX_NOT_A_NUMBER: u16 = 203;

@@ -65,7 +65,8 @@ impl Api {
         Ok(pb::AlarmResponse { header, alarms })
     }
 
-    /// Whether this member's store has reached its quota, or a write that would reach it has raised the NOSPACE alarm.
+    /// Whether the store is out of space. That is the case if this member's store has reached its quota, or if a
+    /// NOSPACE alarm is active.
     pub(in crate::api::service) fn is_full(&self) -> bool {
         self.node.status().kv_bytes >= self.node.config().quota_bytes
             || !active_alarms(&self.node.view(), Some(Alarm::NoSpace)).is_empty()

@@ -1,7 +1,8 @@
 //! Ends a running backup when its caller loses the role `gatehouse:backup`.
 //!
-//! A task reads such a backup and watches the caller's permission. A check before each chunk would not be enough: a
-//! client that stops reading would keep one of the member's few backup slots after the revocation.
+//! A background task reads such a backup and monitors the caller's permission. A check before each chunk would not be
+//! enough. A member sends only a few backups at a time, and a client that stopped reading would keep its slot even
+//! after it had lost the role.
 
 use super::backup_chunks::BackupChunkStream;
 use crate::api::service::error::ApiError;
@@ -11,19 +12,22 @@ use crate::pb::etcdserverpb as pb;
 use crate::state::{ApplyError, AuthRequirement, Caller, State};
 use tokio::sync::mpsc;
 
-/// The next chunk of a backup, `None` at its end, or the error that ends it.
+/// Result of reading from a backup stream: the next chunk, `None` at the end of the backup, or an error.
 type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
 /// The responses of one Snapshot RPC.
 pub(in crate::api) enum SnapshotResponses {
-    /// The backup of an administrator, or one that began while auth was disabled. As in etcd, it runs to its end.
+    /// A backup whose permission is not checked again while it is sent, as in etcd. This applies if the caller is an
+    /// administrator, or if auth was disabled when the backup began.
     Unchecked(Box<BackupChunkStream>),
-    /// The backup of a holder of `gatehouse:backup`, which a task reads for as long as the caller is authorised.
+    /// A backup for a caller who is not an administrator but has the role `gatehouse:backup`. A background task sends
+    /// the chunks through this channel, and stops if the caller loses the permission.
     Revocable(mpsc::Receiver<NextChunk>),
 }
 
 impl SnapshotResponses {
-    /// Starts the task that passes `chunks` on while `caller` is authorised. `call_id` is the call's request id.
+    /// Returns a stream of the backup `chunks` that ends with an error if `caller` loses the permission to take
+    /// backups. A background task forwards the chunks. `call_id` is the request id of the Snapshot call.
     pub(super) fn revocable(
         chunks: BackupChunkStream,
         node: Node,
@@ -37,7 +41,7 @@ impl SnapshotResponses {
                 error = wait_for_denial(&node, &caller, &call_id) => error,
                 () = forward(chunks, &sender) => return,
             };
-            // The backup and its slot are free now, however long the client takes to read the error.
+            // `chunks` has been dropped, which frees the backup and its slot even if the client never reads the error.
             drop(node);
             let _ = sender.send(Err(error)).await;
         });
@@ -55,7 +59,8 @@ impl SnapshotResponses {
     }
 }
 
-/// Sends all of `chunks`, including their end or error. Returns early if the client has gone.
+/// Forwards the `chunks` of a backup to `sender`, followed by the end of the stream or its error. Returns early if the
+/// client has disconnected.
 async fn forward(mut chunks: BackupChunkStream, sender: &mpsc::Sender<NextChunk>) {
     loop {
         let chunk = chunks.next().await;
@@ -66,7 +71,8 @@ async fn forward(mut chunks: BackupChunkStream, sender: &mpsc::Sender<NextChunk>
     }
 }
 
-/// Waits until `caller` may no longer receive a backup or the member stops, and returns the error for the client.
+/// Waits until `caller` loses the permission to take backups, or until the member stops. Returns the error with which
+/// the running backup must end.
 async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiError {
     let denied = node.wait_for_view(|view| check_running_backup(&view.state, caller).is_err());
     let Some(view) = denied.await else {
@@ -80,8 +86,9 @@ async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiErro
     error.unwrap_or(ApplyError::PermissionDenied).into()
 }
 
-/// Checks that `caller` may continue to receive a backup. Like a watch, a backup outlives the expiry of its token, but
-/// not a new password or the deletion of its user. The error is the one that a new Snapshot call would get.
+/// Checks that `caller` may continue to receive a backup that has already started. Like a watch, the backup continues
+/// if the caller's token expires. It ends if the user loses the permission, gets a new password or is deleted. The
+/// error is the one that a new Snapshot call would get.
 fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError> {
     let check = |caller: &Caller| {
         state.check_requirement(const { AuthRequirement::of("Snapshot") }, caller)

@@ -105,8 +105,9 @@ impl Api {
         Ok(view)
     }
 
-    /// Logs a warning if `call` was denied although its user holds a role with the name of the maintenance role that
-    /// allows it. The client's error cannot say why, because clients compare its text with etcd's.
+    /// Logs a warning if `call` was denied because of a role that only looks like a maintenance role. That is an
+    /// ordinary role with a name such as `gatehouse:backup`, which does not allow maintenance calls. The explanation
+    /// cannot go into the client's error, because clients compare the error text with etcd's.
     pub(super) fn warn_about_inactive_role(&self, call: &CallContext, error: &ApiError) {
         if matches!(error, ApiError::Refused(ApplyError::PermissionDenied))
             && let Some(role) = AuthRequirement::maintenance_role_for(call.rpc())

@@ -139,8 +139,8 @@ impl LockAcquisitionTask {
         };
         match (granted, entry) {
             (_, Some(_)) if !must_clean_up => {}
-            // No client knows this lease. Revoking it also deletes the key, or prevents a write in flight from creating
-            // it.
+            // The server granted this lease, and no client knows its id. Revoking the lease also deletes the key. If
+            // the write of the key is still in flight, the revocation makes that write fail.
             (Some(lease), _) => {
                 api.propose_until_applied(None, Caller::INTERNAL, Op::LeaseRevoke(lease))
                     .await;

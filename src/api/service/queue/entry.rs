@@ -201,9 +201,10 @@ impl Api {
         }
     }
 
-    /// Proposes `op` on behalf of `caller` until it is applied or definitely rejected.
+    /// Proposes `op` on behalf of `caller`, and retries until it is applied or definitely rejected.
     ///
-    /// `call` is the client request that caused `op`, if the history should record `op` as one of its steps.
+    /// If `call` is given, the proposal is reported to the observer (the simulator's event hook) as part of that client
+    /// call.
     pub(super) async fn propose_until_applied(
         &self,
         call: Option<&CallContext>,

@@ -8,7 +8,7 @@ use crate::state::ApplyError;
 use crate::state::v2::{Caller as V2Caller, V2Rejection};
 
 impl Api {
-    /// Runs the v2 request `request` and records its end.
+    /// Awaits `request`, the future that executes a v2 API request, and reports its outcome to the audit log.
     pub(super) async fn audit_v2<T>(
         &self,
         context: &V2RequestContext,
@@ -21,7 +21,7 @@ impl Api {
             Ok(_) => self.audit_end(audit, None),
             Err(V2Error::Failed(error)) => self.audit_end(audit, Some(error)),
             Err(V2Error::Refused(V2Rejection::Denied)) => audit.finish_v2_denied(),
-            // The cause of such an error can contain values.
+            // The error's `cause` text can contain the values of keys, so only the kind of error is recorded.
             Err(V2Error::Refused(V2Rejection::Key(error))) => {
                 self.audit_outcome(audit, || CallOutcome::Failed(format!("{:?}", error.fault)));
             }
@@ -32,7 +32,8 @@ impl Api {
         result
     }
 
-    /// Notes the caller of a v2 request that was identified in `view`. A wrong password ends the record.
+    /// Adds the caller of a v2 API request to the request's audit record. `caller` is the result of checking the
+    /// credentials against the state `view`. If the credentials were wrong, the request is recorded as denied at once.
     pub(super) fn audit_v2_caller(
         &self,
         context: &V2RequestContext,

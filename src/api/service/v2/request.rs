@@ -46,7 +46,8 @@ pub(in crate::api) enum V2Error {
     /// The request could not be completed, for example because it timed out or because the cluster has no leader.
     #[error(transparent)]
     Failed(ApiError),
-    /// A write was not executed, because the caller's credentials changed between their check and every attempt.
+    /// A v2 write was given up without being executed. In every attempt, the user's password or the auth setting
+    /// changed after the credentials had been verified and before the write was applied.
     #[error(
         "the write was not executed because the user's password or the auth setting changed during every attempt; send it again"
     )]

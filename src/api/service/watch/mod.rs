@@ -53,7 +53,8 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     /// all watches on the stream.
     progress_wanted: bool,
     next_progress: Instant,
-    /// Reports the removal of the key that signed the stream's JWT, which ends the stream.
+    /// Handle that reports when the member stops trusting the key that signed the client's JWT. The watch stream then
+    /// ends.
     key_removal: KeyRemoval,
 }
 
@@ -70,7 +71,8 @@ struct ActiveWatch {
     /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
     /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
     pending_cancellation: Option<(i64, ApplyError)>,
-    /// Audit record of the request that created the watch. It is recorded again if the watch loses its permission.
+    /// Audit record of the request that created the watch. It is kept so that a second record can be written to the
+    /// audit log if the watch is cancelled for a lost permission.
     audit: CallAudit,
 }
 
