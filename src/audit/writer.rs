@@ -193,7 +193,7 @@ impl AuditWriter {
         match (&result, self.is_failing) {
             (Err(error), false) => tracing::error!(
                 %path, %error,
-                "cannot write the audit log; records wait in memory and are dropped once that is full"
+                "cannot write the audit log; records are queued in memory, and are dropped when the queue is full"
             ),
             (Ok(()), true) => tracing::info!(%path, "the audit log can be written again"),
             (Err(_), true) | (Ok(()), false) => {}

@@ -55,19 +55,21 @@ impl ClaimRules {
         self.check_times(claims, now)?;
         let issuer = claims.get("iss").map_or(&[][..], std::slice::from_ref);
         if !is_accepted(issuer, &self.issuers) {
-            return Err("its iss claim is missing or is not the configured issuer");
+            return Err("the token's iss claim is missing or is not the configured issuer");
         }
         let audiences = match claims.get("aud") {
             Some(Value::Array(list)) => &list[..],
             one => one.map_or(&[][..], std::slice::from_ref),
         };
         if !is_accepted(audiences, &self.audiences) && !planted(Bug::ProviderTokenA) {
-            return Err("its aud claim is missing or does not name the configured audience");
+            return Err(
+                "the token's aud claim is missing or does not name the configured audience",
+            );
         }
         let revision = match claims.get("revision").map(Value::as_f64) {
             Some(Some(revision)) => Some(truncate_to_u64(revision)),
             None if self.revision_optional => None,
-            _ => return Err("its revision claim is missing or is not a number"),
+            _ => return Err("the token's revision claim is missing or is not a number"),
         };
         let user = self.user(claims)?;
         Ok(JwtClaims { user, revision })
@@ -78,18 +80,18 @@ impl ClaimRules {
         // zero.
         let time = |name: &str| {
             let time = claims.get(name).map_or(Some(0.0), Value::as_f64);
-            time.ok_or("its exp or nbf claim is not a number")
+            time.ok_or("the token's exp or nbf claim is not a number")
         };
         let (expiry, not_before) = (time("exp")?, truncate_to_u64(time("nbf")?));
         if expiry == 0.0 && self.revision_optional {
-            return Err("it has no exp claim");
+            return Err("the token has no exp claim");
         }
         if expiry != 0.0 && now >= truncate_to_u64(expiry) && !planted(Bug::ClaimExpiryIgnored) {
-            return Err("it has expired");
+            return Err("the token has expired");
         }
         let tolerance = u64::from(self.revision_optional) * PROVIDER_CLOCK_SKEW_S;
         if now.saturating_add(tolerance) < not_before {
-            return Err("its nbf claim is in the future");
+            return Err("the token's nbf claim is in the future");
         }
         Ok(())
     }
@@ -101,7 +103,7 @@ impl ClaimRules {
         let name = name.ok_or("the claim that holds the user is missing or is not a name")?;
         let is_unverified = |verified: &Value| *verified != true;
         if claim == "email" && claims.get("email_verified").is_some_and(is_unverified) {
-            return Err("its email address is not verified");
+            return Err("the token's email address is not verified");
         }
         let user = format!("{}{name}", self.user_prefix.as_deref().unwrap_or_default());
         // Every cluster has the user `root`, and an identity provider may let anyone register under that name.

@@ -50,7 +50,11 @@ pub(super) fn read(text: &[u8]) -> Result<JwksContents, String> {
     let entries = match set.get("keys") {
         Some(Value::Array(entries)) => &entries[..],
         None if set.get("kty").is_some() => std::slice::from_ref(&set),
-        _ => return Err("the JSON has no list \"keys\", so it is not a JWKS".to_owned()),
+        _ => {
+            return Err(
+                "the file is not a JWKS, because its JSON has no array named \"keys\"".to_owned(),
+            );
+        }
     };
     for (number, entry) in (1..).zip(entries) {
         match read_key(entry) {
@@ -67,18 +71,23 @@ pub(super) fn read(text: &[u8]) -> Result<JwksContents, String> {
 fn read_key(entry: &Value) -> Result<JwksKey, String> {
     // The parser's message is not passed on, because it may quote a secret.
     let Jwk { common, algorithm } = serde_json::from_value(entry.clone())
-        .map_err(|_| "it is not a complete RSA, P-256, P-384, P-521 or Ed25519 key")?;
+        .map_err(|_| "the entry is not a complete RSA, P-256, P-384, P-521 or Ed25519 key")?;
     let (purpose, operations) = (common.public_key_use, common.key_operations);
     if purpose.is_some_and(|purpose| purpose != PublicKeyUse::Signature)
         || operations.is_some_and(|operations| !operations.contains(&KeyOperations::Verify))
     {
-        return Err("it is not meant for verifying signatures".to_owned());
+        return Err(
+            "the key is not meant for verifying signatures, according to its use or key_ops field"
+                .to_owned(),
+        );
     }
     let key = verification_key(algorithm)?;
     // The library does not know ES512, so the method is taken from the JSON.
     let method = entry.get("alg").and_then(Value::as_str);
     if let Some(method) = method.filter(|method| KeyKind::of_method(method) != Some(key.kind)) {
-        return Err(format!("alg {method:?} is no signing method for its type"));
+        return Err(format!(
+            "the key's alg {method:?} is not a signing method for this type of key"
+        ));
     }
     Ok(JwksKey {
         key,
@@ -91,7 +100,7 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
     // The RFC forbids padding, but some providers write it.
     let decode = |text: &str| {
         let decoded = BASE64.decode(text.trim_end_matches('='));
-        decoded.map_err(|_| "it has a number that is not in base64url".to_owned())
+        decoded.map_err(|_| "the key has a number that is not in base64url".to_owned())
     };
     match parameters {
         AlgorithmParameters::RSA(key) => VerificationKey::rsa(&decode(&key.n)?, &decode(&key.e)?),
@@ -100,7 +109,9 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
                 EllipticCurve::P256 => (KeyKind::P256, 32_usize),
                 EllipticCurve::P384 => (KeyKind::P384, 48),
                 EllipticCurve::P521 => (KeyKind::P521, 66),
-                EllipticCurve::Ed25519 => return Err("Ed25519 needs the type OKP".to_owned()),
+                EllipticCurve::Ed25519 => {
+                    return Err("an Ed25519 key must have the kty OKP, not EC".to_owned());
+                }
             };
             // An uncompressed point is the byte 4 followed by both coordinates. Some providers omit the leading zeros
             // of a coordinate.
@@ -114,7 +125,11 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
         AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
             VerificationKey::new(KeyKind::Ed25519, &decode(&key.x)?)
         }
-        AlgorithmParameters::OctetKeyPair(_) => Err("the type OKP needs Ed25519".to_owned()),
-        AlgorithmParameters::OctetKey(_) => Err("it is a secret, not a public key".to_owned()),
+        AlgorithmParameters::OctetKeyPair(_) => {
+            Err("a key with the kty OKP must use the curve Ed25519".to_owned())
+        }
+        AlgorithmParameters::OctetKey(_) => {
+            Err("the key is a secret for HMAC, not a public key".to_owned())
+        }
     }
 }

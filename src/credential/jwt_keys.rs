@@ -228,8 +228,16 @@ mod tests {
                 key!("rsa1024.pub"),
                 "an RSA key needs 2048 to 8192 bits, but this key has 1024",
             ),
-            ("PS512", key!("rsa.key"), "PRIVATE KEY is not a public key"),
-            ("ES512", key!("p521.key"), "PRIVATE KEY is not a public key"),
+            (
+                "PS512",
+                key!("rsa.key"),
+                "the PEM block PRIVATE KEY is not a public key",
+            ),
+            (
+                "ES512",
+                key!("p521.key"),
+                "the PEM block PRIVATE KEY is not a public key",
+            ),
             ("ES384", key!("p256.pub"), "wrong key type for ES384"),
             ("ES256", key!("p384.pub"), "wrong key type for ES256"),
             ("RS256", key!("p256.crt"), "wrong key type for RS256"),

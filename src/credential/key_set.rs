@@ -95,7 +95,8 @@ impl KeySet {
             let list = jwks::read(&file.bytes).map_err(file.error("jwks"))?;
             let count = list.keys.len();
             if count > JWKS_KEYS_MAX {
-                let reason = format!("the file has {count} keys, but at most {JWKS_KEYS_MAX} work");
+                let reason =
+                    format!("the file has {count} keys, but at most {JWKS_KEYS_MAX} are supported");
                 return Err(file.error("jwks")(reason));
             }
             set.trust(list.keys, rules);
@@ -175,14 +176,15 @@ impl KeySet {
         token: &str,
         now: u64,
     ) -> Result<(JwtClaims, &Arc<TrustedKey>), &'static str> {
-        const MALFORMED: &str = "it is not a JWT";
+        const MALFORMED: &str = "the token is not a JWT";
         let (message, signature) = token.rsplit_once('.').ok_or(MALFORMED)?;
         let (header, claims) = message.split_once('.').ok_or(MALFORMED)?;
         // The library's parser of headers rejects ES512, and any extension whose value is not a string.
         let header = decode_object(header).ok_or(MALFORMED)?;
         let method = header.get("alg").and_then(Value::as_str).ok_or(MALFORMED)?;
         let id = header.get("kid").and_then(Value::as_str);
-        let mut reason = "no trusted key with its kid and alg verifies its signature";
+        let mut reason =
+            "no trusted key that matches the token's kid and alg verifies the signature";
         for trusted in &self.trusted {
             let key = &trusted.listed.key;
             if !trusted.is_candidate(method, id)
@@ -192,7 +194,7 @@ impl KeySet {
             }
             // etcd ignores the header field `crit`, so it is enforced only for tokens that are not in etcd's format.
             if header.contains_key("crit") && trusted.rules != ClaimRules::default() {
-                reason = "its header requires an extension (crit)";
+                reason = "the token's header requires an extension (crit)";
                 continue;
             }
             let claims = decode_object(claims).ok_or(MALFORMED)?;

@@ -109,7 +109,7 @@ impl VerificationKey {
                     .and_then(|parsed| parsed.tbs_certificate.subject_public_key_info.to_der());
                 VerificationKey::from_key_info(&info.map_err(|cause| cause.to_string())?)
             }
-            other => Err(format!("{other} is not a public key")),
+            other => Err(format!("the PEM block {other} is not a public key")),
         }
     }
 

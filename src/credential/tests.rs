@@ -22,7 +22,7 @@ macro_rules! data {
 const JWKS: &str = data!("keys.jwks");
 const ISSUER: &str = "https://kubernetes.default.svc";
 const NOW: u64 = 2_000;
-const NO_KEY: &str = "no trusted key with its kid and alg verifies its signature";
+const NO_KEY: &str = "no trusted key that matches the token's kid and alg verifies the signature";
 
 /// Key files in memory.
 #[derive(Clone, Default)]
@@ -260,7 +260,7 @@ fn unusable_keys_of_a_jwks_are_skipped_unless_no_other_is_left() {
     for (key, reason) in [
         (changed("use", "enc".into()), "not meant for"),
         (changed("key_ops", json!(["encrypt"])), "not meant for"),
-        (changed("alg", "HS256".into()), "no signing method"),
+        (changed("alg", "HS256".into()), "not a signing method"),
         (changed("n", "AQAB".into()), "this key has 17"),
         (changed("n", "!".into()), "base64url"),
         (changed("kty", "AKP".into()), "not a complete"),

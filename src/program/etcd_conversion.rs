@@ -138,9 +138,9 @@ fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     let (from, to) = (data_dir.join(MEMBER_DIR), backup_dir.join(MEMBER_DIR));
     // A relative symbolic link would point elsewhere from its new place.
     let moved = match from.read_link() {
-        Ok(target) if target.is_relative() => {
-            Err(io::Error::other("it is a relative symbolic link"))
-        }
+        Ok(target) if target.is_relative() => Err(io::Error::other(
+            "the source is a relative symbolic link, which would break if it were moved",
+        )),
         Ok(_) | Err(_) => fs::rename(&from, &to),
     };
     if let Err(error) = moved {

@@ -96,7 +96,9 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     let entries = match data_dir.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) if error.kind() == io::ErrorKind::NotADirectory && data_dir.exists() => {
-            return Err(io::Error::other("it exists already and is not a directory"));
+            return Err(io::Error::other(
+                "the path exists already and is not a directory",
+            ));
         }
         entries => entries?,
     };
@@ -105,7 +107,7 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
         if name != "lost+found" {
             let name = name.display();
             return Err(io::Error::other(format!(
-                "it exists already and is not empty: it contains `{name}`"
+                "the directory exists already and is not empty: it contains `{name}`"
             )));
         }
     }

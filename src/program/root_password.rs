@@ -57,9 +57,11 @@ fn read_password(input: impl Read) -> Result<String, String> {
     if password.is_empty() {
         Err("it is empty".to_owned())
     } else if password.contains(['\r', '\n', '\0']) {
-        Err("it must be one line of UTF-8 text".to_owned())
+        Err("the password must be one line of UTF-8 text".to_owned())
     } else if password.len() > PASSWORD_BYTES_MAX {
-        Err(format!("it is longer than {PASSWORD_BYTES_MAX} bytes"))
+        Err(format!(
+            "the password is longer than {PASSWORD_BYTES_MAX} bytes"
+        ))
     } else {
         Ok(password.to_owned())
     }

@@ -69,7 +69,7 @@ fn cluster_restored_from_backup_has_the_data_but_rejects_old_tokens() {
         assert!(restored.status.success(), "{restored:?}");
         assert_failed(
             &run_to_exit(restore_command(member, &backup)),
-            "it exists already",
+            "the directory exists already",
         );
         member.start();
     }
