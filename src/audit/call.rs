@@ -4,8 +4,8 @@
 
 use super::line::AuditLineBuilder;
 use super::missing::MissingPermission;
-use super::queue::RecordQueue;
-use super::subject::Subject;
+use super::queue::AuditRecordQueue;
+use super::subject::RequestTargets;
 use crate::config::AuditLevel;
 use crate::platform::ClientAddress;
 use crate::state::{ApplyError, Caller, CallerIdentity, Credential, State, UserName, v2};
@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// The protocol over which a call arrived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Protocol {
+pub(crate) enum CallProtocol {
     #[default]
     Grpc,
     /// The call arrived over HTTP, at the JSON gateway to the v3 API.
@@ -26,7 +26,7 @@ pub(crate) enum Protocol {
 pub(crate) struct CallOrigin {
     /// Address of the client. It is known only while the audit log is on.
     pub(crate) client: Option<ClientAddress>,
-    pub(crate) protocol: Protocol,
+    pub(crate) protocol: CallProtocol,
 }
 
 /// The kind of credential with which a caller was identified.
@@ -100,14 +100,14 @@ pub(crate) enum CallOutcome {
 pub(crate) struct CallAudit(Option<Arc<Mutex<AuditedCallDetails>>>);
 
 struct AuditedCallDetails {
-    queue: Arc<RecordQueue>,
+    queue: Arc<AuditRecordQueue>,
     log_level: AuditLevel,
     origin: CallOrigin,
     call: &'static str,
     user: Option<UserName>,
     /// Kind of the caller's credential, or `None` if the call ended before the credential was examined.
     credential: Option<CredentialKind>,
-    subject: Subject,
+    subject: RequestTargets,
     is_proposed: bool,
     /// Raft log index and auth revision of the state against which the call was authorised. If the call was proposed to
     /// raft, the index is that of its own log entry.
@@ -122,7 +122,7 @@ impl CallAudit {
     /// Starts to collect the audit record of a client call. `call` is the name of the RPC. The finished record is added
     /// to `queue` if the configured audit `level` covers such a call.
     pub(super) fn begin(
-        queue: &Arc<RecordQueue>,
+        queue: &Arc<AuditRecordQueue>,
         level: AuditLevel,
         call: &'static str,
         origin: CallOrigin,
@@ -134,7 +134,7 @@ impl CallAudit {
             call,
             user: None,
             credential: None,
-            subject: Subject::default(),
+            subject: RequestTargets::default(),
             is_proposed: false,
             position: None,
             state: None,
@@ -156,7 +156,7 @@ impl CallAudit {
 
     /// Sets the keys, leases, users, roles or members that the audit record lists for the call. The closure `subject`
     /// is not called if the audit log is off.
-    pub(crate) fn describe(&self, subject: impl FnOnce() -> Subject) {
+    pub(crate) fn describe(&self, subject: impl FnOnce() -> RequestTargets) {
         self.update(|facts| facts.subject = subject());
     }
 
@@ -270,7 +270,7 @@ impl AuditedCallDetails {
         };
         let missing = caller
             .filter(|_| {
-                *error == ApplyError::PermissionDenied && self.origin.protocol != Protocol::V2
+                *error == ApplyError::PermissionDenied && self.origin.protocol != CallProtocol::V2
             })
             .and_then(|(state, user)| {
                 MissingPermission::find(state, user, self.call, &self.subject)
@@ -291,9 +291,9 @@ impl AuditedCallDetails {
             line.text("client", client);
         }
         let protocol = match self.origin.protocol {
-            Protocol::Grpc => "grpc",
-            Protocol::Json => "json",
-            Protocol::V2 => "v2",
+            CallProtocol::Grpc => "grpc",
+            CallProtocol::Json => "json",
+            CallProtocol::V2 => "v2",
         };
         line.text("protocol", protocol);
         line.text("call", self.call);

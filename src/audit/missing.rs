@@ -1,7 +1,7 @@
 //! Finds the permission that the caller of a denied call lacked, so that an administrator knows what to grant.
 
 use super::line::AuditLineBuilder;
-use super::subject::{Subject, write_range};
+use super::subject::{RequestTargets, write_range};
 use crate::state::{
     AuthRequirement, MaintenanceRole, PermissionKind, ROOT, RawRange, State, UserName,
 };
@@ -28,7 +28,7 @@ impl MissingPermission {
         state: &State,
         user: &UserName,
         call: &str,
-        subject: &Subject,
+        subject: &RequestTargets,
     ) -> Option<MissingPermission> {
         if let Some(role) = AuthRequirement::maintenance_role_for(call) {
             return Some(MissingPermission::Maintenance(
@@ -62,7 +62,7 @@ impl MissingPermission {
 
     /// Returns the permission that a denied v2 API request needed. A request for a key needs access to that key. Every
     /// other request needs the role `root`.
-    pub(super) fn of_v2(call: &str, subject: &Subject) -> Option<MissingPermission> {
+    pub(super) fn of_v2(call: &str, subject: &RequestTargets) -> Option<MissingPermission> {
         match call {
             "V2Get" | "V2Watch" | "V2Put" | "V2Post" | "V2Delete" => {
                 MissingPermission::only_key(subject)
@@ -71,7 +71,7 @@ impl MissingPermission {
         }
     }
 
-    fn only_key(subject: &Subject) -> Option<MissingPermission> {
+    fn only_key(subject: &RequestTargets) -> Option<MissingPermission> {
         let [(Some(kind), range)] = &subject.keys[..] else {
             return None;
         };

@@ -19,16 +19,16 @@ mod queue;
 mod subject;
 mod writer;
 
-pub(crate) use call::{CallAudit, CallOrigin, CallOutcome, CredentialKind, Protocol};
+pub(crate) use call::{CallAudit, CallOrigin, CallOutcome, CallProtocol, CredentialKind};
 pub(crate) use queue::AuditCounts;
-pub(crate) use subject::{Subject, v2_call_name};
+pub(crate) use subject::{RequestTargets, v2_call_name};
 
 use crate::config::{AuditConfig, AuditLevel, Config};
 use crate::observer::Observer;
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, HangupSignal, WatchedValue, watched};
 use crate::state::{AppliedEntry, ApplyResponse, Command, Op, StateMeta};
-use queue::RecordQueue;
+use queue::AuditRecordQueue;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,11 +42,11 @@ const SYNC_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Handle to a member's audit log. Clones refer to the same log. The default value is a log that is switched off.
 #[derive(Clone, Default)]
-pub(crate) struct AuditLog(Option<Arc<OpenAuditLog>>);
+pub(crate) struct AuditLog(Option<Arc<EnabledAuditLog>>);
 
-struct OpenAuditLog {
+struct EnabledAuditLog {
     level: AuditLevel,
-    queue: Arc<RecordQueue>,
+    queue: Arc<AuditRecordQueue>,
     /// Number of the latest request to sync the audit log that the writer task has handled, whether or not the sync
     /// succeeded. Sync requests are numbered from 1.
     answered: WatchedValue<u64>,
@@ -77,11 +77,11 @@ impl AuditLog {
         let file = disk.append_file(&config.path).map_err(|error| {
             io::Error::new(error.kind(), format!("cannot open the audit log {error}"))
         })?;
-        let queue = Arc::new(RecordQueue::new(clock));
+        let queue = Arc::new(AuditRecordQueue::new(clock));
         let (answer, answered) = watched(0);
         let writer = AuditWriter::new(file, config.path.clone(), Arc::clone(&queue), answer);
         let task = AuditWriterTask(tokio::spawn(writer.run(HangupSignal::listen()?)));
-        let open = OpenAuditLog {
+        let open = EnabledAuditLog {
             level: config.level,
             queue,
             answered,
@@ -149,7 +149,7 @@ impl AuditLog {
         };
         call::write_identity(&mut line, user, credential);
         line.text("call", name);
-        Subject::of(&command.op).write_to(&mut line);
+        RequestTargets::of(&command.op).write_to(&mut line);
         line.text("decision", "allowed");
         line.position(applied.index, meta.auth_revision);
         log.queue.push_change(line, applied.index, applied.index);
@@ -209,7 +209,7 @@ impl AuditLog {
     }
 }
 
-impl OpenAuditLog {
+impl EnabledAuditLog {
     /// Asks the writer task to sync the audit log. Waits until the writer has made the attempt, but no longer than
     /// [`SYNC_WAIT_MAX`].
     async fn sync(&self) {

@@ -39,7 +39,7 @@ pub(crate) struct AuditCounts {
 }
 
 /// Bounded queue of the audit records that have not been written to the file yet.
-pub(super) struct RecordQueue {
+pub(super) struct AuditRecordQueue {
     clock: Clock,
     /// Id of this member in hexadecimal. It is set after the queue is created, because a member that joins a cluster
     /// learns its id only during startup.
@@ -82,9 +82,9 @@ impl AuditQueueState {
     }
 }
 
-impl RecordQueue {
-    pub(super) fn new(clock: Clock) -> RecordQueue {
-        RecordQueue {
+impl AuditRecordQueue {
+    pub(super) fn new(clock: Clock) -> AuditRecordQueue {
+        AuditRecordQueue {
             clock,
             member: OnceLock::new(),
             state: Mutex::default(),
@@ -230,7 +230,7 @@ mod tests {
     use serde_json::Value;
 
     /// Returns a record of a little less than 1 MiB.
-    fn large(queue: &RecordQueue, event: &str) -> AuditLineBuilder {
+    fn large(queue: &AuditRecordQueue, event: &str) -> AuditLineBuilder {
         let mut line = queue.begin(event);
         line.text("padding", &"p".repeat((1 << 20) - 1000));
         line
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn full_audit_queue_counts_dropped_records_in_their_place_and_keeps_room_for_changes() {
-        let queue = RecordQueue::new(Clock::system());
+        let queue = AuditRecordQueue::new(Clock::system());
         for _ in 0..19 {
             queue.push(large(&queue, "call"));
         }

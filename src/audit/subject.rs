@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 /// The keys, leases, user, role or member that a request refers to, as its audit record lists them.
 #[derive(Default)]
-pub(crate) struct Subject {
+pub(crate) struct RequestTargets {
     /// Key ranges that the request reads or writes, each with the kind of access. If the request grants or revokes a
     /// role's permission, this is the range of that permission. The kind is `None` for a revocation.
     pub(super) keys: Vec<(Option<PermissionKind>, RawRange)>,
@@ -41,10 +41,10 @@ enum V2Grant {
     Pattern(PermissionKind, String),
 }
 
-impl Subject {
+impl RequestTargets {
     /// Returns the keys, leases, user, role or member that `op`, the operation of a log entry, refers to.
-    pub(crate) fn of(op: &Op) -> Subject {
-        let mut subject = Subject::default();
+    pub(crate) fn of(op: &Op) -> RequestTargets {
+        let mut subject = RequestTargets::default();
         match op {
             Op::Put(put) => subject.add_put(put),
             Op::DeleteRange(delete) => subject.add_delete(delete),
@@ -73,75 +73,77 @@ impl Subject {
                 subject.keys.push((None, range.clone()));
             }
             Op::Member(op) => subject.member = Some(member_of(op)),
-            Op::V2(command) => return Subject::of_v2(&command.op),
+            Op::V2(command) => return RequestTargets::of_v2(&command.op),
             _ => {}
         }
         subject
     }
 
     /// Returns the audit record's targets for a read or a watch of the keys in `range`.
-    pub(crate) fn range(range: &RawRange) -> Subject {
-        Subject {
+    pub(crate) fn range(range: &RawRange) -> RequestTargets {
+        RequestTargets {
             keys: vec![(Some(PermissionKind::Read), range.clone())],
-            ..Subject::default()
+            ..RequestTargets::default()
         }
     }
 
     /// Returns the keys and leases that a transaction refers to, in its comparisons and in both branches.
-    pub(crate) fn txn(txn: &Txn) -> Subject {
-        let mut subject = Subject::default();
+    pub(crate) fn txn(txn: &Txn) -> RequestTargets {
+        let mut subject = RequestTargets::default();
         subject.add_txn(txn);
         subject
     }
 
     /// Returns the audit record's targets for a request that looks up the lease `id`. `reads_keys` is true if the
     /// request also asks for the keys that are attached to the lease.
-    pub(crate) fn lease(id: i64, reads_keys: bool) -> Subject {
-        Subject {
+    pub(crate) fn lease(id: i64, reads_keys: bool) -> RequestTargets {
+        RequestTargets {
             leases: vec![(reads_keys.then_some(PermissionKind::Read), id)],
-            ..Subject::default()
+            ..RequestTargets::default()
         }
     }
 
     /// Returns the audit record's targets for a request that lists all leases.
-    pub(crate) fn all_leases() -> Subject {
-        Subject {
+    pub(crate) fn all_leases() -> RequestTargets {
+        RequestTargets {
             lists_leases: true,
-            ..Subject::default()
+            ..RequestTargets::default()
         }
     }
 
     /// Returns the audit record's targets for a request that looks up the user `name`.
-    pub(crate) fn user(name: &str) -> Subject {
-        Subject {
+    pub(crate) fn user(name: &str) -> RequestTargets {
+        RequestTargets {
             user: Some(name.into()),
-            ..Subject::default()
+            ..RequestTargets::default()
         }
     }
 
     /// Returns the audit record's targets for a request that looks up the role `name`.
-    pub(crate) fn role(name: &str) -> Subject {
-        Subject {
+    pub(crate) fn role(name: &str) -> RequestTargets {
+        RequestTargets {
             role: Some(name.into()),
-            ..Subject::default()
+            ..RequestTargets::default()
         }
     }
 
     /// Returns the audit record's targets for a v2 API request that reads or writes the keys in `scope`.
-    pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyScope) -> Subject {
+    pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyScope) -> RequestTargets {
         let key = Bytes::copy_from_slice(scope.path.as_bytes());
-        Subject {
+        RequestTargets {
             keys: vec![(Some(kind), RawRange::single(&key))],
             is_recursive: scope.recursive,
-            ..Subject::default()
+            ..RequestTargets::default()
         }
     }
 
     /// Returns the key, user or role that `op`, an operation of the v2 API, refers to.
-    pub(crate) fn of_v2(op: &v2::Op) -> Subject {
-        let mut subject = Subject::default();
+    pub(crate) fn of_v2(op: &v2::Op) -> RequestTargets {
+        let mut subject = RequestTargets::default();
         match op {
-            v2::Op::Write(write) => return Subject::v2_keys(PermissionKind::Write, &write.scope()),
+            v2::Op::Write(write) => {
+                return RequestTargets::v2_keys(PermissionKind::Write, &write.scope());
+            }
             v2::Op::Change(change) => subject.add_v2_change(change),
             v2::Op::Store(writes) => writes.iter().for_each(|write| subject.add_v2_write(write)),
             v2::Op::Expire(_) => {}

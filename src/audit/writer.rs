@@ -1,7 +1,7 @@
 //! The task that moves audit records from the queue to the file. It keeps every record in memory until a sync has made
 //! it durable. A failed write or sync therefore loses nothing, and is retried.
 
-use super::queue::RecordQueue;
+use super::queue::AuditRecordQueue;
 use crate::platform::{AppendFile, HangupSignal, WatchedValueSetter};
 use std::io;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct AuditWriter {
     file: AppendFile,
     path: PathBuf,
-    queue: Arc<RecordQueue>,
+    queue: Arc<AuditRecordQueue>,
     /// Publishes the serial number of the latest request to sync the audit log that this writer has handled. The task
     /// that made the request waits for this number.
     answer: WatchedValueSetter<u64>,
@@ -51,7 +51,7 @@ impl AuditWriter {
     pub(super) fn new(
         file: AppendFile,
         path: PathBuf,
-        queue: Arc<RecordQueue>,
+        queue: Arc<AuditRecordQueue>,
         answer: WatchedValueSetter<u64>,
     ) -> AuditWriter {
         AuditWriter {

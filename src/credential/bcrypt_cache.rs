@@ -17,9 +17,9 @@ const SALTS: u8 = 16;
 const CACHE_ENTRIES_MAX: usize = 10_000;
 
 /// The inputs of one bcrypt computation: password, cost and salt. They form the key of the hash cache.
-type StateHashInput = (Vec<u8>, u32, [u8; 16]);
+type BcryptInput = (Vec<u8>, u32, [u8; 16]);
 
-static CACHE: Mutex<BTreeMap<StateHashInput, String>> = Mutex::new(BTreeMap::new());
+static CACHE: Mutex<BTreeMap<BcryptInput, String>> = Mutex::new(BTreeMap::new());
 
 /// Hashes `password` like [`bcrypt::hash`], except that the salt is picked from a small fixed set. That allows the
 /// result to be cached.
@@ -36,7 +36,7 @@ pub(super) fn verify(password: &[u8], stored: &str) -> BcryptResult<bool> {
     Ok(computed == parts.format_for_version(Version::TwoB))
 }
 
-fn cached_hash(input: StateHashInput) -> BcryptResult<String> {
+fn cached_hash(input: BcryptInput) -> BcryptResult<String> {
     let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(cached) = cache().get(&input) {
         return Ok(cached.clone());

@@ -2,7 +2,7 @@
 //!
 //! A set may hold keys for other purposes, so a key that cannot verify tokens is skipped (section 5 of the RFC).
 
-use super::public_keys::{KeyKind, VerificationKey, read_pem_keys};
+use super::public_keys::{JwtKeyType, VerificationKey, read_pem_keys};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, KeyOperations, PublicKeyUse};
@@ -84,7 +84,7 @@ fn read_key(entry: &Value) -> Result<JwksKey, String> {
     let key = verification_key(algorithm)?;
     // The library does not know ES512, so the method is taken from the JSON.
     let method = entry.get("alg").and_then(Value::as_str);
-    if let Some(method) = method.filter(|method| KeyKind::of_method(method) != Some(key.kind)) {
+    if let Some(method) = method.filter(|method| JwtKeyType::of_method(method) != Some(key.kind)) {
         return Err(format!(
             "the key's alg {method:?} is not a signing method for this type of key"
         ));
@@ -106,9 +106,9 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
         AlgorithmParameters::RSA(key) => VerificationKey::rsa(&decode(&key.n)?, &decode(&key.e)?),
         AlgorithmParameters::EllipticCurve(key) => {
             let (kind, width) = match key.curve {
-                EllipticCurve::P256 => (KeyKind::P256, 32_usize),
-                EllipticCurve::P384 => (KeyKind::P384, 48),
-                EllipticCurve::P521 => (KeyKind::P521, 66),
+                EllipticCurve::P256 => (JwtKeyType::P256, 32_usize),
+                EllipticCurve::P384 => (JwtKeyType::P384, 48),
+                EllipticCurve::P521 => (JwtKeyType::P521, 66),
                 EllipticCurve::Ed25519 => {
                     return Err("an Ed25519 key must have the kty OKP, not EC".to_owned());
                 }
@@ -123,7 +123,7 @@ fn verification_key(parameters: AlgorithmParameters) -> Result<VerificationKey, 
             VerificationKey::new(kind, &point)
         }
         AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
-            VerificationKey::new(KeyKind::Ed25519, &decode(&key.x)?)
+            VerificationKey::new(JwtKeyType::Ed25519, &decode(&key.x)?)
         }
         AlgorithmParameters::OctetKeyPair(_) => {
             Err("a key with the kty OKP must use the curve Ed25519".to_owned())

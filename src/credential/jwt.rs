@@ -12,8 +12,8 @@ pub use super::key_reload::{JwtSettings, KeyFileReader};
 
 pub(crate) use super::claims::JwtClaims;
 
-use super::key_reload::{KeyReloader, LoadedKeys, POLL_INTERVAL, log_keys};
-use super::key_set::{KeyFile, KeyFileContents, KeySet, TrustedKey};
+use super::key_reload::{CurrentJwtKeys, KeyReloader, POLL_INTERVAL, log_keys};
+use super::key_set::{JwtKeySet, KeyFile, KeyFileContents, TrustedKey};
 use crate::platform::{WatchedValue, blocking, watched};
 use crate::state::UserName;
 use serde_json::json;
@@ -27,7 +27,7 @@ const DEFAULT_TTL: Duration = Duration::from_secs(300);
 /// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
 /// output does not contain the keys.
 pub struct Jwt {
-    current: WatchedValue<LoadedKeys>,
+    current: WatchedValue<CurrentJwtKeys>,
     /// Reloads the keys when their files change. It is `None` if the keys did not come from files.
     reloader: Option<Arc<Mutex<KeyReloader>>>,
     ttl: Duration,
@@ -48,12 +48,12 @@ pub(crate) struct JwtKeyStatus {
 /// Tells a long-running call when the member stops trusting the key that signed the call's JWT. The default value
 /// stands for a call without such a key, and never reports a removal.
 #[derive(Clone, Default)]
-pub(crate) struct KeyRemoval(Option<(WatchedValue<LoadedKeys>, Arc<TrustedKey>)>);
+pub(crate) struct JwtKeyRemovalSignal(Option<(WatchedValue<CurrentJwtKeys>, Arc<TrustedKey>)>);
 
-impl KeyRemoval {
+impl JwtKeyRemovalSignal {
     /// Whether the member has stopped trusting the key that signed the call's JWT.
     pub(crate) fn has_happened(&self) -> bool {
-        let is_removed = |(current, key): &(WatchedValue<LoadedKeys>, Arc<TrustedKey>)| {
+        let is_removed = |(current, key): &(WatchedValue<CurrentJwtKeys>, Arc<TrustedKey>)| {
             !current.get().keys.trusts(key)
         };
         self.0.as_ref().is_some_and(is_removed)
@@ -97,9 +97,9 @@ impl Jwt {
             public: public.map(file).into_iter().collect(),
             jwks: None,
         };
-        let (_, current) = watched(LoadedKeys {
-            keys: Arc::new(KeySet::parse(method, &files, &ClaimRules::default())?),
-            ..LoadedKeys::default()
+        let (_, current) = watched(CurrentJwtKeys {
+            keys: Arc::new(JwtKeySet::parse(method, &files, &ClaimRules::default())?),
+            ..CurrentJwtKeys::default()
         });
         Ok(Jwt {
             current,
@@ -147,7 +147,7 @@ impl Jwt {
         self.reloader.iter().for_each(|reloader| poll(reloader));
     }
 
-    fn keys(&self) -> Arc<KeySet> {
+    fn keys(&self) -> Arc<JwtKeySet> {
         self.current.get().keys
     }
 
@@ -183,11 +183,14 @@ impl Jwt {
         &self,
         token: &str,
         now: u64,
-    ) -> Result<(JwtClaims, KeyRemoval), &'static str> {
+    ) -> Result<(JwtClaims, JwtKeyRemovalSignal), &'static str> {
         let keys = self.keys();
         let (claims, key) = keys.verify(token, now)?;
         let watched = |_| (self.current.clone(), Arc::clone(key));
-        Ok((claims, KeyRemoval(self.reloader.as_ref().map(watched))))
+        Ok((
+            claims,
+            JwtKeyRemovalSignal(self.reloader.as_ref().map(watched)),
+        ))
     }
 }
 

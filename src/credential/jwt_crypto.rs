@@ -18,11 +18,11 @@ use ring::signature::{
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |algorithm, key| {
         check_family(*algorithm, key.family())?;
-        Ok(Box::new(RingKey(*algorithm, key.clone())))
+        Ok(Box::new(KeyWithAlgorithm(*algorithm, key.clone())))
     },
     verifier_factory: |algorithm, key| {
         check_family(*algorithm, key.family())?;
-        Ok(Box::new(RingKey(*algorithm, key.clone())))
+        Ok(Box::new(KeyWithAlgorithm(*algorithm, key.clone())))
     },
     jwk_utils: JwkUtils::new_unimplemented(),
 };
@@ -144,29 +144,29 @@ impl RingSigningScheme {
 }
 
 /// A key together with the signing method for which it is used.
-struct RingKey<K>(Algorithm, K);
+struct KeyWithAlgorithm<K>(Algorithm, K);
 
-impl Signer<Vec<u8>> for RingKey<EncodingKey> {
+impl Signer<Vec<u8>> for KeyWithAlgorithm<EncodingKey> {
     fn try_sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
         let signed = RingSigningScheme::of(self.0).sign(self.1.inner(), message);
         signed.map_err(|Unspecified| Error::new())
     }
 }
 
-impl JwtSigner for RingKey<EncodingKey> {
+impl JwtSigner for KeyWithAlgorithm<EncodingKey> {
     fn algorithm(&self) -> Algorithm {
         self.0
     }
 }
 
-impl Verifier<Vec<u8>> for RingKey<DecodingKey> {
+impl Verifier<Vec<u8>> for KeyWithAlgorithm<DecodingKey> {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), Error> {
         let verified = RingSigningScheme::of(self.0).verify(self.1.kind(), message, signature);
         verified.map_err(|Unspecified| Error::new())
     }
 }
 
-impl JwtVerifier for RingKey<DecodingKey> {
+impl JwtVerifier for KeyWithAlgorithm<DecodingKey> {
     fn algorithm(&self) -> Algorithm {
         self.0
     }

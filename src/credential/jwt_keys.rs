@@ -1,6 +1,6 @@
 //! The key with which a member signs JWTs. In PEM, it may be PKCS#8, PKCS#1 or SEC1.
 
-use super::public_keys::{ELLIPTIC, KeyKind, P256, P384, VerificationKey};
+use super::public_keys::{ELLIPTIC, JwtKeyType, P256, P384, VerificationKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::{EncodingKey, Header};
@@ -63,16 +63,16 @@ impl SigningKey {
     ///
     /// # Errors
     /// Returns a message that explains why the key cannot be used. It contains no key material.
-    pub(super) fn read(method: &str, kind: KeyKind, text: &[u8]) -> Result<SigningKey, String> {
+    pub(super) fn read(method: &str, kind: JwtKeyType, text: &[u8]) -> Result<SigningKey, String> {
         let (private, public) = match kind {
-            KeyKind::Hmac => (
+            JwtKeyType::Hmac => (
                 PrivateKey::Other(EncodingKey::from_secret(text)),
                 text.to_vec(),
             ),
-            KeyKind::Rsa => read_rsa(&private_block(text)?)?,
-            KeyKind::P256 | KeyKind::P384 => read_ecdsa(kind, &private_block(text)?)?,
-            KeyKind::P521 => read_p521(&private_block(text)?)?,
-            KeyKind::Ed25519 => read_ed25519(&private_block(text)?)?,
+            JwtKeyType::Rsa => read_rsa(&private_block(text)?)?,
+            JwtKeyType::P256 | JwtKeyType::P384 => read_ecdsa(kind, &private_block(text)?)?,
+            JwtKeyType::P521 => read_p521(&private_block(text)?)?,
+            JwtKeyType::Ed25519 => read_ed25519(&private_block(text)?)?,
         };
         Ok(SigningKey {
             method: method.to_owned(),
@@ -129,9 +129,9 @@ fn read_rsa(block: &Pem) -> Result<KeyPair, String> {
     Ok((PrivateKey::Other(key), public))
 }
 
-fn read_ecdsa(kind: KeyKind, block: &Pem) -> Result<KeyPair, String> {
+fn read_ecdsa(kind: JwtKeyType, block: &Pem) -> Result<KeyPair, String> {
     let (curve, signing) = match kind {
-        KeyKind::P256 => (P256, &ECDSA_P256_SHA256_FIXED_SIGNING),
+        JwtKeyType::P256 => (P256, &ECDSA_P256_SHA256_FIXED_SIGNING),
         _ => (P384, &ECDSA_P384_SHA384_FIXED_SIGNING),
     };
     let mut der = block.contents().to_vec();

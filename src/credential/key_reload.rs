@@ -5,8 +5,8 @@
 //! modification time as the old one.
 
 use super::claims::ClaimRules;
-use super::key_set::{KeyFile, KeyFileContents, KeySet};
-use super::public_keys::KeyKind;
+use super::key_set::{JwtKeySet, KeyFile, KeyFileContents};
+use super::public_keys::JwtKeyType;
 use crate::planted::{Bug, planted};
 use crate::platform::{WatchedValue, WatchedValueSetter, watched};
 use std::io;
@@ -54,8 +54,8 @@ pub trait KeyFileReader: Send + 'static {
 
 /// A member's current JWT keys, and the outcome of its attempts to reload them.
 #[derive(Clone, Default)]
-pub(super) struct LoadedKeys {
-    pub(super) keys: Arc<KeySet>,
+pub(super) struct CurrentJwtKeys {
+    pub(super) keys: Arc<JwtKeySet>,
     /// Number of times that the JWT keys were reloaded because their files had changed.
     pub(super) reloads: u64,
     /// Whether the latest reload failed because the key files are unreadable or invalid. `keys` then still holds the
@@ -64,7 +64,7 @@ pub(super) struct LoadedKeys {
 }
 
 /// The contents of all key files, or the reason why one cannot be read.
-type ReadResult = Result<KeyFileContents, String>;
+type KeyFilesReadResult = Result<KeyFileContents, String>;
 
 /// Keeps a member's JWT keys up to date with their files.
 pub(super) struct KeyReloader {
@@ -74,11 +74,11 @@ pub(super) struct KeyReloader {
     /// accepted as a short secret that is easy to guess.
     secret: Option<KeyFile>,
     /// Contents of the key files, or the read error, at the previous poll.
-    previous: ReadResult,
+    previous: KeyFilesReadResult,
     /// Contents of the key files, or the read error, at the last attempt to load them. They are kept so that unchanged
     /// files are not loaded, or reported as invalid, a second time.
-    handled: ReadResult,
-    current: WatchedValueSetter<LoadedKeys>,
+    handled: KeyFilesReadResult,
+    current: WatchedValueSetter<CurrentJwtKeys>,
 }
 
 impl KeyReloader {
@@ -93,10 +93,10 @@ impl KeyReloader {
         let files = read_files(&settings, &mut *reader, None)?;
         let keys = Arc::new(parse(&settings, &files)?);
         reader.loaded();
-        let is_hmac = KeyKind::of_method(&settings.method) == Some(KeyKind::Hmac);
-        let (current, _) = watched(LoadedKeys {
+        let is_hmac = JwtKeyType::of_method(&settings.method) == Some(JwtKeyType::Hmac);
+        let (current, _) = watched(CurrentJwtKeys {
             keys,
-            ..LoadedKeys::default()
+            ..CurrentJwtKeys::default()
         });
         Ok(KeyReloader {
             settings,
@@ -108,7 +108,7 @@ impl KeyReloader {
         })
     }
 
-    pub(super) fn keys(&self) -> WatchedValue<LoadedKeys> {
+    pub(super) fn keys(&self) -> WatchedValue<CurrentJwtKeys> {
         self.current.watched()
     }
 
@@ -150,7 +150,7 @@ impl KeyReloader {
     }
 }
 
-fn planted_keep_old_keys(new: &mut KeySet, old: &KeySet) {
+fn planted_keep_old_keys(new: &mut JwtKeySet, old: &JwtKeySet) {
     if planted(Bug::KeyRotationA) {
         new.trusted.extend(old.trusted.iter().cloned());
     }
@@ -161,7 +161,7 @@ fn planted_keep_old_keys(new: &mut KeySet, old: &KeySet) {
 
 /// Logs `message` together with the ids or fingerprints of the JWT `keys`. An operator can then check that all members
 /// use the same keys.
-pub(super) fn log_keys(message: &str, keys: &KeySet) {
+pub(super) fn log_keys(message: &str, keys: &JwtKeySet) {
     let signing = keys.signing.as_ref().map(|key| key.public.fingerprint());
     let signing = signing.as_deref().unwrap_or("none");
     tracing::info!(signing, trusted = ?keys.trusted_names(), "{message}");
@@ -170,8 +170,8 @@ pub(super) fn log_keys(message: &str, keys: &KeySet) {
     }
 }
 
-fn parse(settings: &JwtSettings, files: &KeyFileContents) -> Result<KeySet, String> {
-    KeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
+fn parse(settings: &JwtSettings, files: &KeyFileContents) -> Result<JwtKeySet, String> {
+    JwtKeySet::parse(&settings.method, files, &settings.claims).map_err(|error| error.to_string())
 }
 
 /// Reads all JWT key files that `settings` name. If `secret` is given, it is used as the signing key, and that key's
@@ -180,7 +180,7 @@ fn read_files(
     settings: &JwtSettings,
     reader: &mut dyn KeyFileReader,
     secret: Option<&KeyFile>,
-) -> ReadResult {
+) -> KeyFilesReadResult {
     let mut read = |path: &PathBuf| match reader.read(path) {
         Ok(bytes) => Ok(KeyFile {
             error_prefix: format!("{}: ", path.display()),

@@ -8,7 +8,7 @@ use super::claims::{ClaimRules, JwtClaims};
 use super::jwks::{self, JwksKey};
 use super::jwt_crypto::install_crypto_provider;
 use super::jwt_keys::{JwtError, SigningKey};
-use super::public_keys::{KeyKind, read_pem_keys};
+use super::public_keys::{JwtKeyType, read_pem_keys};
 use crate::planted::{Bug, planted};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -64,14 +64,14 @@ impl TrustedKey {
 
 /// The keys with which a member signs and verifies JWTs.
 #[derive(Clone, Default)]
-pub(super) struct KeySet {
+pub(super) struct JwtKeySet {
     pub(super) signing: Option<SigningKey>,
     pub(super) trusted: Vec<Arc<TrustedKey>>,
     /// One message for each key of the JWKS file that cannot be used.
     pub(super) skipped: Vec<String>,
 }
 
-impl KeySet {
+impl JwtKeySet {
     /// Builds the key set from the contents of the key `files`.
     ///
     /// `method` is the signing method of the keys that the options `priv-key` and `pub-key` name. It may be empty if
@@ -85,9 +85,9 @@ impl KeySet {
         method: &str,
         files: &KeyFileContents,
         rules: &ClaimRules,
-    ) -> Result<KeySet, JwtError> {
+    ) -> Result<JwtKeySet, JwtError> {
         install_crypto_provider();
-        let mut set = KeySet::default();
+        let mut set = JwtKeySet::default();
         if files.private.is_some() || !files.public.is_empty() || files.jwks.is_none() {
             set.add_own_keys(method, files)?;
         }
@@ -106,9 +106,10 @@ impl KeySet {
     }
 
     fn add_own_keys(&mut self, method: &str, files: &KeyFileContents) -> Result<(), JwtError> {
-        let kind = KeyKind::of_method(method).ok_or_else(|| JwtError::Method(method.to_owned()))?;
+        let kind =
+            JwtKeyType::of_method(method).ok_or_else(|| JwtError::Method(method.to_owned()))?;
         let private = files.private.as_ref();
-        if kind == KeyKind::Hmac && private.is_none_or(|file| file.bytes.is_empty()) {
+        if kind == JwtKeyType::Hmac && private.is_none_or(|file| file.bytes.is_empty()) {
             return Err(JwtError::MissingKey("priv-key"));
         }
         let read = |file: &KeyFile| {
@@ -117,7 +118,7 @@ impl KeySet {
         self.signing = private.map(read).transpose()?;
         let mut keys = Vec::new();
         // As in etcd, the HMAC methods ignore `pub-key`.
-        for file in files.public.iter().filter(|_| kind != KeyKind::Hmac) {
+        for file in files.public.iter().filter(|_| kind != JwtKeyType::Hmac) {
             let found = read_pem_keys(&file.bytes).map_err(file.error("pub-key"))?;
             if found.iter().any(|key| key.kind != kind) {
                 let reason = format!("wrong key type for {method}");

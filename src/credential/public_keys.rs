@@ -31,7 +31,7 @@ const RSA_BITS: RangeInclusive<usize> = 2048..=8192;
 
 /// The type of a JWT key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KeyKind {
+pub(super) enum JwtKeyType {
     Hmac,
     Rsa,
     P256,
@@ -40,16 +40,16 @@ pub(super) enum KeyKind {
     Ed25519,
 }
 
-impl KeyKind {
+impl JwtKeyType {
     /// Returns the type of key that the signing `method` needs, or `None` if the method is unknown.
-    pub(super) fn of_method(method: &str) -> Option<KeyKind> {
+    pub(super) fn of_method(method: &str) -> Option<JwtKeyType> {
         Some(match method {
-            "HS256" | "HS384" | "HS512" => KeyKind::Hmac,
-            "RS256" | "RS384" | "RS512" | "PS256" | "PS384" | "PS512" => KeyKind::Rsa,
-            "ES256" => KeyKind::P256,
-            "ES384" => KeyKind::P384,
-            "ES512" => KeyKind::P521,
-            "EdDSA" => KeyKind::Ed25519,
+            "HS256" | "HS384" | "HS512" => JwtKeyType::Hmac,
+            "RS256" | "RS384" | "RS512" | "PS256" | "PS384" | "PS512" => JwtKeyType::Rsa,
+            "ES256" => JwtKeyType::P256,
+            "ES384" => JwtKeyType::P384,
+            "ES512" => JwtKeyType::P521,
+            "EdDSA" => JwtKeyType::Ed25519,
             _ => return None,
         })
     }
@@ -59,7 +59,7 @@ impl KeyKind {
 /// file format they came from. The type does not implement `Debug`, so that a secret cannot be logged by accident.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct VerificationKey {
-    pub(super) kind: KeyKind,
+    pub(super) kind: JwtKeyType,
     /// The key material. Depending on `kind`, it is an HMAC secret, an RSA public key in PKCS#1 format, an uncompressed
     /// elliptic-curve point, or an Ed25519 public key.
     bytes: Vec<u8>,
@@ -71,13 +71,13 @@ impl VerificationKey {
     ///
     /// # Errors
     /// Returns a message that explains why the key cannot be used.
-    pub(super) fn new(kind: KeyKind, bytes: &[u8]) -> Result<VerificationKey, String> {
+    pub(super) fn new(kind: JwtKeyType, bytes: &[u8]) -> Result<VerificationKey, String> {
         let mut bytes = bytes.to_vec();
         match (kind, bytes.len()) {
-            (KeyKind::Hmac, _) | (KeyKind::P256, 65) | (KeyKind::P384, 97) => {}
-            (KeyKind::Ed25519, 32) => {}
-            (KeyKind::Rsa, _) => check_rsa_size(&bytes)?,
-            (KeyKind::P521, _) => {
+            (JwtKeyType::Hmac, _) | (JwtKeyType::P256, 65) | (JwtKeyType::P384, 97) => {}
+            (JwtKeyType::Ed25519, 32) => {}
+            (JwtKeyType::Rsa, _) => check_rsa_size(&bytes)?,
+            (JwtKeyType::P521, _) => {
                 let point = p521::PublicKey::from_sec1_bytes(&bytes);
                 let point = point.map_err(|_| "the key is not a point on P-521")?;
                 bytes = point.to_encoded_point(false).as_bytes().to_vec();
@@ -93,7 +93,10 @@ impl VerificationKey {
     /// Returns a message that explains why the key cannot be used.
     pub(super) fn rsa(modulus: &[u8], exponent: &[u8]) -> Result<VerificationKey, String> {
         let encode = || [UintRef::new(modulus)?, UintRef::new(exponent)?].to_der();
-        VerificationKey::new(KeyKind::Rsa, &encode().map_err(|cause| cause.to_string())?)
+        VerificationKey::new(
+            JwtKeyType::Rsa,
+            &encode().map_err(|cause| cause.to_string())?,
+        )
     }
 
     /// Reads a PEM block that holds a public key or a certificate.
@@ -102,7 +105,7 @@ impl VerificationKey {
     /// Returns a message that explains why the block holds no usable key.
     pub(super) fn from_pem(block: &Pem) -> Result<VerificationKey, String> {
         match block.tag() {
-            "RSA PUBLIC KEY" => VerificationKey::new(KeyKind::Rsa, block.contents()),
+            "RSA PUBLIC KEY" => VerificationKey::new(JwtKeyType::Rsa, block.contents()),
             "PUBLIC KEY" => VerificationKey::from_key_info(block.contents()),
             "CERTIFICATE" => {
                 let info = x509_cert::Certificate::from_der(block.contents())
@@ -116,11 +119,11 @@ impl VerificationKey {
     fn from_key_info(der: &[u8]) -> Result<VerificationKey, String> {
         let info = SubjectPublicKeyInfoRef::from_der(der).map_err(|cause| cause.to_string())?;
         let kind = match (info.algorithm.oid, info.algorithm.parameters_oid().ok()) {
-            (RSA, _) => KeyKind::Rsa,
-            (ED25519, _) => KeyKind::Ed25519,
-            (ELLIPTIC, Some(P256)) => KeyKind::P256,
-            (ELLIPTIC, Some(P384)) => KeyKind::P384,
-            (ELLIPTIC, Some(P521)) => KeyKind::P521,
+            (RSA, _) => JwtKeyType::Rsa,
+            (ED25519, _) => JwtKeyType::Ed25519,
+            (ELLIPTIC, Some(P256)) => JwtKeyType::P256,
+            (ELLIPTIC, Some(P384)) => JwtKeyType::P384,
+            (ELLIPTIC, Some(P521)) => JwtKeyType::P521,
             _ => return Err("the key is not RSA, P-256, P-384, P-521 or Ed25519".to_owned()),
         };
         VerificationKey::new(kind, info.subject_public_key.raw_bytes())
@@ -129,7 +132,7 @@ impl VerificationKey {
     /// Returns a short fingerprint of the key for log messages, which is the same on every member. For an HMAC secret
     /// it is just the word `secret`, so that nothing about the secret is revealed.
     pub(super) fn fingerprint(&self) -> String {
-        if self.kind == KeyKind::Hmac {
+        if self.kind == JwtKeyType::Hmac {
             return "secret".to_owned();
         }
         let hash = Sha256::digest(&self.bytes);
@@ -144,15 +147,15 @@ impl VerificationKey {
     /// The result is false if `method` is meant for another type of key. A forged token therefore cannot make the
     /// member use a public key as an HMAC secret.
     pub(super) fn verifies(&self, method: &str, message: &[u8], signature: &str) -> bool {
-        if KeyKind::of_method(method) != Some(self.kind) {
+        if JwtKeyType::of_method(method) != Some(self.kind) {
             return false;
         }
         let key = match self.kind {
-            KeyKind::Hmac => DecodingKey::from_secret(&self.bytes),
-            KeyKind::Rsa => DecodingKey::from_rsa_der(&self.bytes),
-            KeyKind::P256 | KeyKind::P384 => DecodingKey::from_ec_der(&self.bytes),
-            KeyKind::Ed25519 => DecodingKey::from_ed_der(&self.bytes),
-            KeyKind::P521 => return self.verify_es512(message, signature).is_some(),
+            JwtKeyType::Hmac => DecodingKey::from_secret(&self.bytes),
+            JwtKeyType::Rsa => DecodingKey::from_rsa_der(&self.bytes),
+            JwtKeyType::P256 | JwtKeyType::P384 => DecodingKey::from_ec_der(&self.bytes),
+            JwtKeyType::Ed25519 => DecodingKey::from_ed_der(&self.bytes),
+            JwtKeyType::P521 => return self.verify_es512(message, signature).is_some(),
         };
         let verified = method
             .parse()

@@ -38,7 +38,7 @@ pub(super) async fn drain_unread_body(request: Request, next: Next) -> Response 
     let is_being_sent = !header_starts_with(&request, header::EXPECT, b"100-");
     let (sender, mut unread) = oneshot::channel();
     let request = request.map(|body| {
-        Body::new(ReturnedOnDropBody {
+        Body::new(DrainableRequestBody {
             body,
             is_being_sent,
             unread: Some(sender),
@@ -67,7 +67,7 @@ async fn discard(body: Body) {
 
 /// Wrapper around a request body. If the handler drops it before reading to the end, the remaining body is sent back to
 /// the middleware [`drain_unread_body`], which reads and discards it.
-struct ReturnedOnDropBody {
+struct DrainableRequestBody {
     body: Body,
     /// Whether the client is sending the request body. A client that sent `Expect: 100-continue` starts only after the
     /// server has tried to read the body.
@@ -77,7 +77,7 @@ struct ReturnedOnDropBody {
     unread: Option<oneshot::Sender<Body>>,
 }
 
-impl hyper::body::Body for ReturnedOnDropBody {
+impl hyper::body::Body for DrainableRequestBody {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -102,7 +102,7 @@ impl hyper::body::Body for ReturnedOnDropBody {
     }
 }
 
-impl Drop for ReturnedOnDropBody {
+impl Drop for DrainableRequestBody {
     fn drop(&mut self) {
         if let Some(unread) = self.unread.take().filter(|_| self.is_being_sent) {
             // The receiver is gone if the response has already begun.

@@ -3,7 +3,7 @@
 
 use super::error::ApiError;
 use crate::audit::{AuditLog, CallAudit, CallOrigin};
-use crate::credential::jwt::KeyRemoval;
+use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::platform::CommonName;
 use crate::state::UserName;
 use std::sync::OnceLock;
@@ -50,7 +50,7 @@ pub(in crate::api) struct CallContext {
     user: OnceLock<UserName>,
     /// Handle that reports when the member stops trusting the key that signed the call's JWT. It is set once the JWT
     /// has been verified.
-    key_removal: OnceLock<KeyRemoval>,
+    key_removal: OnceLock<JwtKeyRemovalSignal>,
     audit: CallAudit,
 }
 
@@ -91,14 +91,14 @@ impl CallContext {
 
     /// Stores a handle that reports when the member stops trusting the key that signed the call's JWT. A long-running
     /// call uses the handle to end at that point.
-    pub(super) fn set_key_removal(&self, removal: KeyRemoval) {
+    pub(super) fn set_key_removal(&self, removal: JwtKeyRemovalSignal) {
         // A call that is resolved again has the same token, and thus the same key.
         let _ = self.key_removal.set(removal);
     }
 
     /// Returns a handle that reports when the member stops trusting the key that signed the call's JWT. Returns `None`
     /// if the call has no verified JWT.
-    pub(super) fn key_removal(&self) -> Option<&KeyRemoval> {
+    pub(super) fn key_removal(&self) -> Option<&JwtKeyRemovalSignal> {
         self.key_removal.get()
     }
 

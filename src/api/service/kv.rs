@@ -7,7 +7,7 @@ use super::error::ApiError;
 use super::identity::ResolvedCaller;
 use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
-use crate::audit::Subject;
+use crate::audit::RequestTargets;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{ApplyResponse as Applied, Op};
 use crate::window::{self, DelayWindow};
@@ -134,8 +134,8 @@ impl Api {
         read_request: RangeOrReadOnlyTxn<'_>,
     ) -> Result<ResolvedCaller, ApiError> {
         call.audit().describe(|| match read_request {
-            RangeOrReadOnlyTxn::Range(range) => Subject::range(&range.range),
-            RangeOrReadOnlyTxn::Txn(txn) => Subject::txn(txn),
+            RangeOrReadOnlyTxn::Range(range) => RequestTargets::range(&range.range),
+            RangeOrReadOnlyTxn::Txn(txn) => RequestTargets::txn(txn),
         });
         if serializable {
             let resolved = self.resolve(call, self.node.view()).await?;

@@ -1,7 +1,7 @@
 //! A gateway request that is ready to be forwarded to a gRPC service.
 
 use super::codec::DynamicMessageCodec;
-use crate::audit::{CallOrigin, Protocol};
+use crate::audit::{CallOrigin, CallProtocol};
 use crate::platform::ClientAddress;
 use axum::Router;
 use http::uri::PathAndQuery;
@@ -53,7 +53,7 @@ impl JsonGatewayCall {
         }
         let mut extensions = Extensions::default();
         if client.is_some() {
-            let protocol = Protocol::Json;
+            let protocol = CallProtocol::Json;
             extensions.insert(CallOrigin { client, protocol });
         }
         JsonGatewayCall {

@@ -15,7 +15,7 @@ pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
-use crate::audit::{CallOrigin, Protocol, Subject, v2_call_name};
+use crate::audit::{CallOrigin, CallProtocol, RequestTargets, v2_call_name};
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::{ClientAddress, rfc3339};
@@ -52,7 +52,7 @@ impl Api {
         id: String,
         client: Option<ClientAddress>,
     ) -> V2RequestContext {
-        let protocol = Protocol::V2;
+        let protocol = CallProtocol::V2;
         V2RequestContext {
             auth,
             credentials,
@@ -113,7 +113,7 @@ impl Api {
         context.audit.rename("V2Get");
         context
             .audit
-            .describe(|| Subject::v2_keys(PermissionKind::Read, scope));
+            .describe(|| RequestTargets::v2_keys(PermissionKind::Read, scope));
         self.audit_v2(context, self.v2_read_keys(context, scope, quorum))
             .await
     }
@@ -235,7 +235,7 @@ impl Api {
         op: V2Op,
     ) -> Result<(V2Response, V2ResponseHeaderValues), V2Error> {
         context.audit.rename(v2_call_name(&op));
-        context.audit.describe(|| Subject::of_v2(&op));
+        context.audit.describe(|| RequestTargets::of_v2(&op));
         self.audit_v2(context, self.v2_propose_with_retries(context, op))
             .await
     }

@@ -3,7 +3,7 @@
 
 use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
-use crate::audit::Subject;
+use crate::audit::RequestTargets;
 use crate::node::Node;
 use crate::platform::WatchedValue;
 use crate::state::PermissionKind;
@@ -35,7 +35,7 @@ impl Api {
         context.audit.rename("V2Watch");
         context
             .audit
-            .describe(|| Subject::v2_keys(PermissionKind::Read, &scope));
+            .describe(|| RequestTargets::v2_keys(PermissionKind::Read, &scope));
         self.audit_v2(context, self.v2_open_watch(context, scope, index))
             .await
     }

@@ -8,8 +8,8 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
-use crate::audit::{CallAudit, Subject};
-use crate::credential::jwt::KeyRemoval;
+use crate::audit::{CallAudit, RequestTargets};
+use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
@@ -55,7 +55,7 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
     next_progress: Instant,
     /// Handle that reports when the member stops trusting the key that signed the client's JWT. The watch stream then
     /// ends.
-    key_removal: KeyRemoval,
+    key_removal: JwtKeyRemovalSignal,
 }
 
 struct ActiveWatch {
@@ -100,7 +100,7 @@ where
             ready: VecDeque::new(),
             progress_wanted: false,
             next_progress,
-            key_removal: KeyRemoval::default(),
+            key_removal: JwtKeyRemovalSignal::default(),
         }
     }
 
@@ -214,7 +214,7 @@ where
             key,
             range_end: message.range_end.clone(),
         };
-        call.audit().describe(|| Subject::range(&range));
+        call.audit().describe(|| RequestTargets::range(&range));
         // Resolve the caller first. The permission is then checked on a view that is at least as recent.
         let resolved = self.api.resolve(call, self.api.node.view()).await?;
         let start = message.start_revision;
