@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn audit_line_escapes_names_so_that_different_names_stay_different() {
+    fn audit_record_escapes_control_characters_and_invalid_utf8_unambiguously() {
         for (bytes, expected) in [
             (&b"/registry/a b"[..], "/registry/a b"),
             ("grüße".as_bytes(), "grüße"),

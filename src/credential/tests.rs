@@ -117,7 +117,7 @@ fn provider_token(changes: &Value) -> String {
 }
 
 #[test]
-fn service_account_tokens_verify_with_every_kind_of_key_in_jwks_or_pem() {
+fn service_account_jwts_are_accepted_for_every_key_type_in_jwks_and_pem_files() {
     let odd_jwks = format!("\u{feff}{}", JWKS.replace('\n', "\r\n"));
     let pem = [
         data!("rsa.pub"),
@@ -140,7 +140,7 @@ fn service_account_tokens_verify_with_every_kind_of_key_in_jwks_or_pem() {
 }
 
 #[test]
-fn provider_token_is_accepted_only_if_every_claim_fits() {
+fn identity_provider_jwt_is_accepted_only_if_all_its_claims_are_valid() {
     let jwt = load(&provider_settings(), JWKS).unwrap();
     for changes in [
         json!({}),
@@ -177,7 +177,7 @@ fn provider_token_is_accepted_only_if_every_claim_fits() {
 }
 
 #[test]
-fn user_prefix_and_email_claim_determine_the_user() {
+fn user_name_is_the_configured_prefix_plus_the_email_claim_of_the_jwt() {
     let mut settings = provider_settings();
     settings.claims.user_claim = Some("email".to_owned());
     settings.claims.user_prefix = Some("sso:".to_owned());
@@ -189,7 +189,7 @@ fn user_prefix_and_email_claim_determine_the_user() {
 }
 
 #[test]
-fn header_selects_a_key_but_cannot_change_its_method() {
+fn jwt_is_rejected_if_its_header_names_a_wrong_key_id_or_algorithm() {
     let jwt = load(&provider_settings(), JWKS).unwrap();
     let claims = claims_with(&json!({}));
     let check = |header| user_of(&jwt, &sign(&header, &claims)).map(drop);
@@ -214,7 +214,7 @@ fn header_selects_a_key_but_cannot_change_its_method() {
 }
 
 #[test]
-fn provider_cannot_sign_tokens_in_the_format_of_logins() {
+fn jwt_in_login_token_format_is_rejected_if_signed_by_identity_provider() {
     let mut settings = provider_settings();
     (settings.method, settings.private) = ("EdDSA".to_owned(), Some("key".into()));
     let files = InMemoryKeyFiles::default();
@@ -227,7 +227,7 @@ fn provider_cannot_sign_tokens_in_the_format_of_logins() {
 }
 
 #[test]
-fn login_token_names_the_kid_that_the_jwks_gives_the_signing_key() {
+fn issued_jwt_carries_the_key_id_of_its_signing_key_from_the_jwks() {
     for (method, private, id) in [
         ("RS256", data!("rsa.key"), "rsa"),
         ("ES512", data!("p521.key"), "p521"),
@@ -250,7 +250,7 @@ fn login_token_names_the_kid_that_the_jwks_gives_the_signing_key() {
 }
 
 #[test]
-fn unusable_keys_of_a_jwks_are_skipped_unless_no_other_is_left() {
+fn unusable_jwks_keys_are_skipped_and_loading_fails_if_no_key_is_usable() {
     let set: Value = serde_json::from_str(JWKS).unwrap();
     let changed = |field: &str, value: Value| {
         let mut key = set["keys"][0].clone();
@@ -283,7 +283,7 @@ fn unusable_keys_of_a_jwks_are_skipped_unless_no_other_is_left() {
 }
 
 #[test]
-fn issuer_in_a_certificate_chain_cannot_sign_tokens() {
+fn jwt_signed_with_the_issuer_key_of_a_certificate_chain_is_rejected() {
     let chain = [data!("p256.crt"), data!("rsa.crt")].concat();
     let jwt = load(&provider_settings(), chain).unwrap();
     assert_eq!(jwt.key_status().trusted, 1);
@@ -292,7 +292,7 @@ fn issuer_in_a_certificate_chain_cannot_sign_tokens() {
 }
 
 #[test]
-fn rotation_keeps_old_tokens_valid_until_their_key_is_removed() {
+fn old_jwts_stay_valid_after_key_rotation_until_their_public_key_is_removed() {
     let (jwt, files) = signer("EdDSA", data!("ed25519.key"), data!("ed25519.pub"));
     let old = login(&jwt);
     let (_, removal) = jwt.verify(&old, NOW).unwrap();
@@ -319,7 +319,7 @@ fn rotation_keeps_old_tokens_valid_until_their_key_is_removed() {
 }
 
 #[test]
-fn broken_key_file_keeps_the_previous_keys_until_it_is_corrected() {
+fn previous_jwt_keys_stay_in_use_while_a_key_file_is_invalid() {
     let both = [data!("ed25519.pub"), data!("ed25519-next.pub")].concat();
     let (jwt, files) = signer("EdDSA", data!("ed25519.key"), &both);
     let outdated = JwtKeyStatus {

@@ -77,7 +77,7 @@ fn password_change_invalidates_tokens_from_concurrent_logins() {
 }
 
 #[test]
-fn token_survives_password_change_when_planted_bug_reads_version_late() {
+fn token_survives_password_change_when_planted_bug_reads_credential_version_late() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouC))
             .contains(&LoginDuringPasswordChangeOutcome::Survived)
@@ -85,7 +85,7 @@ fn token_survives_password_change_when_planted_bug_reads_version_late() {
 }
 
 #[test]
-fn token_survives_password_change_when_planted_bug_skips_version_check() {
+fn token_survives_password_change_when_planted_bug_skips_credential_version_check() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouA))
             .contains(&LoginDuringPasswordChangeOutcome::Survived)

@@ -51,7 +51,7 @@ fn flag_names_are_unique_and_every_alias_refers_to_a_known_flag() {
 }
 
 #[test]
-fn values_allowed_for_unsupported_flags_have_the_correct_type() {
+fn harmless_values_listed_for_unsupported_flags_are_valid_for_the_flag_type() {
     for flag in flags().chain(features::GATES) {
         let (FlagSupportLevel::Ignored {
             neutral_values: same,

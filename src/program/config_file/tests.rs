@@ -93,7 +93,7 @@ fn yaml_keys_and_values_map_to_flags() {
 }
 
 #[test]
-fn certificate_checks_in_the_client_block_set_their_own_flags() {
+fn certificate_options_under_client_transport_security_set_the_client_flags() {
     assert_parses_to(
         "client-transport-security: {allowed-cn: [a], skip-client-san-verification: true}\n",
         &[
@@ -278,7 +278,7 @@ fn anchors_aliases_and_merge_keys_are_resolved() {
 }
 
 #[test]
-fn aliases_cannot_exhaust_memory_or_the_stack() {
+fn yaml_aliases_cannot_exhaust_memory_or_the_stack() {
     for items in [1, 9] {
         let level =
             |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(items));
@@ -308,7 +308,7 @@ fn whole_numbers_may_be_written_in_floating_point_notation() {
 }
 
 #[test]
-fn comment_may_directly_follow_a_quote_or_a_bracket() {
+fn yaml_comment_needs_no_space_after_a_quote_or_a_bracket() {
     assert_parses_to(
         "# größe\r\nname: 'mü'# one\r\ndata-dir: \"a'#b\"#two\r\nlog-outputs: [stderr]# three\r\nwal-dir: a'#b\r\n",
         &[
@@ -321,7 +321,7 @@ fn comment_may_directly_follow_a_quote_or_a_bracket() {
 }
 
 #[test]
-fn ca_file_is_ignored_only_beside_trusted_ca_file() {
+fn ca_file_is_ignored_only_if_trusted_ca_file_is_also_set() {
     assert_parses_to(
         "client-transport-security: {ca-file: a, trusted-ca-file: b}\n\
          peer-transport-security: {ca-file: c, trusted-ca-file: ''}\n",
