@@ -106,7 +106,7 @@ fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
     }
     if claims.revision_optional && (claims.issuers.is_empty() || claims.audiences.is_empty()) {
         return Err(
-            "require-revision=false needs iss and aud; without them, tokens issued for other services would be accepted",
+            "require-revision=false needs iss and aud; without them, tokens for other services would be accepted",
         );
     }
     Ok(())
