@@ -12,7 +12,7 @@ const SLACK: u64 = 1024;
 /// An ordered map with `u64` keys, optimised for consecutive keys.
 #[derive(Clone, Debug)]
 pub(crate) struct DenseMap<T> {
-    /// Values indexed by key, for keys below the vector's length.
+    /// Values of the small keys. The value of key `k` is at index `k`.
     dense: Vec<Option<T>>,
     /// Values whose keys are too large for the vector `dense`.
     sparse: BTreeMap<u64, T>,

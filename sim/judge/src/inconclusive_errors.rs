@@ -47,10 +47,11 @@ pub(crate) fn is_inconclusive(op: &Op, code: &str, message: &str) -> bool {
     VALIDATION_ERRORS.contains(&text)
         || text == LEARNER
         || QUEUE_ERRORS.contains(&text)
-        // Other responses do not reveal the membership, so they cannot contradict these errors.
+        // The other responses in a history do not reveal the cluster's membership, so they cannot contradict an error
+        // about the members.
         || Refusal::from_message(text).is_some_and(Refusal::is_about_members)
-        // A full token table rejects a login at its log entry. Without an entry, this error means that the member was
-        // overloaded.
+        // If the token limit causes this error, the login has a log entry and is checked there. Without a log entry,
+        // this error only means that the member was overloaded.
         || text == Refusal::TooManyTokens.text()
         || (TRANSIENT_CODES.contains(&code) && Refusal::from_message(text).is_none())
 }

@@ -1,9 +1,11 @@
-//! Checks a history in which a member forced a new cluster (property P25).
+//! Checks a history in which one member, the survivor, was restarted with `--force-new-cluster` (property P25).
 //!
-//! Such a history has two logs: the new cluster continues the survivor's log, which may be shorter than the former
-//! cluster's, or end in entries that were never committed. The other checks need a single log, so this module derives
-//! one history for each cluster. It also checks the step between them: the new log holds every entry that the survivor
-//! had applied, and no token of the former cluster is valid in the new one.
+//! Such a history has two raft logs, one of the former cluster and one of the new cluster. The new log continues the
+//! survivor's log. The survivor's log may be shorter than the former cluster's log, or may end in entries that were
+//! never committed. The other checks need a single log, so this module derives one history for each cluster.
+//!
+//! The module also checks the transition. The new log must hold every entry that the survivor had applied, and no token
+//! of the former cluster may be valid in the new cluster.
 
 use crate::record::{
     Applied, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History, Op, Outcome, Signed,
@@ -16,29 +18,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const PROPERTY: &str = "P25";
 
-/// A history, and the point in it at which the former cluster was stopped.
+/// A history in which the cluster was stopped and one member was then restarted with `--force-new-cluster`. The struct
+/// also identifies that member and the event that stopped the cluster.
 pub(crate) struct ForcedRecovery<'h> {
     history: &'h History,
-    /// Position of the fault event.
+    /// Index, in `history.events`, of the fault event that stopped the cluster for the `--force-new-cluster` restart.
     stopped_at: usize,
-    /// Number of the member that forced the new cluster.
+    /// Number of the member that was restarted with `--force-new-cluster`.
     survivor: u64,
 }
 
-/// The start of the survivor at which the new cluster became durable. A crash may have interrupted earlier starts.
+/// The restart with `--force-new-cluster` in which a member durably created the new cluster. There may have been
+/// earlier attempts that a crash interrupted.
 struct SuccessfulStart<'h> {
-    /// Position of the `Started` event.
+    /// Index, in the history's list of events, of the `Started` event that records this restart.
     position: usize,
-    /// Applied index that the survivor found on its disk.
+    /// Applied index that the member had on disk when it was restarted with `--force-new-cluster`.
     stored_index: u64,
-    /// The entries after that index which the survivor found in its log.
+    /// Entries of the member's old raft log that it applied during the `--force-new-cluster` restart. Their log indices
+    /// are above `stored_index`.
     entries: Vec<&'h Applied>,
-    /// The first entry of the new cluster.
+    /// The log entry that `--force-new-cluster` appended. It is the first entry that belongs to the new cluster.
     first_entry: &'h Applied,
 }
 
 impl<'h> ForcedRecovery<'h> {
-    /// Returns `None` if no member of `history` was made to force a new cluster.
+    /// Finds the `--force-new-cluster` recovery in `history`. Returns `None` if the history has none.
     pub(crate) fn find(history: &'h History) -> Option<ForcedRecovery<'h>> {
         let mut events = history.events.iter().enumerate();
         events.find_map(|(stopped_at, event)| {
@@ -57,7 +62,8 @@ impl<'h> ForcedRecovery<'h> {
         &self.history.events[..self.stopped_at]
     }
 
-    /// Returns the history of the former cluster, or `None` if no client had called it.
+    /// Returns the part of the history from before the `--force-new-cluster` recovery. Returns `None` if that part
+    /// contains no client call.
     pub(crate) fn former_history(&self) -> Option<History> {
         let is_call = |event: &Event| matches!(event.what, What::Invoke { .. });
         self.before().iter().any(is_call).then(|| History {
@@ -66,14 +72,17 @@ impl<'h> ForcedRecovery<'h> {
         })
     }
 
-    /// Returns the history of the new cluster, from the beginning of its log.
+    /// Returns a history of the cluster that `--force-new-cluster` created. The history also covers the earlier log
+    /// entries that this cluster inherited.
     ///
     /// # Errors
-    /// Returns a violation of P25, or `Undecided` if the new cluster cannot be checked.
+    /// Returns a violation of P25 (recovery from a lost quorum) if the new cluster lost an entry that its member had
+    /// applied, accepted a token from before the recovery, or reused an auth revision. Returns `Undecided` if the new
+    /// cluster cannot be checked.
     pub(crate) fn recovered_history(&self) -> Result<History, Verdict> {
         if v2::split(self.history).is_some() {
             return Err(undecided(
-                "v2 calls cannot be checked across a forced new cluster".to_owned(),
+                "cannot check a history that has both v2 calls and a `--force-new-cluster` recovery".to_owned(),
             ));
         }
         let survivor = self.survivor;
@@ -100,7 +109,8 @@ impl<'h> ForcedRecovery<'h> {
         for (position, event) in events.skip(self.stopped_at) {
             match &event.what {
                 What::Started { member, index } if *member == self.survivor => {
-                    // An attempt has succeeded if the member then starts from its result.
+                    // An attempt to force a new cluster has succeeded if the member's next start finds the new
+                    // cluster's first entry on disk.
                     let last = attempt.take();
                     if let Some(last) = last.filter(|last| *index >= last.first_entry.index) {
                         return Some(last);
@@ -124,7 +134,7 @@ impl<'h> ForcedRecovery<'h> {
         None
     }
 
-    /// Returns the entries that members of the former cluster applied.
+    /// Returns the log entries that any member applied before the cluster was stopped for `--force-new-cluster`.
     fn former_entries(&self) -> impl Iterator<Item = &'h Applied> {
         self.before().iter().filter_map(|event| match &event.what {
             What::Applied(applied) => Some(&**applied),
@@ -132,7 +142,8 @@ impl<'h> ForcedRecovery<'h> {
         })
     }
 
-    /// Returns the last index up to which the new log consists of entries that the former cluster applied.
+    /// Returns the last log index that the clusters before and after `--force-new-cluster` have in common. Up to this
+    /// index, every entry in the new cluster's log was also applied in the old cluster.
     fn last_shared_index(&self, start: &SuccessfulStart<'_>) -> u64 {
         let former = self.former_entries().map(|entry| (entry.index, entry.term));
         let former: BTreeMap<u64, u64> = former.collect();
@@ -141,7 +152,8 @@ impl<'h> ForcedRecovery<'h> {
         shared.last().map_or(start.stored_index, |last| last.index)
     }
 
-    /// Returns the members that the recovery left behind.
+    /// Returns the members that `--force-new-cluster` dropped from the cluster. These are all members that were started
+    /// before the recovery, except the member that forced the new cluster.
     fn former_members(&self) -> BTreeSet<u64> {
         let started = self.before().iter().filter_map(|event| match event.what {
             What::Started { member, .. } => Some(member),
@@ -150,7 +162,8 @@ impl<'h> ForcedRecovery<'h> {
         started.filter(|member| *member != self.survivor).collect()
     }
 
-    /// Returns the calls that were sent before the new cluster existed, or to a member that it left behind.
+    /// Returns the numbers of the calls that were sent to the old cluster, which `--force-new-cluster` replaced. A call
+    /// counts if it was sent before the restart `start`, or if it was sent to a member that the recovery dropped.
     fn former_calls(&self, start: &SuccessfulStart<'_>) -> BTreeSet<u64> {
         let former = self.former_members();
         let events = self.history.events.iter().enumerate();
@@ -180,15 +193,19 @@ impl<'h> ForcedRecovery<'h> {
         Err(violation(&sentence, Vec::new()))
     }
 
-    /// Checks that no call for keys succeeds in the new cluster with a token of the former one. The check ends when
-    /// auth is disabled, because a token is then ignored. The reference model covers the remaining calls.
+    /// Checks that tokens from before `--force-new-cluster` do not work in the new cluster. No put, get, delete or
+    /// transaction may succeed there with such a token.
+    ///
+    /// The check stops as soon as auth is disabled in the new cluster, because members then ignore tokens. Other kinds
+    /// of calls are checked later against the reference model.
     fn check_tokens_rejected(
         &self,
         start: &SuccessfulStart<'_>,
         former_calls: &BTreeSet<u64>,
     ) -> Result<(), Verdict> {
         let former = self.former_members();
-        // A call that was sent early may still have been handled by the new cluster.
+        // The new cluster may have handled a login that was sent before the restart. The second loop removes such
+        // logins from this set.
         let mut former_tokens = former_calls.clone();
         for event in &self.history.events {
             // The cluster neither issues nor revokes an identity provider's tokens.
@@ -237,7 +254,9 @@ impl<'h> ForcedRecovery<'h> {
         Ok(())
     }
 
-    /// Checks that the new cluster reuses no auth revision, because a JWT is bound to nothing else.
+    /// Checks that the cluster created by `--force-new-cluster` starts at a higher auth revision than the old cluster
+    /// ever reached. A JWT contains an auth revision but no cluster id, so reusing a revision could make an old JWT
+    /// valid again.
     fn check_auth_revision(&self, start: &SuccessfulStart<'_>) -> Result<(), Verdict> {
         let earlier = self.former_entries().chain(start.entries.iter().copied());
         let used = earlier.map(|entry| entry.auth_revision).max().unwrap_or(0);
@@ -253,10 +272,11 @@ impl<'h> ForcedRecovery<'h> {
         Err(violation(&sentence, Vec::new()))
     }
 
-    /// Returns the events as the new cluster knows them.
+    /// Rewrites the history's events so that they describe only the raft log that survived `--force-new-cluster`.
     ///
-    /// They are unchanged until a member applies an entry that the new log lacks. After that, the reports of the former
-    /// cluster's members are left out, and the calls to it have an unknown outcome, because their effects may be lost.
+    /// Events are copied unchanged until a member applies an entry that is missing from the surviving log. From that
+    /// point on, the events that the old cluster's members recorded are dropped. Calls to the old cluster that return
+    /// after that point get an unknown outcome, because their effects may be lost.
     fn recovered_events(
         &self,
         start: &SuccessfulStart<'_>,
@@ -269,7 +289,8 @@ impl<'h> ForcedRecovery<'h> {
         let fork = fork.unwrap_or(self.stopped_at);
         let (all, former) = (&self.history.events, self.former_members());
         let mut events = all[..fork].to_vec();
-        // The fault begins at the fork, so that no time limit applies to the period whose entries are left out.
+        // Copy the fault event to the point where the two logs diverge. The checker's time limits do not apply during a
+        // fault, so they do not apply to the period whose entries are dropped.
         events.push(Event {
             at_us: all[fork].at_us,
             what: all[self.stopped_at].what.clone(),
@@ -294,7 +315,8 @@ impl<'h> ForcedRecovery<'h> {
     }
 }
 
-/// Returns the member and its new applied index, if `what` advances one.
+/// Returns `(member, new applied index)` if the event `what` says that a member applied a log entry or installed a
+/// snapshot.
 fn reached_index(what: &What) -> Option<(u64, u64)> {
     match what {
         What::Applied(applied) => Some((applied.member, applied.index)),
@@ -303,7 +325,8 @@ fn reached_index(what: &What) -> Option<(u64, u64)> {
     }
 }
 
-/// Returns the member whose state or role `what` reports.
+/// Returns the member that the history event `what` is about, if the event reports a member's state or raft role.
+/// Examples are an applied log entry, a served read and a leader election.
 fn reporting_member(what: &What) -> Option<u64> {
     match what {
         What::Served { member, .. }

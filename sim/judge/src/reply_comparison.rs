@@ -20,7 +20,8 @@ pub(crate) fn replies_match(op: &Op, actual: &Reply, expected: &Reply) -> bool {
         Op::WatchWith { .. } | Op::Status {} => actual.revision == expected.revision,
         // The observer check covers the leaders in the response.
         Op::Observe { .. } => true,
-        // Histories from earlier releases list no members, and the client-only search does not know the membership.
+        // Skip the member names if either side lacks them. Histories from earlier releases list no members, and the
+        // model does not know the members if a history has only client events.
         Op::MemberList { serializable }
             if expected.names.is_empty() || actual.names.is_empty() && !serializable =>
         {
@@ -43,7 +44,7 @@ fn is_same_ttl(actual: Option<i64>, expected: Option<i64>) -> bool {
 }
 
 fn has_same_content(actual: &Reply, expected: &Reply) -> bool {
-    // etcd's rules define which permissions a role lists, but not the order of those with equal keys.
+    // etcd does not define the order of a role's permissions that have the same key, so sort both lists.
     let sorted = |reply: &Reply| {
         let mut permissions = reply.permissions.clone();
         permissions.sort();

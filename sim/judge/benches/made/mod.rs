@@ -28,7 +28,7 @@ impl XorshiftRng {
     }
 }
 
-/// A call in progress.
+/// A generated key-value call that has been sent and has not returned yet.
 struct CallInProgress {
     function: &'static str,
     key: u64,

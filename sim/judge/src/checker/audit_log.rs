@@ -1,9 +1,11 @@
-//! Checks the members' audit logs against the entries that they applied (P24).
+//! Checks the members' audit logs against the raft log entries that they applied (property P24).
 //!
-//! A member's final state results from the entries that it applied and did not lose in a crash, and from the snapshots
-//! that it installed. Its audit log must have a `change` record for each auth change among those entries, and a `gap`
-//! record for the entries that each snapshot skipped. Every `change` record must agree with the raft log, so a repeat
-//! can be recognised by its index. Indices must increase, except after a restart or a failed write.
+//! A member's final state comes from two sources: the entries that it applied and did not lose in a crash, and the
+//! snapshots that it installed. The member's audit log must have a `change` record for each auth change among those
+//! entries. It must also have a `gap` record for the entries that each snapshot skipped.
+//!
+//! Every `change` record must agree with the raft log, so that a reader can recognise a duplicate by its log index. The
+//! log indices of the records must increase, except after a restart or a failed write.
 
 use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
@@ -14,10 +16,12 @@ use std::ops::RangeInclusive;
 
 const PROPERTY: &str = "P24";
 
-/// Time that a member has to write a record, in microseconds. Later entries need none when the log is read.
+/// Maximum time between applying a log entry and writing its audit record, in microseconds. The checker requires no
+/// record for an entry that was applied less than this time before the audit log was read.
 const WRITE_DELAY_US: u64 = 1_000_000;
 
-/// The calls that change the auth state of the v3 API, each with the kind of its log entry.
+/// The v3 API's RPCs that change the auth state. Each pair holds the RPC's name as an audit record shows it, and the
+/// name that a history uses for the RPC's raft log entry.
 const AUTH_CHANGES: [(&str, &str); 11] = [
     ("AuthEnable", "auth-enable"),
     ("AuthDisable", "auth-disable"),
@@ -32,7 +36,7 @@ const AUTH_CHANGES: [(&str, &str); 11] = [
     ("RoleRevokePermission", "revoke-permission"),
 ];
 
-/// The fields of an audit record that the check reads.
+/// One JSON line of a member's audit log, reduced to the fields that the checker needs.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct AuditRecord {
@@ -45,26 +49,30 @@ struct AuditRecord {
     last_index: u64,
 }
 
-/// A step by which a member's applied index advanced.
+/// One increase of a member's applied index. The member either applied one log entry or installed a snapshot.
 struct AppliedIndexAdvance {
     indices: RangeInclusive<u64>,
-    /// Whether a snapshot skipped the entries. Otherwise the member applied one entry.
+    /// True if the applied index increased because the member installed a snapshot. False if the member applied one log
+    /// entry.
     is_snapshot: bool,
     at_us: u64,
 }
 
-/// The events of one member that concern its audit log.
+/// The contents of one member's audit log, and the facts about that member that are needed to check the log. These
+/// facts are the entries that it applied, the snapshots that it installed, and its disk faults.
 #[derive(Default)]
 struct MemberAuditEvents<'h> {
-    /// Applied index, or `None` before the first start.
+    /// The member's applied index, or `None` if the member has not started yet.
     applied: Option<u64>,
-    /// Steps that led to the member's current state.
+    /// The increases of the member's applied index, oldest first. An increase that a crash undid is not listed.
     advances: Vec<AppliedIndexAdvance>,
     has_had_disk_fault: bool,
-    /// Entries whose records a faulty disk did not take before the store was synced.
+    /// Ranges of log indices whose audit records are allowed to be missing. After a disk fault, the member synced these
+    /// entries to its store although it could not sync their audit records.
     excused: Vec<RangeInclusive<u64>>,
     lines: Vec<&'h str>,
-    /// Number and time of the event in which the audit log was read.
+    /// The history event that holds the end of the member's audit log, as `(event index, time in microseconds)`. `None`
+    /// if the history does not contain this audit log.
     read: Option<(usize, u64)>,
 }
 
@@ -91,7 +99,7 @@ impl MemberAuditEvents<'_> {
     }
 }
 
-/// Checks the audit log of every member for which the history has one.
+/// Checks each audit log that the history contains against the raft log entries that its member applied.
 pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings) {
     let events = &evidence.history.events;
     if !events
@@ -158,7 +166,8 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
     members
 }
 
-/// Returns the member that the description of a fault names, if it is one such as `disk of n1 stalls`.
+/// Parses the member number from the description of a disk fault, such as 1 from `disk of n1 stalls`. Returns `None` if
+/// the description is not that of a disk fault.
 fn member_with_disk_fault(description: &str) -> Option<u64> {
     let (member, _) = description.strip_prefix("disk of n")?.split_once(' ')?;
     member.parse().ok()
@@ -167,7 +176,8 @@ fn member_with_disk_fault(description: &str) -> Option<u64> {
 /// Returns the indices of the log entries that are known to have changed the auth state.
 fn auth_changes(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
     let mut changes = BTreeSet::new();
-    // Only the response tells whether a v2 request was accepted. Its last entry is then the accepted one.
+    // The log entry of a v2 request does not show whether the request was accepted. Only the response does. If an
+    // accepted request has several entries, the last one took effect.
     let mut last_v2_entries = BTreeMap::new();
     for entry in evidence.log.entries().filter(|entry| entry.is_ok()) {
         let applied = entry.applied;
@@ -191,8 +201,11 @@ fn is_v2_auth_change(op: &Op) -> bool {
     matches!(op, Op::V2 { ask, .. } if !ask.is_read() && !matches!(ask, V2Ask::Put { .. }))
 }
 
-/// Describes the first `change` record that is out of order or differs from the raft log, and returns its index.
-/// `records` has `None` for each line that a power cut or a disk error has damaged.
+/// Finds the first `change` record of an audit log that is out of order or disagrees with the raft log. Returns a
+/// description of the problem, and the raft log index in that record.
+///
+/// `records` has one element per line of the audit log. The element is `None` if a power failure or a disk error
+/// damaged the line.
 fn wrong_record(
     evidence: &IndexedHistory<'_>,
     records: &[Option<AuditRecord>],
@@ -259,7 +272,11 @@ fn difference(record: &AuditRecord, entry: &AgreedLogEntry<'_>) -> Option<String
     }
 }
 
-/// Describes the first auth change or snapshot of a member that has no record, and returns its index.
+/// Finds the first record that is missing from a member's audit log. Each auth change that the member applied needs a
+/// record, and so does each snapshot that it installed.
+///
+/// Returns a description of the missing record, and the raft log index of the change or snapshot. `read_us` is the time
+/// at which the audit log was read, and `changes` holds the log indices of all auth changes.
 fn missing_record(
     member: &MemberAuditEvents<'_>,
     read_us: u64,

@@ -71,7 +71,7 @@ impl ClusterInstabilityPeriods {
     pub(super) fn of(history: &History) -> ClusterInstabilityPeriods {
         let mut disturbances = ClusterInstabilityPeriods::default();
         let mut state = ClusterStabilityTracker::default();
-        // A new cluster has no leader, so it starts out disturbed.
+        // A new cluster has no leader, so it starts out unstable.
         let mut disturbed_since = Some(0);
         for Event { at_us, what } in &history.events {
             disturbances.end_us = *at_us;
@@ -91,8 +91,8 @@ impl ClusterInstabilityPeriods {
         disturbances
     }
 
-    /// Returns the most recent time at which the cluster was unstable, ignoring everything after `at_us`. Times are in
-    /// microseconds.
+    /// Returns the latest time, up to and including `at_us`, at which the cluster was unstable. Returns 0 if there is
+    /// none. Times are in microseconds.
     pub(super) fn last_disturbed_at(&self, at_us: u64) -> u64 {
         let begun = self.intervals.partition_point(|(from, _)| *from <= at_us);
         let last = self.intervals[..begun].last();
@@ -129,8 +129,9 @@ impl ClusterInstabilityPeriods {
 #[derive(Debug, Default)]
 struct ClusterStabilityTracker {
     leaders: BTreeSet<u64>,
-    /// Number of active faults, keyed by the kind of fault and the members that it affects. The kind is a number. The
-    /// entries of [`FAULT_PREFIXES`] are numbered first, and those of [`DISK_FAULT_TEXTS`] follow.
+    /// Number of active faults for each pair `(kind of fault, affected members)`. The kind is an index into
+    /// [`FAULT_PREFIXES`]. For a disk fault, it is an index into [`DISK_FAULT_TEXTS`] plus the length of
+    /// `FAULT_PREFIXES`.
     faults: BTreeMap<(usize, String), u64>,
     /// Whether the history has reported a fault whose description the checker does not recognise. Such a fault counts
     /// as active until an event reports that all faults have been healed.
@@ -211,7 +212,8 @@ impl ClusterStabilityTracker {
                 return;
             }
             if let Some(subject) = what.strip_prefix(begins) {
-                // The end event does not repeat the latency or the rate, so these faults have no target.
+                // The end events of these faults do not repeat the latency or the rate. Leave that text out of the key,
+                // so that the end event finds the fault.
                 let is_general = matches!(*begins, "latency " | "lose " | "garble ");
                 let subject = if is_general {
                     String::new()

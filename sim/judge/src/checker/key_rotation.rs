@@ -1,9 +1,11 @@
-//! Checks the rotation of JWT keys.
+//! Checks the rotation of the keys that sign and verify JWTs.
 //!
 //! Each member reloads its key files on its own, so a JWT may be valid on one member and invalid on another. That is
 //! correct as long as each decision matches the keys that the member had at some time during the call. A member must
-//! also sign with the key that it has loaded. If the key files change in the documented order, it follows that no
-//! member rejects a valid token, and that none accepts a removed key once all have reloaded.
+//! also sign with the signing key that it has loaded.
+//!
+//! If the key files change in the documented order, these rules give two guarantees. No member rejects a valid token.
+//! Once all members have reloaded their files, no member accepts a JWT that was signed with a removed key.
 
 use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
@@ -11,7 +13,8 @@ use super::pass::TokenUse;
 use crate::record::{Op, Outcome};
 use crate::words;
 
-/// Whether the member that handled `call` lacked the key of the call's JWT at some time during the call.
+/// Whether the member that handled `call` may have been unable to verify the call's JWT. This is the case if, at some
+/// time during the call, the JWT's signing key was not among the keys that the member trusted.
 pub(super) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> bool {
     let Some(key) = evidence.jwt_keys.signer(call.token) else {
         return false;
@@ -22,8 +25,10 @@ pub(super) fn may_be_untrusted(evidence: &IndexedHistory<'_>, call: &ClientCall<
     loads.iter().any(|load| !load.trusted.contains(&key))
 }
 
-/// Checks that members accept only JWTs of keys that they trust, sign with their current key, and end the watches of a
-/// removed key.
+/// Checks three rules of JWT key rotation:
+/// - A member accepts a JWT only if it trusts the key that signed the JWT.
+/// - A member signs new JWTs with the signing key that it has currently loaded.
+/// - A watch receives no new changes once its member has stopped trusting the key that signed the watch's JWT.
 pub(super) fn check<'u>(
     evidence: &IndexedHistory<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
@@ -41,7 +46,8 @@ pub(super) fn check<'u>(
     }
 }
 
-/// Whether `member` lacked `key` for the whole time from `from` to `until`.
+/// Whether the JWT key with the number `key` was missing from the trusted keys of `member` for the whole time from
+/// `from` to `until`.
 fn is_untrusted(
     evidence: &IndexedHistory<'_>,
     (member, key): (u64, u64),
@@ -52,7 +58,8 @@ fn is_untrusted(
     !loads.is_empty() && loads.iter().all(|load| !load.trusted.contains(&key))
 }
 
-/// Returns a violation if a call was accepted although its member lacked the key of its JWT throughout the call.
+/// Returns a violation if a member accepted a JWT that was signed with an untrusted key. The key counts as untrusted
+/// only if the member did not trust it at any time during the call.
 fn check_use(
     evidence: &IndexedHistory<'_>,
     TokenUse { call, index }: TokenUse,
@@ -76,8 +83,9 @@ fn check_use(
     })
 }
 
-/// Returns a violation if `call` is a login whose JWT was not signed with the member's signing key. The operator
-/// removes an old key on the assumption that no member signs with it any more.
+/// Returns a violation if `call` is a login and the member signed the new JWT with a key other than its current signing
+/// key. This matters for key rotation: an operator removes an old key on the assumption that no member still signs with
+/// it.
 fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
     let key = evidence.jwt_keys.signer(Some(call.number))?;
     let (end, _) = call
@@ -99,8 +107,8 @@ fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
     })
 }
 
-/// Returns a violation if `call` is a watch that received a change which was written after its member had removed the
-/// key of its JWT.
+/// Returns a violation if `call` is a watch that outlived the key that signed its JWT. Once the watch's member has
+/// stopped trusting that key, the watch must not receive any change that is written later.
 fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
     let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
@@ -109,7 +117,7 @@ fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
     let last = reply.watched.as_ref()?.changes.last()?;
     let mut entries = evidence.log.entries();
     let write = entries.find(|entry| entry.applied.kv_revision >= last.revision)?;
-    // While auth is disabled, a token of an unknown key is ignored and its holder may watch anonymously.
+    // While auth is disabled, a member ignores a JWT that it cannot verify, and the caller may watch anonymously.
     let is_late = write.applied.auth_enabled
         && write.first_applied > call.invoked
         && is_untrusted(evidence, (call.member, key), write.first_applied, end);

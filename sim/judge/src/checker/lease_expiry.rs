@@ -1,8 +1,9 @@
 //! Checks when leases expire.
 //!
-//! A lease must not expire before its TTL has passed on the leader's clock since its last renewal, nor, if the header
-//! says so, since that leader was elected. In a stable cluster, it must not outlive its TTL either (P17). A lease must
-//! not expire if a renewal was sent in time to a stable cluster (P21).
+//! A lease must not expire before its TTL has passed on the leader's clock. The TTL counts from the lease's last
+//! renewal. If the history's header sets `leader_restarts_leases`, the TTL also starts again when a leader is elected.
+//! In a stable cluster, a lease must not outlive its TTL either (P17). A lease must not expire if a renewal was sent in
+//! time to a stable cluster (P21).
 
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
@@ -19,9 +20,9 @@ const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// Time before the expiry of a lease by which a renewal must be sent, in microseconds. A renewal that is sent at least
-/// this early must keep the lease alive. For a lease with a TTL of 5 s, etcd's clients send their renewals earlier than
-/// this.
+/// Minimum time between sending a lease renewal and the lease's expiry for the renewal to count as sent in time, in
+/// microseconds. Such a renewal must keep the lease alive. For a lease with a TTL of 5 s, etcd's clients send their
+/// renewals more than 3 s before the expiry.
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Checks the timing of lease expiries in the replayed part of the log.
@@ -58,7 +59,9 @@ pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
     }
 }
 
-/// Returns for each term the time at which its leader had to restart all leases, in microseconds.
+/// Returns the time at which each raft term's leader was elected, in microseconds, keyed by term. At that time, the
+/// leader must reset the remaining time of every lease to its full TTL. The map is empty if the history's header does
+/// not require this reset.
 fn lease_restarts(history: &History) -> BTreeMap<u64, u64> {
     if !history.header.leader_restarts_leases {
         return BTreeMap::new();
@@ -104,7 +107,9 @@ impl TrackedLease<'_, '_> {
 struct LeaseTracker<'r, 'h> {
     disturbances: ClusterInstabilityPeriods,
     rules: TokenRules,
-    /// Time in microseconds at which the leader of each term gave all leases their full TTL.
+    /// Time at which each raft term's leader was elected, in microseconds, keyed by term. At that time, the leader must
+    /// reset the remaining time of every lease to its full TTL. The map is empty if the history does not require this
+    /// reset.
     restarts_us: BTreeMap<u64, u64>,
     leases: BTreeMap<i64, TrackedLease<'r, 'h>>,
     violations: Vec<PropertyViolation>,

@@ -24,8 +24,8 @@ struct TrackedElectionObserveRpc {
     /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
     /// election's leader. There is one element for each change of the leader or its value since the call began.
     leaders: Vec<Pair>,
-    /// Number of leading elements of `leaders` that the Observe call is allowed to receive. The remaining elements were
-    /// written after the caller lost read permission.
+    /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
+    /// were written after the caller lost read permission.
     permitted_len: usize,
 }
 

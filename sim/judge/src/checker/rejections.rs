@@ -78,10 +78,11 @@ impl RejectedCallChecker {
             }
             let trusts_view = refusal != Refusal::InvalidToken;
             if call.served.is_some() && trusts_view && !is_login {
-                continue; // The check of view reads covers it at that index.
+                continue; // `ReadResponseChecker` checks the error at the reported log index.
             }
             let window = evidence.bounds.of_call(call.number);
-            // A serializable read may use a stale state. An invalid-token error may not: lag does not justify it.
+            // A serializable read may be answered from a stale state. An invalid-token error is the exception: a member
+            // must not reject a valid token because it lags.
             let low = if call.is_serializable() && trusts_view {
                 window.local_low.max(window.floor)
             } else {
@@ -124,14 +125,15 @@ impl RejectedCallChecker {
             self.unjustified.insert(*call, refusal);
             to_try.insert(*call);
         }
-        // Only an auth change or an invalidated token can justify an error that the previous state did not.
+        // An error that was wrong in the previous state can become correct only through an auth change or the
+        // invalidation of a token.
         let now = (generation, pass.model.invalidated_tokens());
         if now != self.last_checked {
             self.last_checked = now;
             to_try.extend(self.unjustified.keys());
         }
-        // Lock and election calls are the exception. They fail for any reason that fails a write, such as an expired
-        // lease.
+        // Lock and election calls are tried in every state. They can fail for the same reasons as a write, such as an
+        // expired lease.
         let writes = |call: &&u64| pass.evidence.run.call(**call).op.place().is_some();
         to_try.extend(self.unjustified.keys().filter(writes));
         for call in to_try {
@@ -170,11 +172,13 @@ fn is_justified(pass: &ReplayState<'_>, call: &ClientCall<'_>, refusal: Refusal)
     match refusal {
         // The token has been invalidated, which is permanent, or was never issued.
         Refusal::InvalidToken => call.token.is_some_and(|login| !model.is_token_valid(login)),
-        // A lock waiter whose user is deleted loses the permission. The token's validity matters only for new calls.
+        // A call that waits for a lock loses its permission when its user is deleted. The error is not an invalid-token
+        // error, because only a new call has its token checked.
         Refusal::PermissionDenied if call.op.place().is_some() && is_user_deleted(pass, call) => {
             true
         }
-        // A token is ignored while auth is disabled, so its holder waits as an anonymous caller.
+        // A member ignores a token while auth is disabled, so the call waits as an anonymous call. It fails with this
+        // error once auth is enabled.
         Refusal::UserEmpty
             if call.op.place().is_some()
                 && call.token.is_some_and(|login| !model.is_token_valid(login)) =>

@@ -22,14 +22,14 @@ const MILLION: u64 = 1_000_000;
 /// and the clock drift. All values are in microseconds of virtual time.
 #[derive(Clone, Copy, Debug)]
 struct TokenTimeLimits {
-    /// Minimum time for which a token must be unused before it may expire. It is 1¼ times the TTL on the fastest clock
-    /// that the configured clock drift allows.
+    /// Minimum time for which a token must be unused before it may expire. It is 1.25 times the token TTL, measured on
+    /// the fastest member clock that the configured clock drift allows.
     min_idle_us: u64,
-    /// Maximum time between the use of a token and the log entry that refreshes the token. It is a quarter of the TTL
-    /// on the slowest clock that the configured clock drift allows.
+    /// Maximum time between the use of a token and the log entry that refreshes the token. It is a quarter of the token
+    /// TTL, measured on the slowest member clock that the configured clock drift allows.
     max_refresh_delay_us: u64,
-    /// Time after which an unused token must have expired. It is 1½ times the TTL on the slowest clock that the
-    /// configured clock drift allows.
+    /// Time after which an unused token must have expired. It is 1.5 times the token TTL, measured on the slowest
+    /// member clock that the configured clock drift allows.
     max_idle_us: u64,
 }
 
@@ -136,14 +136,14 @@ impl TokenTimeline {
         let (end, _) = call.known_outcome()?;
         let within_us = self.limits.max_refresh_delay_us.saturating_add(SLACK_US);
         let due_us = end.at_us.checked_add(within_us)?;
-        // A refresh just before the use may cover it.
+        // A refresh shortly before the call also counts as the refresh for this use of the token.
         let since_us = call.invoked.at_us.checked_sub(within_us)?;
         if !self.disturbances.is_stable_between(since_us, due_us) {
             return None;
         }
         let refreshes = self.refreshes.get(&login)?;
         let is_refreshed = refreshes.iter().any(|at| (since_us..=due_us).contains(at));
-        // A token that was invalidated by the deadline needs no refresh.
+        // A token needs no refresh if it was invalidated before the refresh was due.
         let token = pass.model.token(login)?;
         let ended = token
             .invalidation
@@ -170,7 +170,7 @@ impl TokenTimeline {
         call: &ClientCall<'_>,
         index: u64,
     ) -> Option<PropertyViolation> {
-        // A serializable read may use a stale view.
+        // A serializable read may be served from a stale state in which the token has not expired yet.
         if call.is_serializable() {
             return None;
         }

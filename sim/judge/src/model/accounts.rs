@@ -71,13 +71,15 @@ impl AuthAccounts {
         self.generation
     }
 
-    /// Returns the lowest auth revision at which a token that is still valid can have been issued. This is the auth
-    /// revision just after the last AuthDisable, because AuthDisable invalidates the tokens of all users.
+    /// Returns the auth revision below which all tokens are invalid: a valid token was issued at this auth revision or
+    /// a later one. AuthDisable and `--force-new-cluster` raise this value, because they invalidate the tokens of all
+    /// users.
     pub(crate) fn epoch_floor(&self) -> u64 {
         self.epoch_floor
     }
 
-    /// Sets the auth revision to `revision`, and invalidates the tokens of all earlier revisions.
+    /// Sets the auth revision to `revision`, and invalidates every token that was issued at a lower auth revision.
+    /// `--force-new-cluster` has this effect.
     pub(super) fn start_epoch_at(&mut self, revision: u64) {
         self.generation += 1;
         (self.revision, self.epoch_floor) = (revision, revision);

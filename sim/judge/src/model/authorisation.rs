@@ -50,7 +50,8 @@ impl ReferenceModel {
     /// revision is rejected.
     ///
     /// Every key-value call requires this. A lease call requires it only if the call affects keys that are attached to
-    /// the lease and the user is not an administrator.
+    /// the lease and the user is not an administrator. `expanded` is `op` with an explicit access added for each of
+    /// those keys.
     fn needs_current_revision(&self, user: &str, op: &Op, expanded: &Op) -> bool {
         match op {
             Op::LeaseGrant { .. }
@@ -78,10 +79,12 @@ fn needs_identity_only(op: &Op) -> bool {
     matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
-/// Returns the name of the built-in role that allows `op` to a user who is not an administrator, if there is one.
+/// Returns the name of the built-in maintenance role that permits `op`, such as `gatehouse:backup` for Snapshot. A user
+/// with this role may execute `op` without being an administrator. Returns `None` if no such role permits `op`.
 ///
-/// The model gives every role of that name this meaning. A history begins with an empty cluster, and a cluster that
-/// does not support the role yet must reject its creation.
+/// The model recognises these roles by name alone. An ordinary role cannot have such a name, for two reasons: every
+/// history begins with an empty cluster, and a cluster that does not support these roles yet must refuse to create
+/// them.
 fn maintenance_role_for(op: &Op) -> Option<&'static str> {
     match op {
         Op::Compact { .. } => Some("gatehouse:compact"),

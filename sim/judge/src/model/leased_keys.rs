@@ -7,8 +7,8 @@ use crate::text::Text;
 use std::borrow::Cow;
 
 impl Keyspace {
-    /// Returns a version of `op` for permission checks, which also names the keys that `op` affects through a lease.
-    /// For each such key, it contains an explicit put or get.
+    /// Returns `op` in the form that permission checks need. If `op` affects keys through a lease, the result contains
+    /// an explicit put or get for each of those keys.
     ///
     /// Three operations need write permission on all keys of a lease: attaching a key to the lease, renewing the lease,
     /// and revoking it. The reason is that each of them affects when keys of the lease are deleted.

@@ -16,9 +16,9 @@ pub(super) struct Membership {
     /// Nodes that have an active NOSPACE alarm. A node in this set need not be a member of the cluster, because an
     /// alarm can be raised for any node.
     no_space: OrdSet<u64>,
-    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. Such an alarm stays active for ever.
-    /// It was raised under the node's old member id, and the node gets a new id when it joins, so no later call can
-    /// disarm the alarm.
+    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. Such an alarm can never be disarmed.
+    /// The alarm belongs to the member id that the node had before it joined. The node gets a new id when it joins, and
+    /// later calls to disarm the alarm use that new id.
     no_space_before_join: OrdSet<u64>,
 }
 
@@ -67,7 +67,8 @@ impl Membership {
         Err(Refusal::NoSpace)
     }
 
-    /// Removes every member except `survivor`, which becomes a voter even if it had been removed.
+    /// Makes `survivor` the only member of the cluster, as `--force-new-cluster` does. It becomes a voter even if it
+    /// was a learner or had been removed from the cluster.
     pub(super) fn keep_only(&mut self, survivor: u64) {
         let members = self.initial.clone().union(self.added.clone());
         for old in members.without(&survivor) {

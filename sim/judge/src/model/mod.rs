@@ -198,8 +198,8 @@ impl ReferenceModel {
         was_correct
     }
 
-    /// Registers a JWT with the reference model, so that the model accepts it on the basis of its claims alone. No
-    /// login is needed. If the JWT is forged, the method does nothing.
+    /// Registers a JWT with the reference model. The model then accepts the JWT on the basis of its claims, even if no
+    /// login issued it. A forged JWT is not registered.
     pub(crate) fn register_jwt(&mut self, signed: &Signed) {
         if !signed.forged {
             let token = IssuedToken {
@@ -308,8 +308,9 @@ impl ReferenceModel {
         }
     }
 
-    /// Applies the log entry at `index` with which `survivor` became the only member of a new cluster. All tokens
-    /// become invalid, and the auth revision continues at `auth_revision`, which the member chooses.
+    /// Applies the log entry that `--force-new-cluster` writes at log index `index`. The member `survivor` becomes the
+    /// only member of the cluster, and all tokens become invalid. The auth revision jumps to `auth_revision`, a value
+    /// that the member chose.
     pub(crate) fn force_new_cluster(&mut self, index: u64, survivor: u64, auth_revision: u64) {
         self.accounts.start_epoch_at(auth_revision);
         self.passwords.record_floor(index, &self.accounts);

@@ -21,8 +21,9 @@ struct PasswordRecord {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PasswordHistory {
     users: OrdMap<Text, Vector<PasswordRecord>>,
-    /// One element for each AuthDisable call: its log index, and the auth revision just after it. From that log index
-    /// on, every token that was issued at a lower auth revision is invalid.
+    /// The log entries that invalidated the tokens of all users, such as AuthDisable. Each element holds the entry's
+    /// log index and the auth revision just after the entry. From that log index on, every token that was issued at a
+    /// lower auth revision is invalid.
     floors: Vector<(u64, u64)>,
 }
 

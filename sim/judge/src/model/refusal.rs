@@ -140,7 +140,7 @@ impl Refusal {
         matches!(self, Refusal::NotLeader | Refusal::BadTransferee)
     }
 
-    /// Returns the error's text without etcd's prefix.
+    /// Returns the error's message without the prefix `etcdserver: `, such as `invalid auth token`.
     pub fn text(self) -> &'static str {
         match self {
             Refusal::UserEmpty => "user name is empty",

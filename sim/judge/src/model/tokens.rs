@@ -18,14 +18,15 @@ pub(crate) struct IssuedToken {
     pub index: u64,
     /// The cluster's auth revision at the moment when the login that issued the token was applied.
     pub auth_revision: u64,
-    /// The epochs of the token's user in which the token is valid (property P6).
+    /// The periods in which this token is valid. Each period is called an epoch, and is identified by the auth revision
+    /// at which it started.
     ///
-    /// An epoch is a period during which a user's credentials stay the same. A new epoch starts when the user is
-    /// created, when the user's password changes, and when auth is disabled. Each epoch is identified by the auth
-    /// revision at which it started.
+    /// A user's credentials stay the same during an epoch. A new epoch starts when the user is created, when the user's
+    /// password changes, and when auth is disabled.
     ///
-    /// A login can overlap several epochs. The list holds each of those in which the login's password was correct. It
-    /// does not matter in which of them the member really issued the token.
+    /// The list can have several elements, because an epoch may end while the token's login is in flight. It holds
+    /// every epoch during the login in which the presented password was correct. It does not matter in which of them
+    /// the member really issued the token.
     pub epochs: Vec<u64>,
     /// For a JWT, the auth revision that is stored in its claims. `None` for a simple token or a certificate.
     ///

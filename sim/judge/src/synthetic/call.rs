@@ -19,7 +19,8 @@ pub(super) enum CallProcessingStage {
     /// member looked up the token. For a login, it is the user's epoch, a number that changes whenever the user's
     /// password changes.
     Authenticated { stamp: u64 },
-    /// The member has proposed the call to raft, but the call's log entry is not committed yet.
+    /// The member has proposed the call to raft, but the call's log entry is not committed yet. `stamp` is an auth
+    /// revision that identifies the auth state in which the member checked the token or the password.
     Proposed { stamp: u64, request_id: u64 },
     /// The call's entry is committed at the log index `index`. The call is waiting until its member has applied that
     /// entry.
@@ -138,7 +139,8 @@ impl FakeCall {
             let stamp = state.accounts().revision();
             return CallProcessingStage::Authenticated { stamp };
         }
-        // The checker must accept this rejection both with and without a record of the view.
+        // Only sometimes record the log index at which the member rejected the token. The checker must accept the
+        // rejection with and without this record.
         if is_current && cluster.rng.chance(50) {
             self.record_served(cluster);
         }

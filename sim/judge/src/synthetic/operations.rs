@@ -53,8 +53,8 @@ pub(super) enum KeyValueOpKind {
     CreateTxn,
     /// A transaction that overwrites a key if its version is 1, and otherwise reads it.
     UpdateTxn,
-    /// A transaction that compares the value of a key, and writes whether or not the comparison holds. The success
-    /// branch may write a different key than the one that was compared.
+    /// A transaction that compares the value of a key. Both of its branches contain a write. The success branch may
+    /// write a different key than the one that was compared.
     ValueTxn,
 }
 

@@ -26,13 +26,13 @@ pub(crate) struct HistoryGeneratorOptions {
     pub(super) calls: u64,
     pub(super) workload: SyntheticWorkload,
     pub(super) credentials: ClientCredentialStrategy,
-    /// Percentage of calls that are AuthStatus calls. Logins are not counted in the total.
+    /// Percentage of AuthStatus calls among all calls other than logins.
     pub(super) status_percent: u64,
-    /// Percentage of calls that are administrative operations on users and roles. Logins and AuthStatus calls are not
-    /// counted in the total.
+    /// Percentage of administrative operations on users and roles, among all calls other than logins and AuthStatus
+    /// calls.
     ///
-    /// Only clients that act as root send administrative operations. If clients share their tokens, every client sends
-    /// them.
+    /// Normally only clients that act as root send administrative operations. If the clients share their tokens, every
+    /// client sends them.
     pub(super) admin_percent: u64,
     /// Fraction of the calls whose responses are lost, as `(numerator, denominator)`. For example, `(5, 100)` means 5
     /// percent.

@@ -178,7 +178,7 @@ impl CallScheduler<'_> {
         self.calls.insert(number, call);
         self.waiting.insert(number, client);
         let request_us = self.latency_us();
-        // A lost call takes effect before its client times out, afterwards, or never.
+        // If a call's response is lost, the call may take effect before its client times out, after that, or never.
         if !is_lost || self.rng.chance(70) {
             let is_late = is_lost && self.rng.chance(30);
             let factor = if is_late { LATE_FACTOR } else { 1 };
@@ -187,7 +187,7 @@ impl CallScheduler<'_> {
                 ScheduledSyntheticAction::Advance(number),
             );
         }
-        // The additional stages let a timeout hit a call in any stage.
+        // Delay the timeout by the duration of two processing stages, so that it can hit a call in any stage.
         let timeout_us = if is_lost { self.stages_us(2) } else { 0 };
         let return_us = request_us + self.latency_us() + timeout_us + 1;
         self.schedule(return_us, ScheduledSyntheticAction::Return(number));

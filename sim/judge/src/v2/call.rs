@@ -19,11 +19,11 @@ pub(super) struct V2Call {
 /// sent.
 #[derive(PartialEq)]
 pub(super) struct CompletedAuthChanges {
-    /// Number of the call to which this record belongs. The listed auth changes had completed before that call was
-    /// sent.
+    /// Number of the call for which the completed auth changes were collected. They had all completed before this call
+    /// was sent.
     pub(super) call: u64,
-    /// Call numbers of the completed auth changes that were acknowledged by one particular member: the member that
-    /// serves `call`. That member must already have applied these changes.
+    /// Call numbers of the completed auth changes that were acknowledged by the same member that serves `call`. That
+    /// member must already have applied these changes.
     pub(super) on_member: BTreeSet<u64>,
     /// Call numbers of the auth changes that had completed when `call` was sent, regardless of which member
     /// acknowledged them.

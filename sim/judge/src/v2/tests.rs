@@ -167,8 +167,8 @@ fn v2_checker_accepts_correct_responses_and_rejects_wrong_ones() {
 
 /// Asserts that the calls in `more` cause a violation, and that the verdict names the anomaly `name`.
 ///
-/// The calls in `more` follow a fixed list of setup calls, which every member has applied. `before` is the number of
-/// later calls that complete before the first call in `more` returns.
+/// The calls in `more` follow a fixed list of setup calls, which every member has applied. The first call in `more`
+/// stays in flight until the next `before` calls have returned. If `before` is 0, no calls overlap.
 #[track_caller]
 fn assert_anomaly(more: Vec<(u64, TestCall)>, before: u64, name: &str) {
     let mut calls: Vec<(u64, TestCall)> = auth_setup()
@@ -208,8 +208,8 @@ fn put(value: &str) -> V2Ask {
     }
 }
 
-/// Returns a request that changes the role of the user `bob`. If `allows` is true, the request grants the role access
-/// to the keys that match `pattern`. Otherwise it revokes that access.
+/// Returns a request that changes the permissions of the role `r`, which the user `bob` holds. If `allows` is true, the
+/// request grants the role access to the keys that match `pattern`. Otherwise it revokes that access.
 fn pattern(pattern: &str, allows: bool) -> V2Ask {
     let (role, pattern) = ("r".into(), pattern.into());
     match allows {
@@ -318,8 +318,8 @@ fn verdict_names_auth_toggle_and_race_anomalies_as_causes() {
     assert_anomaly(torn, 2, name);
 }
 
-/// In this history, the member that gives the wrong response had itself acknowledged the revocation. Stale data on that
-/// member therefore cannot be the cause.
+/// In this history, a member acknowledges the revocation of a role and then still allows a read that needs the role.
+/// The member cannot have been lagging, so none of the known causes explains the violation.
 #[test]
 fn verdict_names_no_cause_for_a_violation_of_unknown_kind() {
     let mut calls = auth_setup();

@@ -6,8 +6,8 @@ use crate::checker::pass::ReplayState;
 use crate::model::Refusal;
 use crate::record::{Outcome, Reply};
 
-/// Adds a remark to `violation` if the serializable read `call` disclosed new data. Data is new if it was written after
-/// the caller had lost access. Otherwise the function returns `violation` unchanged.
+/// Returns `violation`, with an added remark if the serializable read `call` returned data that was written after the
+/// caller had lost access.
 pub(crate) fn annotate(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,

@@ -18,8 +18,8 @@ use crate::model::Refusal;
 use crate::record::{Op, Outcome};
 use reasons::ViolationReason;
 
-/// Two results for the same call: whether the reference model accepts or rejects the call, and what the cluster
-/// actually did.
+/// The expected and the actual decision on one call. A decision either accepts the call or rejects it with an error.
+/// The expected decision comes from the reference model, and the actual decision from the cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExpectedAndActualDecision {
     /// Log index at which the call was accepted or rejected. This is the index of the call's log entry. If the call has
@@ -158,7 +158,7 @@ fn wrongly_allowed(
         return ("P15", reason);
     }
     let revocation = pass.last_permission_change(call, index);
-    // If enabling auth removed a user's access, the user never had a grant for it.
+    // If the change that removed a user's access was AuthEnable, then the user never had a grant for this access.
     let was_granted = revocation.is_some_and(|revocation| {
         let op = pass.evidence.run.call(revocation.call).op;
         user.is_empty() || !matches!(op, Op::AuthEnable {})
@@ -221,9 +221,9 @@ fn wrongly_refused(
     (property, reasons::has_permission(pass, user, last_grant))
 }
 
-/// Classifies a wrongly accepted or rejected call whose wrong result is not about the caller's permissions. An example
-/// is a call that succeeded although one of its preconditions failed. Returns the id of the violated property, such as
-/// `P1`, and an explanation.
+/// Classifies a call that was wrongly accepted or rejected for a reason other than permissions. An example is a call
+/// that succeeded although one of its preconditions failed. Returns the id of the violated property, such as `P1`, and
+/// an explanation.
 fn other_wrong_decision(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,
@@ -245,7 +245,8 @@ fn other_wrong_decision(
             reasons::role_lost_by_deletion(pass, user, loss.deleted, loss.recreated),
         );
     }
-    // Two different errors indicate a wrong order of checks, not a failure to protect root.
+    // If both the model and the cluster rejected the call, but with different errors, root was still protected. The
+    // cluster only made its checks in the wrong order.
     let protects = match (expected, reported) {
         (Ok(()), Err(refusal)) | (Err(refusal), Ok(())) => matches!(
             refusal,

@@ -203,8 +203,9 @@ pub(crate) fn revision_not_stale(
     (text, vec![login])
 }
 
-/// Builds the part of a violation message which says that the error "revision of auth store is old" was wrong for a
-/// call without a JWT. The text names the last auth change up to log index `index`.
+/// Builds the part of a violation message for a call that had no JWT but was rejected with "revision of auth store is
+/// old". That error is correct only for a JWT. The text says that no auth change justifies the error, and names the
+/// last auth change up to log index `index`.
 fn unrelated_auth_change(
     pass: &ReplayState<'_>,
     call: &ClientCall<'_>,

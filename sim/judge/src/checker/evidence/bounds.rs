@@ -17,14 +17,14 @@ pub(crate) struct CallLogIndexBounds {
     /// the calls that had returned before this call was sent.
     pub(crate) low: u64,
     /// Lowest log index whose state the call may see if the member answers it without a ReadIndex. It is the smaller of
-    /// two values: the field `low`, and the member's applied index when the call was sent.
+    /// two values, both taken when the call was sent: the highest log index that had been acknowledged to any client,
+    /// and the member's applied index.
     pub(crate) local_low: u64,
-    /// Lowest log index from which the member may answer this call, even if the call is serializable. It is the larger
-    /// of two values.
-    ///
-    /// The first value is the highest index that the member had served before the call was sent. A restart of the
-    /// member does not reset this value. The second value is the highest index that the cluster had acknowledged when
-    /// the member started for the first time.
+    /// Lowest log index from which the member may answer this call without going back in time. This bound applies even
+    /// to a serializable call. It is the larger of two values:
+    /// - The highest index that the member had served before the call was sent. A restart of the member does not reset
+    ///   this value.
+    /// - The highest index that the cluster had acknowledged when the member started for the first time.
     pub(crate) floor: u64,
     /// Highest index that any member had applied when the call returned.
     pub(crate) high: u64,

@@ -52,7 +52,8 @@ fn check_call(call: &ClientCall<'_>, log: &AgreedLog<'_>, findings: &mut CheckFi
         None if call.is_read() && call.served.is_some() => {}
         // A health check reveals no state.
         None if matches!(call.op, Op::Health { .. }) => {}
-        // The member's steps for a lock or an election are recorded as separate calls.
+        // A member executes a Lock or Election call as several raft proposals. The history records each of them as a
+        // separate call.
         None if call.op.place().is_some() => {}
         None if call.proposed => {
             let sentence = format!(

@@ -5,7 +5,8 @@ use crate::record::{History, What};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// The keys that one member uses from one event of the history until it loads others.
+/// The JWT keys that one member loaded from its key files: the numbers of the keys that it trusts, and the number of
+/// the key that it signs with. They apply from the history event `event` until the member's next reload.
 #[derive(Clone, Debug)]
 pub(crate) struct LoadedJwtKeys {
     event: usize,
@@ -13,11 +14,12 @@ pub(crate) struct LoadedJwtKeys {
     pub(crate) signing: u64,
 }
 
-/// The JWT keys of all members over the course of a history.
+/// Records which JWT keys each member had loaded at each point of a history, and which key signed each JWT.
 #[derive(Debug, Default)]
 pub(crate) struct JwtKeyTimeline {
     loads: BTreeMap<u64, Vec<LoadedJwtKeys>>,
-    /// The key that signed each JWT. The map's key is the number of the call that issued the JWT.
+    /// For each JWT, the number of the key that signed it. A JWT is identified by the number of the call that issued
+    /// it.
     signers: BTreeMap<u64, u64>,
 }
 
@@ -49,12 +51,14 @@ impl JwtKeyTimeline {
         timeline
     }
 
-    /// Returns the key that signed the JWT which the call `token` issued, if the history records it.
+    /// Returns the number of the key that signed a JWT. `token` identifies the JWT by the number of the call that
+    /// issued it. Returns `None` if `token` is `None` or the history does not record the key.
     pub(crate) fn signer(&self, token: Option<u64>) -> Option<u64> {
         self.signers.get(&token?).copied()
     }
 
-    /// Returns every set of keys that `member` used at some point of `events`, a range of event numbers.
+    /// Returns each set of JWT keys that `member` had loaded at some time during a part of the history. `events` is the
+    /// range of event indices of that part.
     pub(crate) fn during(&self, member: u64, events: RangeInclusive<usize>) -> &[LoadedJwtKeys] {
         let loads = self.loads.get(&member).map_or(&[][..], Vec::as_slice);
         let loaded_by = |event: usize| loads.partition_point(|load| load.event <= event);

@@ -7,13 +7,18 @@ use super::{ClientCall, EventPosition, IndexedHistory};
 use crate::record::{Compare, Op, Operand};
 
 impl<'h> ClientCall<'h> {
-    /// Returns the client on whose behalf a member made this call, or `None` if the call is not a step.
+    /// Returns the name of the real client if this call is an internal request that a member made to execute that
+    /// client's Lock or Election call. Returns `None` for a call that a client sent itself.
+    ///
+    /// A history records such an internal request under the client name `CLIENT by nMEMBER`.
     fn step_client(&self) -> Option<&'h str> {
         self.client.rsplit_once(" by n").map(|(client, _)| client)
     }
 
-    /// If the call is the step that deletes the key of a client that has stopped waiting, returns that key and the
-    /// modification revision that it must have to be deleted.
+    /// Returns the key that this call deletes, if the call is the cleanup after an abandoned Lock or Campaign call. In
+    /// such a cleanup, a member deletes the client's key from the queue of waiters.
+    ///
+    /// The second value is the modification revision that the key must have for the deletion to take place.
     fn cleanup_target(&self) -> Option<(&'h str, i64)> {
         let Op::Txn {
             compare,
@@ -39,7 +44,8 @@ impl<'h> ClientCall<'h> {
         }
     }
 
-    /// Whether the call is the step that deletes the key of a client that has stopped waiting.
+    /// Whether this call is the cleanup after an abandoned Lock or Campaign call. In such a cleanup, a member deletes
+    /// the client's key from the queue of waiters.
     pub(crate) fn is_queue_cleanup(&self) -> bool {
         self.cleanup_target().is_some()
     }
@@ -52,10 +58,11 @@ impl<'h> ClientCall<'h> {
 }
 
 impl IndexedHistory<'_> {
-    /// Returns the earliest time at which the member may have checked the token of `call`.
+    /// Returns the earliest history event at which the member may have checked the token of `call`.
     ///
-    /// This is the time at which the call was sent. For a step, it is the time at which the client sent the call that
-    /// caused the step, because the member checks the token before it proposes anything.
+    /// Normally this is the event in which `call` was sent. However, `call` may be an internal request that a member
+    /// made to execute a client's Lock or Election call. The result is then the event in which the client sent its own
+    /// call, because the member checks the token before it makes any internal request.
     pub(crate) fn token_presented_at(&self, call: &ClientCall<'_>) -> EventPosition {
         let Some(client) = call.step_client() else {
             return call.invoked;
@@ -73,8 +80,11 @@ impl IndexedHistory<'_> {
         sent.unwrap_or(call.invoked)
     }
 
-    /// Whether `call` is a step that can delete nothing except the version of a key that an earlier step of the same
-    /// client has written. A member may do this without the client's permission.
+    /// Whether `call` only removes a client's own key from the queue of waiters of a lock or an election. A member
+    /// makes such a call after the client has stopped waiting, and needs no permission of the client for it.
+    ///
+    /// The deletion must be conditional on the key's modification revision. That revision must have been written on
+    /// behalf of the same client.
     pub(crate) fn deletes_own_queue_key(&self, call: &ClientCall<'_>) -> bool {
         let Some((key, revision)) = call.cleanup_target() else {
             return false;

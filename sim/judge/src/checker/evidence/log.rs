@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 ///
 /// The cluster proposes most of them by itself: token refreshes, token expiries, lease expiries, lease checkpoints,
 /// automatic compactions, updates of the cluster version, and the attributes that a member publishes after it joins.
-/// A forced new cluster begins with such an entry too.
+/// The list also has the entry that `--force-new-cluster` writes.
 ///
 /// Requests to the v2 API are listed too. They do not affect the v3 state, and they are checked separately.
 pub(crate) const INTERNAL_KINDS: [&str; 9] = [
@@ -216,8 +216,8 @@ impl<'h> AgreedLog<'h> {
 
     /// Determines the range of log indices that can be checked, and stores it in the fields `base` and `end`.
     ///
-    /// The range starts at `first_start`. It ends before the first missing index, or before the first entry whose term
-    /// is lower than the term of the previous entry.
+    /// The range starts at `first_start`, the applied index of the cluster's initial state. It ends before the first
+    /// missing index, or before the first entry whose term is lower than the term of the previous entry.
     fn find_extent(&mut self, first_start: u64, findings: &mut CheckFindings) {
         self.base = first_start;
         let mut contiguous = self.base;

@@ -69,10 +69,12 @@ impl ClientCall<'_> {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
-    /// Whether the call's response gives information about the state from which the member answered it.
+    /// Whether the checker can compare the call's response with the state at the log index that the member reported for
+    /// the call.
     ///
-    /// For example, an invalid-token error gives no such information. For this error, the checker ignores the log index
-    /// that the member reported. It looks instead for any state in which the error is correct.
+    /// This is true for a success and for most errors. It is false for an invalid-token error, for example. For that
+    /// error, the checker ignores the reported index, and instead looks for any state during the call in which the
+    /// error is correct.
     pub(crate) fn reveals_state(&self) -> bool {
         match self.known_outcome() {
             Some((_, Outcome::Ok(_))) => true,
@@ -89,8 +91,8 @@ impl ClientCall<'_> {
     /// Returns the sender of this call as a `Caller` for the reference model. The sender is either anonymous or the
     /// holder of a credential.
     ///
-    /// The result is suitable only for a call that is authorised and answered in the same state. It is not suitable for
-    /// a call that is already waiting for a lock.
+    /// For a call that is already waiting for a lock or an election, apply `Caller::waiting` to the result. Such a call
+    /// stays authorised even if its token expires during the wait.
     pub(crate) fn caller(&self) -> Caller {
         self.credential
             .map_or(Caller::Anonymous, |login| Caller::Bearer { login })

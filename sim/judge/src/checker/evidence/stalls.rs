@@ -88,7 +88,7 @@ fn stops_member(what: &str, member: u64) -> bool {
     rest.is_some_and(|rest| ends.iter().any(|end| rest.starts_with(end)))
 }
 
-/// Returns the members that were removed. The cluster no longer replicates to them.
+/// Returns the members that a MemberRemove call removed from the cluster. They receive no more log entries.
 fn removed(run: &ClientCallTable<'_>, log: &AgreedLog<'_>) -> BTreeSet<u64> {
     let accepted = log.entries().filter(|entry| entry.is_ok());
     accepted

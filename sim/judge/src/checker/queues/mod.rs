@@ -40,8 +40,8 @@ pub(super) struct LockQueueChecker {
     /// the highest log index whose state the call may have seen.
     expired: BTreeMap<u64, Vec<u64>>,
     /// Call numbers of the Lock and Campaign calls that the client gave up on or that the member rejected. Such a call
-    /// must not leave its key in the queue of waiters. The map's key is the log index by which that key must have been
-    /// deleted.
+    /// must remove its etcd key from the queue of waiters. The calls are grouped by the log index by which their etcd
+    /// key must be gone.
     abandoned: BTreeMap<u64, Vec<u64>>,
 }
 
@@ -154,7 +154,11 @@ impl LockQueueChecker {
         self.check_abandoned(pass, indices, findings);
     }
 
-    /// Reports the abandoned calls whose key should be gone in the current state, which is that of `indices`.
+    /// Reports a violation for each unsuccessful Lock or Campaign call that left its key in the queue of waiters for
+    /// too long.
+    ///
+    /// Each such key must be deleted by a certain log index. The method checks the calls for which that index is in
+    /// `indices`. `pass.model` must hold the state that the cluster had at these indices.
     fn check_abandoned(
         &self,
         pass: &ReplayState<'_>,

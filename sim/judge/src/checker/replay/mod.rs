@@ -279,10 +279,11 @@ impl LogReplayer<'_, '_> {
     /// A simple token may be ignored if auth was disabled at some log index from `issued` on. `issued` is the log index
     /// of the login that issued the token.
     ///
-    /// A JWT contains its user's name, so a member may ignore a JWT only if the member cannot accept it. This is the
-    /// case if the JWT is forged, has expired or is of a key that the member lacks. It is also the case if the JWT
-    /// claims an auth revision that the member has not reached yet. The member may lag behind the login by any number
-    /// of log entries.
+    /// A JWT identifies its user even while auth is disabled, so a member may ignore only a JWT that it cannot accept:
+    /// - The JWT is forged or has expired.
+    /// - The JWT was signed with a key that the member does not trust.
+    /// - The JWT claims an auth revision that the member may not have reached yet. The member may lag behind the login
+    ///   by any number of log entries.
     fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {
@@ -300,7 +301,8 @@ impl LogReplayer<'_, '_> {
             || key_rotation::may_be_untrusted(evidence, call)
     }
 
-    /// Whether the call's token comes from an identity provider. Its log entry then carries no real auth revision.
+    /// Whether the call's token was issued by an external identity provider and not by the cluster. Such a token claims
+    /// no auth revision, so the auth revision in the header of the call's log entry is only a placeholder.
     fn has_provider_token(&self, call: &ClientCall<'_>) -> bool {
         let signed = &self.pass.evidence.run.signed;
         let signed = call.token.and_then(|token| signed.get(&token));

@@ -4,8 +4,8 @@ use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::record::{History, What};
 
-/// Builds a history in which the users `a` and `b` are added at the indices 2 and 3, by the calls 1 and 2. If
-/// `installs_snapshot` is set, member 3 skips both.
+/// Builds a history with two auth changes. Call 1 adds the user `a` at log index 2, and call 2 adds the user `b` at log
+/// index 3. If `installs_snapshot` is true, member 3 installs a snapshot instead of applying these two entries.
 fn two_changes(installs_snapshot: bool) -> TestHistoryBuilder {
     let mut script = TestHistoryBuilder::new();
     script.lagging.extend(installs_snapshot.then_some(3));
@@ -17,7 +17,8 @@ fn two_changes(installs_snapshot: bool) -> TestHistoryBuilder {
     script
 }
 
-/// Ends the history with `lines` as the audit log of member 3.
+/// Finishes the history in `script` and returns it. Before that, it records `lines` as the contents of member 3's audit
+/// log.
 fn with_log(mut script: TestHistoryBuilder, lines: &[&str]) -> History {
     script.wait_ms(1_000);
     let lines = lines.iter().map(|line| (*line).to_owned()).collect();

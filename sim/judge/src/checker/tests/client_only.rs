@@ -209,8 +209,8 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
     }
 }
 
-/// The explanation of a violation shows the expected state. The checker must compute this state from all calls of the
-/// history, and not only from the few calls of the minimised counterexample.
+/// The explanation of a violation shows the users and roles that the checker expected. The explanation lists only a few
+/// relevant calls, but the checker must compute this state from all calls of the history.
 #[test]
 fn explanation_computes_the_expected_state_from_all_calls() {
     let (mut script, _) = TestHistoryBuilder::with_auth();

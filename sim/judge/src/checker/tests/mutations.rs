@@ -160,8 +160,7 @@ fn deny_serializable_read(random: &mut Rng, history: &mut History) -> bool {
 }
 
 /// Corrupts the history by removing a token from a `token-expire` log entry, so that the token stays valid. The
-/// function picks a token that a later call presents and that is rejected as invalid. After the change, this rejection
-/// is wrong.
+/// function picks a token for which a later call gets an invalid-token error. After the change, this error is wrong.
 fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
     let (calls, entries) = (calls(history), entries(history));
     let correct = replay(&entries, &calls);

@@ -16,7 +16,7 @@ fn misreported_log_index_of_a_read_gives_an_undecided_verdict() {
     let new = script.index();
     let call = script.invoke("alice", 3, Some(alice), local_get("/app/x"));
     let answer = script.serve(call, new);
-    script.serve(call, old).unwrap(); // The checker uses the last reported view.
+    script.serve(call, old).unwrap(); // The checker uses the last reported log index.
     script.respond(call, answer);
     let words = format!("matches the state at index {new}, from which the member was allowed");
     assert_undecided(&script.history(), &words);
@@ -50,7 +50,8 @@ fn serving_a_read_from_an_unapplied_log_index_is_a_violation() {
     script.serve(call, old).unwrap();
     script.respond(call, answer);
     script.catch_up(3);
-    // The first of the two reported views is already a violation.
+    // The member reported two log indices for this read. The first is already a violation, because the member had not
+    // applied it.
     assert_violates(
         &script.history(),
         "P4",

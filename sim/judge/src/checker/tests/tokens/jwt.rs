@@ -308,7 +308,7 @@ fn serializable_read_checks_a_jwt_against_the_state_that_it_reads() {
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     let old = script.index();
     script.execute("root", 1, Some(root), change_password("alice", "new"));
-    // The member has applied the password change, but has not published that view yet.
+    // The member has applied the password change, but still serves reads from the state before it.
     let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
     script.push(What::Served {
         member: 2,
