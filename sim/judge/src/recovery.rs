@@ -30,7 +30,7 @@ pub(crate) struct ForcedRecovery<'h> {
 
 /// The restart with `--force-new-cluster` in which a member durably created the new cluster. There may have been
 /// earlier attempts that a crash interrupted.
-struct SuccessfulStart<'h> {
+struct ForceNewClusterRestart<'h> {
     /// Index, in the history's list of events, of the `Started` event that records this restart.
     position: usize,
     /// Applied index that the member had on disk when it was restarted with `--force-new-cluster`.
@@ -102,9 +102,9 @@ impl<'h> ForcedRecovery<'h> {
         })
     }
 
-    fn successful_start(&self) -> Option<SuccessfulStart<'h>> {
+    fn successful_start(&self) -> Option<ForceNewClusterRestart<'h>> {
         let (mut started, mut entries) = (None, Vec::new());
-        let mut attempt: Option<SuccessfulStart<'h>> = None;
+        let mut attempt: Option<ForceNewClusterRestart<'h>> = None;
         let events = self.history.events.iter().enumerate();
         for (position, event) in events.skip(self.stopped_at) {
             match &event.what {
@@ -120,7 +120,7 @@ impl<'h> ForcedRecovery<'h> {
                 What::Applied(applied) if applied.member != self.survivor => {}
                 What::Applied(applied) if applied.kind == FORCE_NEW_CLUSTER_KIND => {
                     let (position, stored_index) = started?;
-                    attempt = Some(SuccessfulStart {
+                    attempt = Some(ForceNewClusterRestart {
                         position,
                         stored_index,
                         entries: std::mem::take(&mut entries),
@@ -144,7 +144,7 @@ impl<'h> ForcedRecovery<'h> {
 
     /// Returns the last log index that the clusters before and after `--force-new-cluster` have in common. Up to this
     /// index, every entry in the new cluster's log was also applied in the old cluster.
-    fn last_shared_index(&self, start: &SuccessfulStart<'_>) -> u64 {
+    fn last_shared_index(&self, start: &ForceNewClusterRestart<'_>) -> u64 {
         let former = self.former_entries().map(|entry| (entry.index, entry.term));
         let former: BTreeMap<u64, u64> = former.collect();
         let entries = start.entries.iter();
@@ -164,7 +164,7 @@ impl<'h> ForcedRecovery<'h> {
 
     /// Returns the numbers of the calls that were sent to the old cluster, which `--force-new-cluster` replaced. A call
     /// counts if it was sent before the restart `start`, or if it was sent to a member that the recovery dropped.
-    fn former_calls(&self, start: &SuccessfulStart<'_>) -> BTreeSet<u64> {
+    fn former_calls(&self, start: &ForceNewClusterRestart<'_>) -> BTreeSet<u64> {
         let former = self.former_members();
         let events = self.history.events.iter().enumerate();
         let calls = events.filter_map(|(position, event)| match &event.what {
@@ -200,7 +200,7 @@ impl<'h> ForcedRecovery<'h> {
     /// of calls are checked later against the reference model.
     fn check_tokens_rejected(
         &self,
-        start: &SuccessfulStart<'_>,
+        start: &ForceNewClusterRestart<'_>,
         former_calls: &BTreeSet<u64>,
     ) -> Result<(), Verdict> {
         let former = self.former_members();
@@ -257,7 +257,7 @@ impl<'h> ForcedRecovery<'h> {
     /// Checks that the cluster created by `--force-new-cluster` starts at a higher auth revision than the old cluster
     /// ever reached. A JWT contains an auth revision but no cluster id, so reusing a revision could make an old JWT
     /// valid again.
-    fn check_auth_revision(&self, start: &SuccessfulStart<'_>) -> Result<(), Verdict> {
+    fn check_auth_revision(&self, start: &ForceNewClusterRestart<'_>) -> Result<(), Verdict> {
         let earlier = self.former_entries().chain(start.entries.iter().copied());
         let used = earlier.map(|entry| entry.auth_revision).max().unwrap_or(0);
         let first = start.first_entry.auth_revision;
@@ -279,7 +279,7 @@ impl<'h> ForcedRecovery<'h> {
     /// after that point get an unknown outcome, because their effects may be lost.
     fn recovered_events(
         &self,
-        start: &SuccessfulStart<'_>,
+        start: &ForceNewClusterRestart<'_>,
         shared_index: u64,
         former_calls: &BTreeSet<u64>,
     ) -> Vec<Event> {

@@ -317,7 +317,7 @@ fn coverage_counts_a_call_that_waits_for_its_token_to_replicate() {
 }
 
 #[test]
-fn coverage_counts_a_token_timeout_only_if_the_member_still_lags() {
+fn coverage_counts_a_timed_out_wait_for_a_token_only_if_the_member_has_not_applied_the_login() {
     let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(3, "alice");
     let calls: Vec<u64> = (0..3).map(|_| script.send(3, Some(alice), get())).collect();
@@ -429,7 +429,7 @@ fn expire_lease(script: &mut CoverageHistoryBuilder, renewed_index: u64, revisio
 }
 
 #[test]
-fn coverage_counts_lease_expiries_that_delete_keys_or_lose_to_a_renewal() {
+fn coverage_counts_lease_expiries_that_delete_keys_or_are_prevented_by_a_renewal() {
     let granted = || {
         let mut script = CoverageHistoryBuilder::default();
         script.execute(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });

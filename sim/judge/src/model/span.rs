@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn permission_is_grantable_only_on_a_non_empty_key_and_range() {
+    fn permission_cannot_be_granted_on_an_empty_key_or_an_empty_range() {
         assert!(may_be_granted("a", ""));
         assert!(may_be_granted("a", "\0"));
         assert!(may_be_granted("\0", "\0"));

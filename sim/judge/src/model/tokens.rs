@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn total_token_limit_allows_only_logins_that_evict_a_token() {
+    fn login_at_the_total_token_limit_is_allowed_only_if_it_evicts_a_token_of_the_same_user() {
         let mut model = model(2, 3);
         for (index, user) in [(3, "alice"), (4, "alice"), (5, "bob")] {
             assert!(model.can_issue_token(user));

@@ -286,7 +286,7 @@ fn verdict_names_the_stale_data_that_caused_a_wrong_response() {
 }
 
 #[test]
-fn verdict_names_auth_toggle_and_race_anomalies_as_causes() {
+fn verdict_names_an_outdated_auth_setting_or_a_concurrent_auth_change_as_the_cause() {
     let no_guests = V2Ask::RoleDelete {
         role: "guest".into(),
     };

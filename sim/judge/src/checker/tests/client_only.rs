@@ -212,7 +212,7 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
 /// The explanation of a violation shows the users and roles that the checker expected. The explanation lists only a few
 /// relevant calls, but the checker must compute this state from all calls of the history.
 #[test]
-fn explanation_computes_the_expected_state_from_all_calls() {
+fn violation_explanation_derives_the_expected_users_and_roles_from_the_whole_history() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let login = script.log_in("b", 1, "alice", "old");
     script.execute("b", 1, Some(login), put("/app/x", "1"));

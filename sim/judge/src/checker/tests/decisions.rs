@@ -269,7 +269,7 @@ fn write_with_unknown_outcome_must_still_be_authorised() {
 }
 
 #[test]
-fn concurrent_writes_may_commit_in_either_order_if_their_responses_agree() {
+fn concurrent_writes_may_commit_in_either_order_but_their_revisions_must_match_the_log() {
     let mut script = TestHistoryBuilder::new();
     let first = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(first);

@@ -317,7 +317,7 @@ fn contradictory_event_from_a_member_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn unknown_error_gives_an_undecided_verdict_but_no_leader_error_passes() {
+fn unknown_error_gives_an_undecided_verdict_but_transient_and_validation_errors_pass() {
     let refuse = |code: &str, message: &str| {
         let mut script = TestHistoryBuilder::new();
         let call = script.invoke("a", 1, None, put("x", "1"));

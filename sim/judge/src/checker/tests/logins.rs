@@ -89,7 +89,7 @@ fn changing_another_user_must_not_cause_a_login_retry() {
 }
 
 #[test]
-fn login_with_the_old_password_after_a_password_change_violates_p5() {
+fn accepting_the_old_password_after_a_password_change_is_a_violation() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     script.execute("root", 1, Some(root), change_password("alice", "new"));
     let login = script.log_in("mallory", 2, "alice", "old");

@@ -352,7 +352,7 @@ fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
 }
 
 #[test]
-fn verdict_for_a_wrongly_allowed_txn_depends_on_the_missing_permission() {
+fn verdict_for_a_wrongly_allowed_txn_names_the_property_that_matches_the_missing_permission() {
     let nested = |op: Op| Op::Txn {
         compare: vec![],
         success: vec![Op::Txn {

@@ -287,7 +287,7 @@ fn response_with_no_recorded_log_index_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn read_evaluated_more_than_eight_times_is_a_violation() {
+fn attempting_the_same_read_more_than_eight_times_on_a_member_is_a_violation() {
     for decisions in [8, 9] {
         let (mut script, _) = TestHistoryBuilder::with_auth();
         let call = script.invoke("nobody", 2, None, get("/app/x"));

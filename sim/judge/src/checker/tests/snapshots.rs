@@ -79,7 +79,7 @@ fn snapshot_must_advance_the_applied_index() {
 }
 
 #[test]
-fn snapshot_of_a_never_applied_index_gives_an_undecided_verdict() {
+fn snapshot_at_an_index_that_no_member_applied_gives_an_undecided_verdict() {
     let history = change(script_with_snapshot().0, |installed| installed.index += 7);
     assert_undecided(&history, "no member recorded that index");
 }

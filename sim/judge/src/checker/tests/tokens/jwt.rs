@@ -234,7 +234,7 @@ fn externally_signed_jwt_is_valid_for_the_user_it_names() {
 }
 
 #[test]
-fn verify_only_member_may_refuse_to_sign_only_after_a_correct_password() {
+fn jwt_signing_error_is_allowed_only_from_a_verify_only_member_and_for_a_correct_password() {
     let (mut script, ..) = logged_in();
     let login = script.invoke("alice", 3, None, login("alice", "old"));
     script.respond(login, Err(Refusal::VerifyOnly));
