@@ -76,13 +76,13 @@ impl<'h> ForcedRecovery<'h> {
     /// entries that this cluster inherited.
     ///
     /// # Errors
-    /// Returns a violation of P25 (recovery from a lost quorum) if the new cluster lost an entry that its member had
+    /// Returns a violation of P25 (forced recovery) if the new cluster lost an entry that its member had
     /// applied, accepted a token from before the recovery, or reused an auth revision. Returns `Undecided` if the new
     /// cluster cannot be checked.
     pub(crate) fn recovered_history(&self) -> Result<History, Verdict> {
         if v2::split(self.history).is_some() {
             return Err(undecided(
-                "cannot check a history that has both v2 calls and a `--force-new-cluster` recovery".to_owned(),
+                "cannot check v2 calls in a history that uses `--force-new-cluster`".to_owned(),
             ));
         }
         let survivor = self.survivor;
