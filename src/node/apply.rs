@@ -29,9 +29,8 @@ use tokio::sync::oneshot;
 /// batch.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Limits how many old entries are removed from the raft log after one batch of entries has been applied. The limit is
-/// this number plus twice the number of entries in the batch. The limit exists because removing thousands of entries at
-/// once would delay the next request.
+/// Base value of the limit on old raft log entries that are removed after each applied batch. The limit is this number
+/// plus twice the number of entries in the batch. Removing thousands of entries at once would delay the next request.
 const TRUNCATION_STEP: u64 = 250;
 
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
@@ -65,8 +64,8 @@ pub(super) struct AppliedBatchResults {
 }
 
 impl AppliedBatchResults {
-    /// Returns an `AppliedBatchResults` that makes the event loop give readers a new snapshot of the state, even though no
-    /// entry was applied. Replacing the previous snapshot frees the old data that only that snapshot still referred to.
+    /// Returns an `AppliedBatchResults` that makes the event loop give readers a new snapshot of the state, even though
+    /// no entry was applied. The previous snapshot is then dropped, which frees any data that only it referred to.
     pub(super) fn republish() -> AppliedBatchResults {
         AppliedBatchResults {
             applied: true,
@@ -87,8 +86,9 @@ pub(super) struct LogEntryApplier {
     pub(super) digests: Arc<StateHashHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// The audit log. Its records of auth changes must be synced before each sync of the store, because the member
-    /// never applies those entries again.
+    /// The audit log, in which applied auth changes are recorded. It must be synced to disk before each sync of the
+    /// store. Once the store is synced, a restart does not apply those log entries again, so a lost audit record would
+    /// never be rewritten.
     pub(super) audit: AuditLog,
 }
 

@@ -32,8 +32,8 @@ pub(super) enum EventLoopInput {
     Removed,
     /// A peer reports that this member's version is too old for the cluster. The field is the cluster's version.
     Outdated(Version),
-    /// A corruption check found that this member's state has diverged. So many voters have a different state that this
-    /// member's state cannot be the state of a quorum.
+    /// A corruption check found that this member's state has diverged from the cluster's. So many voters reported a
+    /// different state that no quorum can agree with this member.
     Diverged {
         /// Applied index at which the corruption check compared the states of the members.
         index: u64,
@@ -69,8 +69,8 @@ pub(super) enum EventLoopInput {
         to: u64,
         /// Id of the snapshot.
         id: u64,
-        /// Whether the transfer needs no retry. That is the case if the receiving member has the whole snapshot, or if
-        /// it no longer needs the snapshot.
+        /// Whether the snapshot transfer ended successfully: the receiving member has the whole snapshot, or no longer
+        /// needs it. If this is false, the transfer must be retried.
         complete: bool,
     },
     /// Asks the event loop to transfer the raft leadership to the member with this id.

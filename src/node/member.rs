@@ -52,17 +52,18 @@ const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
 /// replaying a long log does not delay raft's ticks.
 const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 
-/// Settings of one start of a member, in addition to its [`Config`].
+/// Options for starting a member that are not part of its [`Config`].
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct StartOptions {
-    /// The version that the member acts as, which may differ from the version of this build.
+    /// The Gatehouse version that the member advertises to its peers. It may differ from the version of this build.
     pub version_config: VersionConfig,
     /// Whether the peers have confirmed that this member has never run before. If so, a missing store is created.
     pub is_unknown: bool,
-    /// Whether leases keep their remaining time under a new leader.
+    /// Whether lease checkpoints are enabled (`--experimental-enable-lease-checkpoint`). If they are, leases keep their
+    /// remaining TTL when the leader changes. Otherwise they get their full TTL again.
     pub lease_checkpoints: bool,
-    /// Whether the member has the flag `--force-new-cluster`.
+    /// Whether `--force-new-cluster` is set, which makes this member the only member of a new cluster.
     pub force_new_cluster: bool,
 }
 
@@ -139,7 +140,8 @@ impl RunningMember {
         RunningMember::start_audited(options, config, disk, clock, observer, peer_tls, stop).await
     }
 
-    /// Starts a member like [`RunningMember::start_as`]. The member records its auth changes in `audit`.
+    /// Starts a member like [`RunningMember::start_as`]. In addition, the member writes each auth change that it
+    /// applies to the audit log `audit`.
     pub(crate) async fn start_audited(
         (options, audit): (StartOptions, AuditLog),
         mut config: Config,
@@ -287,8 +289,8 @@ fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<St
     Ok(state)
 }
 
-/// Opens or creates the member's store, and carries out `--force-new-cluster`. Then copies the cluster id and the
-/// member id from the store into `config`.
+/// Opens or creates the member's store. If `--force-new-cluster` is set, the function also makes this member the only
+/// member of a new cluster. Finally, it copies the cluster id and the member id from the store into `config`.
 async fn prepare_store(
     config: &mut Config,
     options: StartOptions,
@@ -298,7 +300,8 @@ async fn prepare_store(
 ) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
     let mut existing = None;
     if options.force_new_cluster {
-        // Any member's store is accepted, because it may have been moved to a machine with another name and address.
+        // Do not check that the store belongs to the configured member. For the recovery, the store may have been moved
+        // to a machine with another name and address.
         existing = match open_as((0, 0), (&[], Version::OLDEST), false, disk).await {
             Err(MemberError::Open {
                 cause: StorageError::Unclaimed,
@@ -332,8 +335,8 @@ async fn prepare_store(
 
 /// Opens the member's store, or creates it if it is missing.
 ///
-/// A member that joins a running cluster and has no store yet first fetches both ids from its peers. `is_unknown` is
-/// true if the peers have confirmed that this member has never run before.
+/// A member that joins a running cluster and has no store yet first fetches the cluster id and its own member id from
+/// its peers. `is_unknown` is true if the peers have confirmed that this member has never run before.
 async fn open_or_create_store(
     config: &mut Config,
     version_config: VersionConfig,

@@ -12,28 +12,34 @@ use crate::storage::{CommitCounter, LoadedStore, Storage};
 /// Maximum total size of the log entries read in one batch, in bytes.
 const ENTRY_BATCH_BYTES_MAX: u64 = 16 << 20;
 
-/// Minimum increase of the auth revision. It exceeds any realistic number of auth changes that the survivor has missed.
+/// Minimum amount by which `--force-new-cluster` raises the auth revision, in order to invalidate all JWTs of the
+/// former cluster. The amount exceeds any realistic number of auth changes that the surviving member may have missed.
 const REVISION_STEP_MIN: u64 = 1 << 32;
 
-/// Range of the random part of that increase. Two recoveries of one cluster, such as a second attempt on another
-/// member, thus use different auth revisions and reject each other's JWTs. The range is small enough that revisions
-/// stay exact in JSON numbers.
+/// Upper bound of the random number that `--force-new-cluster` adds to the auth revision, on top of
+/// [`REVISION_STEP_MIN`].
+///
+/// An operator may force two new clusters from the same former cluster, for example in a second attempt on another
+/// member. The random number gives the two different auth revisions, so that they reject each other's JWTs. The bound
+/// is low enough that a JSON number still holds the auth revision exactly.
 const REVISION_STEP_SPREAD: u64 = 1 << 42;
 
-/// A start with `--force-new-cluster`.
+/// The inputs that a member needs when it starts with `--force-new-cluster`, which makes it the only member of a new
+/// cluster.
 pub(super) struct ForcedStart<'a> {
-    /// The member's name and peer URLs according to its flags.
+    /// A member record with the name and the peer URLs that this member's command-line flags specify.
     pub(super) configured: MemberRecord,
     /// Gatehouse version of this member.
     pub(super) version: Version,
     pub(super) observer: &'a dyn Observer,
 }
 
-/// Forces a new cluster if `forced` is set and the member's previous start did not have the flag. Returns the store as
-/// it is afterwards.
+/// Carries out `--force-new-cluster`, which makes this member the only member of a new cluster. `forced` is `None` if
+/// the flag is not set. Returns `loaded`, the contents of the store, updated if a new cluster was created.
 ///
-/// The flag acts only once, because operators leave it in unit files and manifests. A later restart would otherwise
-/// split off the members that have been added since, and they would go on as a second cluster.
+/// The flag is ignored if it was also set at the member's previous start, because operators tend to leave it in systemd
+/// units and manifests. If it took effect again, a restart would remove all members that have been added since the
+/// recovery. Those members would keep running as a second cluster.
 ///
 /// # Errors
 /// Returns an error if the disk fails or the log cannot be applied.
@@ -47,8 +53,8 @@ pub(super) async fn apply_flag(
         (None, true) => blocking(|| storage.set_forced(false))?,
         (Some(_), true) => {
             tracing::warn!(
-                "--force-new-cluster is ignored, because the previous start had it too: remove the flag; to force \
-                 another new cluster, first start once without it"
+                "--force-new-cluster is ignored, because it was also set at the previous start: remove the flag; to \
+                 force another new cluster, first start the member once without the flag"
             );
             return Ok(loaded);
         }
@@ -79,7 +85,8 @@ fn force_new_cluster(
     let applied = former.image.meta.applied_index;
     observer.observe(ObservedEvent::Started { id, applied });
     let mut state = State::restore(std::mem::take(&mut former.image));
-    // The stored commit index lags, so any entry of the log may have been applied and acknowledged before a crash.
+    // Apply the whole log. The commit index on disk may be out of date, so an entry beyond it may have been committed
+    // and acknowledged to a client before a crash.
     let last_index = match planted(Bug::RecoveryDropsLogTail) {
         true => former.hard_state.commit,
         false => former.last_index,
@@ -89,7 +96,8 @@ fn force_new_cluster(
     if own < cluster {
         return Err(MemberError::Outdated { own, cluster });
     }
-    // The change takes a log index of its own, so that no index stands for two states.
+    // Apply an empty entry, so that the forced change gets a new log index. Otherwise the states before and after the
+    // change would have the same applied index.
     let term = state.meta().applied_term.max(1);
     state.apply(last_index + 1, term, None, &storage.reader()?)?;
     warn_if_moved(state.member(id), &forced.configured, id);
@@ -99,7 +107,8 @@ fn force_new_cluster(
     drop(state);
     storage.buffer_writes(&writes);
     observer.forced_new_cluster(meta);
-    // A new id also keeps out members that were added without the survivor's knowledge.
+    // The cluster gets a new random id. Members of the former cluster therefore cannot connect, not even those that
+    // were added in log entries that this member never received.
     let loaded = storage.commit_new_cluster(&former, random_u64().max(1), &meta)?;
     tracing::warn!(
         removed_members,
@@ -111,8 +120,12 @@ fn force_new_cluster(
     Ok(loaded)
 }
 
-/// Warns if the peer URLs that new members will connect to are not those of the flags. As in etcd, the stored URLs
-/// stay, because the flag is often used from a short command line that has the default URL.
+/// Logs a warning if the member seems to have a new address. That is the case if its `stored` record and its
+/// command-line flags (`configured`) have no peer URL in common.
+///
+/// As in etcd, `--force-new-cluster` keeps the stored peer URLs, and new members will connect to those. The URLs from
+/// the flags are not trusted, because operators often run a recovery with a minimal command line that leaves the peer
+/// URL at its default.
 fn warn_if_moved(stored: Option<&MemberRecord>, configured: &MemberRecord, id: u64) {
     if let Some(stored) = stored
         && !(stored.peer_urls.iter()).any(|url| configured.peer_urls.contains(url))
@@ -125,8 +138,8 @@ fn warn_if_moved(stored: Option<&MemberRecord>, configured: &MemberRecord, id: u
     }
 }
 
-/// Applies the log to `state` up to `last_index`, whether or not the entries are committed. Their writes stay in the
-/// store's write buffer.
+/// Applies the entries of the raft log to `state`, up to and including `last_index`. Uncommitted entries are applied
+/// too. The resulting writes are only added to the store's write buffer; this function does not commit them.
 ///
 /// # Errors
 /// Returns an error if an entry cannot be read or decoded.

@@ -1,14 +1,16 @@
-//! Sets the password of the user `root` at a member's start, for an operator who has lost it. The change is an ordinary
-//! log entry that the member proposes in its own name, so every member applies it and the cluster keeps running.
+//! Resets the password of the user `root` when a member starts, for an operator who has lost that password. The member
+//! proposes an ordinary password change as an internal log entry. Every member therefore applies the change, and the
+//! rest of the cluster does not have to be stopped.
 
 use super::handle::{Node, NodeError};
 use crate::state::{Caller, Command, Op, PasswordHash, ROOT};
 use tokio::time::Instant;
 
-/// Replaces the password hash of `root`, which also invalidates the tokens of `root`. Logs the result.
+/// Proposes a log entry that sets the password hash of the user `root` to `hash`, and logs the result. The password
+/// change also invalidates the tokens of `root`.
 ///
 /// # Errors
-/// Returns a [`NodeError`] if the change was not applied in time. Repeating it does no harm.
+/// Returns a [`NodeError`] if the change was not applied by `deadline`. It is safe to call the function again.
 pub(crate) async fn reset_root_password(
     node: &Node,
     hash: &PasswordHash,

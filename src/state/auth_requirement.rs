@@ -22,7 +22,7 @@ pub enum AuthRequirement {
     Own,
     /// The caller must have the role `root`.
     Admin,
-    /// The caller must have the role `root` or this maintenance role.
+    /// The caller must have the role `root`, or the maintenance role in the field, such as `gatehouse:backup`.
     Maintenance(MaintenanceRole),
 }
 
@@ -72,7 +72,7 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
     ("LeaseKeepAlive", Keys),
     ("LeaseTimeToLive", Keys),
     ("LeaseLeases", Keys),
-    // These need permission for the keys under the name of the lock or election.
+    // These RPCs need permission on the keys that have the name of the lock or election as their prefix.
     ("Lock", Keys),
     ("Unlock", Keys),
     ("Campaign", Keys),
@@ -114,10 +114,12 @@ pub const CALLS: [(&str, AuthRequirement); 49] = [
 ];
 
 impl AuthRequirement {
-    /// The requirement of an Alarm RPC that raises or disarms an alarm.
+    /// The authorisation that the Alarm RPC requires for raising or disarming an alarm, as opposed to listing the
+    /// alarms.
     pub const ALARM_CHANGE: AuthRequirement = Maintenance(Maintain);
 
-    /// Returns the maintenance role that allows the RPC named `call`, if there is one.
+    /// Returns the maintenance role whose holders may make the RPC named `call` without having the role `root`. Returns
+    /// `None` if no maintenance role covers that RPC.
     pub(crate) fn maintenance_role_for(call: &str) -> Option<MaintenanceRole> {
         let requirement = match call {
             "Alarm" => AuthRequirement::ALARM_CHANGE,

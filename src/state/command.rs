@@ -25,8 +25,9 @@ pub struct Command {
 pub struct Caller {
     /// The identity that the request's credential stands for.
     pub identity: CallerIdentity,
-    /// The auth revision that was current on the receiving member when that member looked up the caller's credential.
-    /// It is 0 for an anonymous caller, and `u64::MAX` for a token from an identity provider.
+    /// The auth revision that was current on the member that received the request, when that member looked up the
+    /// caller's credential. It is 0 for an anonymous caller, and `u64::MAX` for a JWT that an external identity
+    /// provider issued.
     pub auth_revision: u64,
 }
 
@@ -44,11 +45,15 @@ impl Caller {
         auth_revision: 0,
     };
 
-    /// Returns the caller for a JWT from an identity provider, which names `user` and has no auth revision.
+    /// Returns the `Caller` for a request that authenticates `user` with a JWT from an external identity provider.
+    /// Unlike the JWTs that Gatehouse issues, such a token contains no auth revision.
     ///
-    /// The caller is recorded as a JWT with the highest possible revision, which no real token may claim. It never
-    /// becomes stale and survives a new password, so it is valid exactly while the user exists. Members of every
-    /// release decide such an entry in the same way, so it needs no cluster version.
+    /// The result is an ordinary JWT credential with the auth revision `u64::MAX`, a value that is never accepted from
+    /// a client's token. No auth change makes that revision outdated, not even a password change. The credential is
+    /// therefore valid as long as the user exists.
+    ///
+    /// Older releases treat this credential in the same way, so a log entry that contains it requires no minimum
+    /// cluster version.
     pub(crate) fn with_provider_token(user: UserName) -> Caller {
         Caller {
             identity: CallerIdentity::User(user, Credential::Jwt(u64::MAX)),
@@ -219,13 +224,14 @@ pub enum MemberOp {
     Promote(u64),
     /// Raises or clears an alarm.
     Alarm(AlarmChange),
-    /// An addition, removal or promotion that is made even if it may cost the cluster its quorum. A member with
-    /// `--strict-reconfig-check=false` proposes these from cluster version 0.5 on.
+    /// Applies the wrapped change without checking that the cluster keeps its quorum. The wrapped change adds, removes
+    /// or promotes a member. A member proposes this variant if it runs with `--strict-reconfig-check=false` and the
+    /// cluster version is at least 0.5.
     Unchecked(Box<MemberOp>),
 }
 
 impl MemberOp {
-    /// Returns the change itself, without the [`MemberOp::Unchecked`] around it.
+    /// Returns the wrapped operation if `self` is [`MemberOp::Unchecked`], and `self` otherwise.
     pub fn change(&self) -> &MemberOp {
         if let MemberOp::Unchecked(op) = self {
             return op.change();

@@ -83,7 +83,8 @@ impl StateHasher {
         self.number(meta.auth_revision);
         self.number(meta.generation);
         self.number(meta.epoch_floor);
-        // The empty set adds nothing, so that members of earlier releases compute the same hashes.
+        // An empty set is not hashed, so that the result equals that of earlier releases, which have no maintenance
+        // roles.
         if !meta.maintenance_roles.is_empty() {
             self.number(meta.maintenance_roles.bits().into());
         }

@@ -1,10 +1,13 @@
-//! Queries about a user's permissions on keys, which explain a denial in the audit log. They decide nothing.
+//! Queries about a user's permissions on keys. The audit log uses them to explain why a request was denied. They are
+//! not used to authorise requests.
 
 use super::{PermissionKind, RawRange, State, UserName};
 use bytes::Bytes;
 
 impl State {
-    /// Returns the part of the access `kind` to `range` that the roles of `user` do not allow, if there is one.
+    /// Returns the permission on `range` that `user` lacks for an access of type `kind`. For example, if `kind` is
+    /// `ReadWrite` and the user may only read the range, the result is `Write`. Returns `None` if the user's roles
+    /// allow the whole access.
     pub(crate) fn missing_access(
         &self,
         user: &UserName,

@@ -23,8 +23,8 @@ impl KeyUpperBound {
         }
     }
 
-    /// Whether an interval that ends at this bound extends at least up to `start`. If it does, it overlaps or directly
-    /// adjoins a later interval that begins at `start`.
+    /// Whether this upper bound is at or above the key `start`. If it is, an interval that ends at this bound leaves no
+    /// gap before a later interval that begins at `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
             KeyUpperBound::Before(end) => start <= end,

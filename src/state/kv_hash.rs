@@ -7,12 +7,16 @@ use bytes::Bytes;
 use std::ops::ControlFlow;
 
 impl State {
-    /// Returns a hash of the keys that exist at `revision`, with their values and metadata. No compaction changes it.
-    /// A `revision` of 0 means the latest revision. With a negative `revision`, the hash covers every version of every
-    /// key that has not been compacted.
+    /// Returns the hash for the Hash and HashKV RPCs. The data that it covers depends on `revision`:
     ///
-    /// Members before 0.5 always hash every version up to `revision`. This member does the same until the cluster
-    /// version is 0.5, so that the hashes of all members are comparable during a rolling upgrade.
+    /// - Positive: the keys that exist at `revision`, with their values and metadata. Compaction does not affect this
+    ///   hash.
+    /// - Zero: as for a positive value, at the latest revision.
+    /// - Negative: all versions of all keys, except the versions that compaction has removed.
+    ///
+    /// Releases before Gatehouse 0.5 always hash all remaining key versions up to `revision`. While the cluster version
+    /// is below 0.5, this function does so too. The hashes of old and new members can thus be compared during a rolling
+    /// upgrade.
     ///
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and

@@ -1,21 +1,23 @@
 //! The built-in roles that allow maintenance calls without the role `root`. `docs/maintenance-roles.md` describes them.
 //!
-//! The name alone gives a role no such meaning, because data from etcd or from an earlier release may already contain
-//! it. A role is *active* only if it was created at cluster version [`MaintenanceRole::SINCE`] or later. Otherwise it
-//! is an ordinary role.
+//! Data from etcd or from an earlier release may already contain a role with one of these names. Such a role must not
+//! gain new rights. A role therefore allows maintenance calls only if it was created at cluster version
+//! [`MaintenanceRole::SINCE`] or later; it is then called *active*. Otherwise it is an ordinary role.
 
 use super::name::RoleName;
 use super::version::Version;
 
-/// A built-in role that allows a fixed set of maintenance calls.
+/// A built-in role that lets its holders call a fixed set of maintenance RPCs, such as Snapshot, without having the
+/// role `root`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MaintenanceRole {
-    /// `gatehouse:compact`, which allows Compact.
+    /// The role `gatehouse:compact`, whose holders may call the Compact RPC.
     Compact,
-    /// `gatehouse:backup`, which allows Snapshot.
+    /// The role `gatehouse:backup`, whose holders may call the Snapshot RPC.
     Backup,
-    /// `gatehouse:maintain`, which allows Defragment, MoveLeader, Hash, HashKV and changes of alarms.
+    /// The role `gatehouse:maintain`, whose holders may call the RPCs Defragment, MoveLeader, Hash and HashKV. They may
+    /// also raise and disarm alarms.
     Maintain,
 }
 
@@ -45,7 +47,8 @@ impl MaintenanceRole {
         roles.find(|role| role.name() == name.as_str())
     }
 
-    /// Returns the warning for an ordinary role that has the name of this maintenance role.
+    /// Returns the text of a warning about a role that has this maintenance role's name but allows no maintenance RPCs.
+    /// Such a role was imported from etcd, or was created before the cluster version supported maintenance roles.
     pub(crate) fn inactive_warning(self) -> String {
         format!(
             "role `{}` allows no maintenance calls, because it comes from etcd or from a cluster version before {}: \
@@ -55,7 +58,8 @@ impl MaintenanceRole {
         )
     }
 
-    /// Returns the role's bit in a [`MaintenanceRoleSet`]. The bits are stored, so they must never change.
+    /// Returns the bit that represents this role in a [`MaintenanceRoleSet`]. The set is stored on disk as a bit mask,
+    /// so a role's bit must never change.
     const fn bit(self) -> u32 {
         match self {
             MaintenanceRole::Compact => 1,
@@ -70,12 +74,12 @@ impl MaintenanceRole {
 pub struct MaintenanceRoleSet(u32);
 
 impl MaintenanceRoleSet {
-    /// Decodes the result of [`MaintenanceRoleSet::bits`].
+    /// Creates the set from the bit mask that is stored on disk. This is the inverse of [`MaintenanceRoleSet::bits`].
     pub(crate) fn from_bits(bits: u32) -> MaintenanceRoleSet {
         MaintenanceRoleSet(bits)
     }
 
-    /// Returns the set in its stored form.
+    /// Returns the set as the bit mask that is stored on disk, with one bit for each role.
     pub(crate) fn bits(self) -> u32 {
         self.0
     }

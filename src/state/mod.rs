@@ -333,7 +333,7 @@ impl State {
         self.kv.key_count()
     }
 
-    /// Returns the approximate number of stored versions of all keys.
+    /// Returns the approximate number of stored key versions, both current and superseded ones.
     pub(crate) fn version_count(&self) -> usize {
         self.kv.version_count()
     }
@@ -392,12 +392,15 @@ impl State {
         self.auth.check_admin(caller)
     }
 
-    /// Whether an ordinary role has the name of the maintenance role `role`.
+    /// Whether a role with the name of the maintenance role `role` exists but allows no maintenance RPCs. That is the
+    /// case if it was imported from etcd, or was created before the cluster version supported maintenance roles.
     pub(crate) fn is_inactive(&self, role: MaintenanceRole) -> bool {
         self.auth.is_inactive(role)
     }
 
-    /// Whether `user` holds a role with the name of the maintenance role `role`, whether or not it is active.
+    /// Whether `user` has been granted the role named `role.name()`, such as `gatehouse:backup`. Only the name is
+    /// checked. A role that was created before the cluster version supported maintenance roles counts too, although it
+    /// allows no maintenance RPCs.
     pub(crate) fn holds_role_named(&self, user: &UserName, role: MaintenanceRole) -> bool {
         self.auth.holds_role_named(user, role)
     }

@@ -199,8 +199,8 @@ pub enum ApplyError {
     /// A login would exceed the limit on the total number of simple tokens.
     #[error("too many requests")]
     TooManyTokens,
-    /// The request is one that etcd forbids. Either it would remove the `root` user or the `root` role while they are
-    /// protected, or it would grant a permission on an empty key range.
+    /// The auth change is invalid, for one of two reasons. It would delete the user `root`, or delete or revoke that
+    /// user's role `root`, while auth is enabled. Or it would grant a permission on an empty key range.
     #[error("invalid auth management")]
     InvalidAuthMgmt,
     /// RoleGrantPermission was called without a permission.

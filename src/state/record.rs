@@ -108,7 +108,8 @@ impl MemberRecord {
                 .any(|url| other.peer_urls.contains(url))
     }
 
-    /// Whether the member has the default of `--name` and has never started, as after a restore without that flag.
+    /// Whether the member is named `default` and has never started. Such a record results from restoring a backup
+    /// without the flag `--name`.
     pub(crate) fn is_unnamed(&self) -> bool {
         self.name == "default" && self.client_urls.is_empty()
     }
@@ -162,7 +163,8 @@ pub struct StateMeta {
     pub digest: u64,
     /// The cluster version: the version of Gatehouse that all members support.
     pub version: Version,
-    /// The active maintenance roles. The set is empty below cluster version 0.5.
+    /// The maintenance roles, such as `gatehouse:backup`, that currently allow their holders to call maintenance RPCs.
+    /// A role is in this set if it exists and was created at cluster version 0.5 or later.
     pub maintenance_roles: MaintenanceRoleSet,
 }
 
@@ -184,8 +186,9 @@ impl StateMeta {
             auth_revision,
             epoch_floor: auth_revision,
             generation: self.generation + 1,
-            // The members of the new cluster determine the cluster version again. An earlier release must not be one
-            // of them if it would apply the compactions and alarms of a maintenance role's holders differently.
+            // The cluster version is reset, so that the members of the new cluster determine it again. If maintenance
+            // roles are in use, it starts at the version that introduced them. This keeps out earlier releases, which
+            // would reject the compactions and alarm changes that those roles allow.
             version: match self.maintenance_roles.is_empty() {
                 true => Version::OLDEST,
                 false => MaintenanceRole::SINCE,

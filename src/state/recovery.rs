@@ -1,4 +1,5 @@
-//! The change to the replicated state with which one member becomes a cluster of its own (`--force-new-cluster`).
+//! Computes the change to the replicated state for `--force-new-cluster`, which makes one member the only member of a
+//! new cluster.
 
 use super::State;
 use super::outcome::StoreWrite;
@@ -6,13 +7,17 @@ use super::record::{MemberRecord, MemberRole, StateMeta};
 use crate::planted::{Bug, planted};
 
 impl State {
-    /// Returns the metadata and the writes that turn this state into that of a new cluster, whose only member is the
-    /// voter `survivor`. `configured` supplies the survivor's name, by which its next start recognises the store. It
-    /// also supplies the peer URLs if the survivor had been removed.
+    /// Computes the change of state for `--force-new-cluster`. Returns the new metadata and the store writes. They
+    /// remove all members except the one with the id `survivor`, and make that member a voter.
     ///
-    /// Every token becomes invalid, because the former cluster may have revoked any of them in entries that the
-    /// survivor lacks. The former cluster may also have signed JWTs for later auth revisions than the survivor's, so
-    /// the auth revision rises by `revision_step`, which must exceed the number of such auth changes.
+    /// `configured` holds the survivor's name and peer URLs from its command-line flags. The name is always stored,
+    /// because at its next start the member uses the name to verify that the store is its own. The peer URLs are stored
+    /// only if the survivor had been removed from the cluster.
+    ///
+    /// The change invalidates all tokens, because log entries that the survivor never received may have revoked any of
+    /// them. Simple tokens are deleted. JWTs are invalidated by raising the auth revision by `revision_step`. That step
+    /// must exceed the number of auth changes that the survivor has missed, because the former cluster may have issued
+    /// JWTs after those changes.
     pub(crate) fn force_new_cluster(
         &self,
         survivor: u64,

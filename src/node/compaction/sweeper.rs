@@ -31,8 +31,8 @@ pub(in crate::node) struct CompactedVersionRemover {
     pending_removals: BTreeSet<KvRevision>,
     /// Number of key versions removed from the store since the last disk sync.
     unsynced: usize,
-    /// Number of rows that were written to the store by applying log entries. The count restarts at each step of the
-    /// background compaction.
+    /// Number of rows that applied log entries have written to the store since the last step of the background
+    /// compaction.
     written: usize,
     /// Callers that are waiting until a compaction has physically removed the old key versions from the store. Each
     /// item holds the revision of that compaction and the channel that notifies the caller.

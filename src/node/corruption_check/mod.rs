@@ -62,9 +62,9 @@ impl CorruptionChecker {
     /// Runs one periodic corruption check, and raises the CORRUPT alarm for each member whose state differs from the
     /// quorum's.
     ///
-    /// A check is inconclusive if the states differ but too few members responded to show which state is correct. After
-    /// the first inconclusive check, the method raises no alarm and returns true. If the previous check was
-    /// inconclusive too, the caller sets `was_inconclusive`, and the method raises the alarm anyway.
+    /// A check is inconclusive if the states differ but too few members responded to show which state is correct.
+    /// `was_inconclusive` says whether the previous check was inconclusive. The first inconclusive check raises no
+    /// alarm, and the method returns true. A second one in a row raises the alarm anyway.
     async fn run_periodic_check(&self, was_inconclusive: bool) -> bool {
         let view = self.node.view();
         let Some(reports) = self.collect_digests(&view).await else {
@@ -97,9 +97,9 @@ impl CorruptionChecker {
         false
     }
 
-    /// Runs the corruption check at startup, and repeats it until the result is clear. Returns true once a quorum has
-    /// reported the same state as this member. If so many voters report a different state that no such quorum is
-    /// possible, the method stops the member and returns false.
+    /// Runs the corruption check at startup, and repeats it until the result is conclusive. Returns true once a quorum
+    /// has reported the same state as this member. If so many voters report a different state that no quorum can agree
+    /// with this member, the method stops the member and returns false.
     async fn run_startup_check(&self) -> bool {
         loop {
             let deadline = Instant::now() + self.node.config().request_timeout();
@@ -120,8 +120,8 @@ impl CorruptionChecker {
                         }
                         CorruptionCheckResult::Diverged(others) => {
                             let index = reports.index;
-                            // If the queue is full, the next iteration sends the event again. Once the member stops,
-                            // the next barrier fails.
+                            // If the event queue is full, the next iteration sends the event again. Once the event has
+                            // stopped the member, the next call of `barrier` fails.
                             let _ = self.node.submit(EventLoopInput::Diverged { index, others });
                         }
                     }
@@ -195,8 +195,8 @@ enum CorruptionCheckResult {
     Consistent,
     /// The result is unknown, because too few voters responded to show whether the member's state is corrupt.
     Unknown,
-    /// The checked member has diverged from the cluster. So many voters have a different state that the member's state
-    /// cannot be the state of a quorum. The field holds the ids of those voters.
+    /// The checked member has diverged from the cluster. So many voters reported a different state that no quorum can
+    /// agree with the member. The field holds the ids of those voters.
     Diverged(Vec<u64>),
 }
 

@@ -82,10 +82,12 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Makes it durable that all applied entries are committed. Call this after a membership change.
+    /// Syncs raft's commit index to disk, with the applied index as its value. Call this after applying a membership
+    /// change.
     ///
-    /// The commit index is otherwise synced only together with later entries. After a crash, the member would go back to
-    /// the previous membership, whose quorum may include a member that has left.
+    /// Normally, a new commit index reaches the disk only with the next log entries. If the member crashed before then,
+    /// it would restart with the old membership. A quorum of the old membership may need a member that has already left
+    /// the cluster.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -98,11 +100,15 @@ impl EventLoop {
             .await
     }
 
-    /// Stops a member that has applied its own removal, once the others no longer need it. Call this on every tick.
+    /// Stops this member if it has been removed from the cluster and the remaining members no longer need it. Call this
+    /// on every tick.
     ///
-    /// The member keeps running for one election timeout, because it may be the only one that knows that the removal is
-    /// committed. If only one voter remains, that voter cannot win an election without this member until it has applied
-    /// the removal. The member then keeps running until the voter reports the removal on their stream.
+    /// After applying its own removal, the member keeps running for one election timeout. It may be the only member
+    /// that knows that the removal is committed, so the others need time to learn that from it.
+    ///
+    /// If only one voter remains, this function does not stop the member. Until that voter has applied the removal, it
+    /// needs this member's vote to win an election. Afterwards, the voter rejects this member's raft messages with an
+    /// error, and that error stops the member.
     ///
     /// # Errors
     /// Returns [`MemberError::Removed`] when the member must stop.
@@ -117,7 +123,8 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Whether the configuration from before this member's removal consists of itself and one other voter.
+    /// Whether this member, which has been removed, was one of exactly two voters. If so, the remaining voter may still
+    /// need this member's vote to win an election.
     fn is_needed_by_last_voter(&self) -> bool {
         let raft = &self.raft.raft;
         let voters = raft.prs().conf().to_conf_state().voters;
@@ -170,8 +177,9 @@ impl EventLoop {
         let voters: Vec<u64> = voters.map(|(id, _)| id).collect();
         let active = voters.iter().filter(|id| !is_unreachable(**id)).count();
         let is_unhealthy = match op {
-            // The reachable voters must be a quorum of the larger cluster, also for a learner, which will be promoted.
-            // A single member could never grow under that rule.
+            // The reachable voters must form a quorum of the cluster with one more voter. This also applies to adding a
+            // learner, because the learner will be promoted later. A single-member cluster is exempt, because it could
+            // otherwise never grow.
             MemberOp::Add(_) => voters.len() > 1 && active <= voters.len().div_ceil(2),
             // Apply rejects the removal of the last voter, regardless of its health.
             MemberOp::Remove(_) if voters.len() == 1 => false,

@@ -105,7 +105,7 @@ impl EventLoop {
     /// Returns the fatal error that stopped the member.
     pub(super) async fn run(mut self) -> Result<(), MemberError> {
         let ended = self.run_until_stopped().await;
-        // Closing the store syncs it, even after an error.
+        // The store is synced when it is closed, even after an error. The audit log must be synced before the store.
         if ended.is_err() {
             self.applier.audit.sync_changes().await;
         }

@@ -9,8 +9,8 @@ use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole};
 use tokio::sync::oneshot;
 
-/// Maximum total size of the log entries in one `MsgPropose`, in bytes. Raft turns each such message into one append
-/// message per follower.
+/// Maximum total size in bytes of the log entries in one `MsgPropose`. For each `MsgPropose`, raft sends one append
+/// message to each follower, so this also limits the size of those messages.
 pub(in crate::node) const APPEND_BYTES_MAX: usize = 1 << 20;
 
 impl EventLoop {

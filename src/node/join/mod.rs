@@ -52,14 +52,14 @@ pub(super) async fn fetch_ids(
     }
 }
 
-/// Returns whether, at a later start, the peers will be able to tell that this member has run before. The peers can
-/// tell this only from the client URLs that a member publishes when it starts. The result is therefore true only if the
-/// member has peers and advertises client URLs.
+/// Whether the peers could later detect that this member has lost its data. They know that a member has run before only
+/// from the client URLs that it publishes when it starts. The result is therefore true only if the member has peers and
+/// advertises client URLs.
 pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }
 
-/// Returns the initial members other than this one.
+/// Returns the members in the configured initial cluster (`--initial-cluster`), except this member.
 fn other_initial_members(config: &Config) -> impl Iterator<Item = &ConfigMember> {
     let others = config.members.iter();
     others.filter(|member| member.id != config.member_id)

@@ -1,9 +1,9 @@
 //! Lease expiry. The leader proposes the expiry of each lease that is not renewed in time. When that log entry is
 //! applied, the state machine ignores it if the lease has been renewed in the meantime.
 //!
-//! A new leader gives every lease its full TTL again, because clients could not renew while there was no leader. With
-//! lease checkpoints, it continues the countdown instead, and records the remaining time of long leases in the log so
-//! that a restart does not reset them either.
+//! A new leader gives every lease its full TTL again, because clients could not renew their leases while there was no
+//! leader. If lease checkpoints are enabled, a new leader continues the countdown instead. The leader then also records
+//! the remaining time of long leases in the log, so that a restart does not reset them to their full TTL.
 
 pub(in crate::node) mod deadlines;
 
@@ -67,7 +67,8 @@ pub(in crate::node) struct LeaseExpirer {
     /// The raft election timeout. It serves as an estimate of the time that a client needs to find a new leader before
     /// the client can renew its lease.
     election_timeout: Duration,
-    /// Whether lease checkpoints are enabled.
+    /// Whether lease checkpoints are enabled. If they are, the remaining TTL of leases is recorded in the log, and a
+    /// new leader does not reset leases to their full TTL.
     uses_checkpoints: bool,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
@@ -116,8 +117,10 @@ impl LeaseExpirer {
         }
     }
 
-    /// Records that this member has applied the first entry of a new leader. A follower answers LeaseTimeToLive from
-    /// its own deadlines, so it restarts them as the leader did.
+    /// Handles the start of a new raft term. Call this when the member has applied the first log entry of the term.
+    ///
+    /// Unless lease checkpoints are enabled, a new leader gives every lease its full TTL again. This method makes a
+    /// follower do the same, because a follower answers LeaseTimeToLive from its own lease deadlines.
     pub(in crate::node) fn term_began(&mut self) {
         if self.leader_term.is_none() {
             self.restart_leases();

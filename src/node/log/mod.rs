@@ -52,8 +52,8 @@ pub(super) struct RaftLogStore {
     size: RaftLogSizeTracker,
     /// Number of applied entries that may accumulate in the log before old entries are removed (`--snapshot-count`).
     snapshot_count: u64,
-    /// Log index up to which applied entries are removed at the next truncation. They are removed even if the log holds
-    /// fewer applied entries than `snapshot_count`, which normally triggers a truncation.
+    /// Log index up to which a truncation has been requested explicitly. The next truncation removes the applied
+    /// entries up to this index, even if the usual threshold of `snapshot_count` applied entries has not been reached.
     truncate_up_to: u64,
     /// Snapshots that the leader holds in order to send them to followers. A follower needs a snapshot if the entries
     /// that it lacks have already been removed from the log.
@@ -91,8 +91,8 @@ impl RaftLogStore {
         self.failure.borrow_mut().take()
     }
 
-    /// Returns the in-memory copy of raft's `HardState`: the term, the vote and the commit index. This copy can be
-    /// newer than the one on disk, but only in a field that raft does not require to be durable.
+    /// Returns the in-memory copy of raft's `HardState`: the term, the vote and the commit index. The copy on disk may
+    /// lag behind, but only by changes that raft does not require to be durable.
     pub(super) fn hard_state(&self) -> &HardState {
         &self.hard_state
     }
@@ -180,9 +180,9 @@ impl RaftLogStore {
         Some((self.first_index..first, term))
     }
 
-    /// Returns the index range of the next log entries to remove, and the term of the last entry in that range. The
-    /// range consists of the first entries that [`RaftLogStore::truncatable`] returns, at most `limit` of them. Later
-    /// calls return the remaining entries.
+    /// Returns the next batch of old log entries to remove: their index range, and the term of the last of them. The
+    /// batch holds at most `limit` entries from the start of the range that [`RaftLogStore::truncatable`] returns.
+    /// Later calls return the rest of that range.
     pub(super) fn truncation_step(
         &mut self,
         applied: u64,

@@ -170,7 +170,8 @@ fn log_is_truncated_on_request_before_the_entry_limit_is_reached() {
     log.request_truncation(3);
     assert_eq!(truncate(&mut log, 5), Some(1..4));
     assert_eq!(truncate(&mut log, 6), None);
-    // Truncation by count still applies if it removes more, and it continues after a partial step.
+    // The limit on the entry count still applies if it removes more entries than were requested. A truncation that one
+    // step leaves unfinished continues in the next step.
     assert_eq!(log.truncation_step(20, false, 8), Some((4..12, 1)));
     log.truncated(12);
     assert_eq!(truncate(&mut log, 20), Some(12..16));

@@ -48,8 +48,8 @@ use tokio::time::Instant;
 /// unacknowledged append messages that raft allows per follower.
 const SEND_QUEUE_MESSAGES_MAX: usize = 1024;
 
-/// Number of bytes sent to one peer within one raft tick at which this member opens a separate heartbeat connection to
-/// that peer.
+/// Traffic threshold for opening a separate heartbeat connection to a peer. The connection is opened once this many
+/// bytes have been sent to the peer within one raft tick.
 const BULK_BYTES_PER_TICK: usize = 1 << 10;
 
 /// Outgoing connections to all peers.
@@ -89,7 +89,8 @@ struct PeerConnectionState {
     silent_ticks: u32,
 }
 
-/// The sending end of one peer connection. Dropping it ends the connection's task.
+/// The sending end of the message queue for one connection to a peer. Dropping it ends the task that writes the queued
+/// messages to the connection.
 struct PeerOutbox {
     mailbox: mpsc::Sender<(Message, TrackedRaftMessageId)>,
     channel: Channel,

@@ -69,7 +69,8 @@ struct PeerServiceInner {
     metrics: Arc<MemberMetrics>,
     version: Version,
     timeouts: PeerTimeouts,
-    /// Commit index that the member had on disk when it started.
+    /// Commit index that the member had on disk when it started. The member answers the `Members` RPC only after it has
+    /// applied the log up to this index.
     committed_at_start: u64,
 }
 
@@ -197,8 +198,9 @@ impl Peer for PeerService {
     ) -> Result<Response<MembersResponse>, Status> {
         self.member.check_version(request.metadata())?;
         let MembersRequest {} = request.into_inner();
-        // The store lags behind the log after a crash. Its state could tell a member that has lost its data that it has
-        // never run. This wait needs no quorum, and the caller has a deadline.
+        // After a crash, the applied state lags behind the log. The stale member list could wrongly tell a peer that
+        // has lost its data that it has never run. Therefore wait until the entries that were committed before the
+        // restart have been applied. This needs no quorum, and the caller's deadline limits the wait.
         let PeerServiceInner {
             view,
             committed_at_start,
@@ -323,7 +325,8 @@ impl PeerServiceInner {
     ) -> Result<(), Status> {
         let (mut sender, mut stream) = (None, None);
         while let Some(frame) = frames.message().await? {
-            // A member that `--force-new-cluster` removed has the former cluster id, and must learn of its removal.
+            // Skip the cluster id check for a removed sender. A member that `--force-new-cluster` removed still uses
+            // the former cluster id. It must get the error that reports its removal, not a cluster id mismatch.
             if !self.view.get().state.is_removed(frame.sender) {
                 self.check_cluster(frame.cluster_id)?;
             }

@@ -36,7 +36,8 @@ pub(super) const FRAME_BYTES_SOFT_MAX: usize = 1 << 20;
 /// notices when that queue overflows.
 const FRAMES_WAITING_MAX: usize = 4;
 
-/// Minimum delay before a broken stream is reopened. With random jitter, the actual delay is up to twice as long.
+/// Minimum delay before a broken stream to a peer is reopened. Random jitter makes the actual delay up to twice as
+/// long.
 const REOPEN_PAUSE: Duration = Duration::from_millis(100);
 
 /// Special value that is stored in place of a peer's version while that peer is not connected.
@@ -143,7 +144,7 @@ impl PeerStreamSender {
                 }
                 Err(error_chain(&status))
             }
-            Err(_) => Err("timed out opening the stream".to_owned()),
+            Err(_) => Err("timed out opening the raft stream to the peer".to_owned()),
         }
     }
 
@@ -203,8 +204,8 @@ impl PeerStreamSender {
     }
 }
 
-/// Waits for the end of a response stream and returns its error, if any. The frames on that stream are only keepalives
-/// and are ignored.
+/// Waits until the peer ends its response stream, and returns the error status with which the stream ended, if any. The
+/// frames in `responses` are only keepalives and are ignored.
 async fn end_of(responses: &mut Streaming<RaftFrame>) -> Option<Status> {
     loop {
         match responses.message().await {

@@ -17,8 +17,8 @@ pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     timeout: Duration::from_secs(1),
 };
 
-/// Smallest value of two timeouts for peer connections. One is the timeout for establishing a connection. The other is
-/// the timeout for receiving the first response on a new connection.
+/// Lower bound for two timeouts of peer connections: the timeout for connecting, and the timeout for the first response
+/// on a new connection.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Size of the HTTP/2 flow-control window for one call between peers, in bytes. It allows a throughput of 160 MB/s when
@@ -38,8 +38,8 @@ pub(crate) struct PeerTimeouts {
     pub(in crate::node) first_response: Duration,
     /// The raft election timeout in ticks. If the configured timeout is shorter than ten ticks, this value is ten.
     pub(in crate::node) election_ticks: u32,
-    /// Whether keepalive counts progress, that is, any received data, as proof that a connection is alive, even if the
-    /// acknowledgement of a ping is late. The value is always true, unless the simulator has switched on a planted bug.
+    /// Whether any data received on a connection counts as proof that the connection is alive, even if a keepalive ping
+    /// has not been acknowledged in time. The value is always true, unless the simulator has switched on a planted bug.
     pub(in crate::node) counts_progress: bool,
     keepalive: Keepalive,
 }

@@ -47,13 +47,15 @@ pub struct ProposalOutcome {
     pub result: Result<ApplyResponse, ApplyError>,
     /// Auth revision after this log entry has been applied.
     pub(super) auth_revision: u64,
-    /// State in which the entry was rejected, from which the audit log explains a denial. It is `None` if the entry was
-    /// accepted or the audit log is off.
+    /// A copy of the replicated state at the moment when the state machine rejected the entry. The audit log uses the
+    /// copy to find out which permission the caller lacked. It is `None` if the entry was accepted or the audit log is
+    /// disabled.
     pub(super) rejected_in: Option<Box<State>>,
 }
 
 impl ProposalOutcome {
-    /// Notes in the audit record of a call that this log entry has decided the call.
+    /// Copies this outcome's log index and auth revision into `audit`, the audit record of the RPC that made the
+    /// proposal. If the entry was rejected, the state at that moment is copied too.
     pub(crate) fn note_in(&self, audit: &CallAudit) {
         audit.applied(self.index, self.auth_revision, self.rejected_in.as_deref());
     }
@@ -162,8 +164,9 @@ impl ProposalTracker {
         }
     }
 
-    /// Queues proposals to be sent again after the leader has dropped them without appending them. Called on every tick
-    /// and when the leader changes. The leader also calls it after applying entries.
+    /// Queues for resending all proposals that the leader dropped instead of appending them to its log. This method is
+    /// called on every tick and when the leader changes. On the leader, it is also called after entries have been
+    /// applied.
     pub(in crate::node) fn retry_dropped(&mut self) {
         self.unsent.extend(self.dropped.drain(..));
     }

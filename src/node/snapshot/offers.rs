@@ -23,8 +23,8 @@ pub(in crate::node) struct SnapshotOffer {
     pub(in crate::node) id: u64,
     snapshot: StoreSnapshot,
     part_bytes: usize,
-    /// One element for each snapshot part whose start is known so far. An element holds the position in the store at
-    /// which the part starts, and the checksum of all parts before that part.
+    /// Start of each part of the snapshot, as far as the parts have been read. Each element holds the part's starting
+    /// position in the store, and the checksum of all earlier parts.
     parts: Mutex<Vec<(SnapshotCursor, u64)>>,
 }
 
@@ -50,8 +50,8 @@ impl SnapshotOffer {
         members.voters.contains(&member) || members.learners.contains(&member)
     }
 
-    /// Returns the `Snapshot` value that stands for this snapshot inside raft. That value holds the real metadata, but
-    /// its `data` field holds only the id of this snapshot.
+    /// Returns the `Snapshot` message that represents this snapshot inside raft. The message has the real metadata. Its
+    /// `data` field holds the snapshot's id instead of the data, which is sent separately in parts.
     fn announcement(&self) -> eraftpb::Snapshot {
         let mut announcement = eraftpb::Snapshot::default();
         let metadata = announcement.mut_metadata();

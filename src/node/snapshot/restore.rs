@@ -8,7 +8,8 @@ use crate::state::{MemberRecord, Version};
 use crate::storage::{BackupFile, EtcdMembership};
 use std::io::{Read, Seek};
 
-/// Identity and initial cluster of a member that is restored from a backup.
+/// Configuration of a member that is restored from a backup: its member id, and the id and the initial members of its
+/// new cluster.
 #[derive(Clone, Debug)]
 pub struct RestoredMemberConfig {
     /// Id of the new cluster.
@@ -36,8 +37,11 @@ pub async fn restore(
     restore_as(ids, &members, disk, backup).await
 }
 
-/// Restores the data of an etcd member onto `disk`, like [`restore`]. The cluster keeps its id, and the members keep
-/// their ids and peer URLs. The only member of a cluster takes `name`, because etcd also accepts any `--name` for it.
+/// Restores the data of an etcd member onto `disk`, like [`restore`]. The cluster id, the member ids and the peer URLs
+/// are taken over unchanged from `etcd`.
+///
+/// If the cluster has only one member, that member is renamed to `name`. The reason is that etcd starts such a member
+/// with any `--name`, so the flag may differ from the stored name.
 ///
 /// # Errors
 /// Returns the errors of [`restore`].

@@ -24,7 +24,7 @@ pub(in crate::node) enum SnapshotTransferError {
     Call(#[from] tonic::Status),
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the receiver rejected the snapshot")]
+    #[error("the receiving member rejected the raft snapshot")]
     Refused,
     #[error("the receiver requested snapshot part {0}, which does not exist")]
     NoSuchPart(u64),
@@ -42,7 +42,7 @@ pub(in crate::node) struct SnapshotTransfer {
     /// Raft's `MsgSnapshot`, encoded.
     pub(in crate::node) message: Bytes,
     pub(in crate::node) offer: Arc<SnapshotOffer>,
-    /// Metrics of the receiving peer.
+    /// This member's metrics for the peer that receives the snapshot.
     pub(in crate::node) metrics: Arc<PeerMetrics>,
 }
 

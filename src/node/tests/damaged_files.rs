@@ -172,7 +172,8 @@ fn ops(auth: bool) -> Vec<Op> {
     ops.extend((0..5).map(|at| {
         Op::Authenticate(Authenticate {
             user: "alice".into(),
-            // The auth revision at which alice was created, after root, its role and its grant.
+            // The auth revision that resulted from creating alice. Three auth changes came before: creating the user
+            // `root`, creating the role `root`, and granting that role.
             epoch: 5,
             kind: TokenKind::Simple,
             prefix_hash: [at; 32],
@@ -228,7 +229,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 /// Three copies of the files in a data directory, taken at different points of a short test run.
 struct DataDirectoryCopies {
-    /// The files after the first half of the run and a clean shutdown.
+    /// The files as they were halfway through the test run, after a clean shutdown of the member.
     older: DataFiles,
     /// The files at the end of the run, as killing the process would leave them.
     killed: DataFiles,
@@ -368,8 +369,8 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [DamagedDataDirOutcomeCounts; DAMAGE
             }
             Err(error) => {
                 let text = error.to_string();
-                // Only an error from opening must name the directory. Values are read on demand, after the member has
-                // logged its paths at startup.
+                // Only an error from opening the store must name the data directory. An error from reading a value need
+                // not, because it happens later, after the member has logged its paths.
                 let is_refused = matches!(error, MemberError::Open { .. });
                 let named = text.contains(&dir.path().display().to_string());
                 assert!(named || !is_refused, "{description}: {text}");

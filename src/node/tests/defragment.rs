@@ -7,7 +7,7 @@ use crate::state::{Caller, Command, Op};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Size of a value that is larger than all other test data together, in bytes.
+/// Size in bytes of the large test value. This single value is larger than all other test data together.
 const LARGE_VALUE_BYTES: usize = 200_000;
 
 async fn compact(node: &Node) {

@@ -24,7 +24,8 @@ pub(super) async fn propose_as(
         .await
 }
 
-/// Proposes `op` until it succeeds. A recent join or an election can make it fail for a while.
+/// Proposes `op` repeatedly until it succeeds. Proposals can fail for a while after an election or after a member has
+/// joined.
 pub(super) async fn propose_until_ok(node: &Node, op: Op) {
     let deadline = Instant::now() + TIMEOUT;
     loop {

@@ -4,9 +4,8 @@ use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, TIMEOUT, read, simulate, w
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The moments at which the test cuts the power. Each value is the number of disk operations that may complete before
-/// the power cut. The range is longer than the number of operations that a member needs to receive and install a
-/// snapshot.
+/// The points at which the test cuts the power, each given as the number of disk operations that complete before the
+/// cut. The range covers more operations than a member needs to receive and install a snapshot.
 const POWER_CUT_POINTS: std::ops::Range<u64> = 0..160;
 
 async fn write_many(cluster: &NodeTestCluster, through: u64, from: u64, count: u64) {

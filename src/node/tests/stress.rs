@@ -11,8 +11,8 @@ use tokio::time::{Instant, sleep};
 const SEEDS: u64 = 50;
 const FAULTS: u64 = 8;
 const WRITERS: u64 = 4;
-/// Number of applied entries after which the log is truncated. It is low enough that most members need a snapshot after
-/// a fault.
+/// Number of applied entries after which the log is truncated. It is so low that a member usually needs a snapshot to
+/// catch up after a fault.
 const SNAPSHOT_COUNT: u64 = 10;
 
 /// Random number generator for the stress test. Each task has a generator of its own, so that generating one more

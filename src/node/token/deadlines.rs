@@ -10,9 +10,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Number of times per token lifetime that the leader records its applied index together with the current time. The
-/// leader decides from these samples which tokens have expired. A token can therefore expire late by up to one sampling
-/// interval, which is the lifetime divided by this number.
+/// Number of samples that the leader takes per token lifetime. A sample pairs the applied index with the current time,
+/// and the leader uses the samples to decide which tokens have expired. A token can therefore expire late by up to one
+/// sampling interval, which is the lifetime divided by this number.
 const SAMPLES_PER_LIFETIME: u32 = 256;
 
 /// Determines on the leader which auth tokens have expired. The leader regularly records its applied index together
@@ -22,7 +22,8 @@ pub(in crate::node) struct TokenDeadlines {
     /// Time after which an unused token expires. It is measured from the moment when the leader applied the log entry
     /// of the token's login or last refresh.
     expiry_delay: Duration,
-    /// Minimum time between two samples of the applied index.
+    /// Minimum time between two (time, applied index) samples. The leader uses these samples to decide which tokens
+    /// have expired.
     spacing: Duration,
     /// Longest gap between two calls of `poll` that counts as normal. After a longer gap, the leader assumes that its
     /// process was paused. Token refreshes that arrived during the pause may not have been processed yet, so that call

@@ -1,6 +1,6 @@
 //! A small bounded queue between the code that applies logins and the code that expires tokens, used only by a planted
-//! bug. etcd up to 3.1.3 had such a queue, and a lock that both its producer and its consumer needed (#7492). Here,
-//! producer and consumer take turns in the event loop.
+//! bug. The bug imitates a deadlock in etcd up to 3.1.3 (#7492), where the producer and the consumer of such a queue
+//! needed the same lock. Here, both run in the event loop, so the consumer cannot run while the producer waits.
 
 use tokio::sync::Semaphore;
 

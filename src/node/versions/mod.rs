@@ -26,7 +26,7 @@ pub(in crate::node) fn required_cluster_version(
         return Version::OLDEST;
     }
     if matches!(&command.op, Op::RoleAdd(name) if MaintenanceRole::named(name).is_some()) {
-        // Every member can decode the entry, but it would create an ordinary role, which is not what the client wants.
+        // An older member can decode the entry, but it would create an ordinary role that allows no maintenance calls.
         return MaintenanceRole::SINCE;
     }
     match changed_semantics::applies_identically(state, &command.caller, &command.op) {
@@ -35,9 +35,9 @@ pub(in crate::node) fn required_cluster_version(
     }
 }
 
-/// Returns the lowest cluster version at which `entry` may be appended to the log, for an entry that the member
-/// proposes without a client request. The result depends only on which versions can decode the entry. No further check
-/// is needed, because every version that can decode such an entry also applies it in the same way.
+/// Returns the lowest cluster version at which `entry` may be appended to the log. `entry` must be one that the member
+/// proposes without a client request, such as a lease expiry. All versions that can decode such an entry apply it in
+/// the same way, so the result depends only on which versions can decode it.
 pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,

@@ -79,7 +79,8 @@ struct RegisteredWatchStream {
     wakes_on_auth_change: bool,
 }
 
-/// The notification and the flag through which the event loop signals the task that serves one watch stream.
+/// Signals from the event loop to the task that serves one watch stream. They consist of a wake-up notification and a
+/// flag that says whether the member has missed auth changes.
 #[derive(Default)]
 struct WatchStreamWakeups {
     wake: Notify,

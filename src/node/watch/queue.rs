@@ -18,8 +18,8 @@ pub struct WatchUpdate {
     /// Queued changes, in revision order.
     pub changes: Vec<(KvRevision, KvRecord)>,
     /// Revision of the first change that the watch has missed because it fell behind, or `None` if the watch has not
-    /// fallen behind. The watch must read the changes from this revision on from the store. No further changes are
-    /// queued for the watch until [`super::WatchStream::caught_up`] is called.
+    /// fallen behind. The watch must read this change and all later ones from the store. No further changes are queued
+    /// for the watch until [`super::WatchStream::caught_up`] is called.
     pub behind: Option<i64>,
     /// Set if the watch has been cancelled. The pair holds the last revision that may still be delivered to the client,
     /// and the reason for the cancellation.
@@ -35,11 +35,12 @@ pub(super) struct WatchQueue {
     bytes: usize,
     /// Start revision of the watch. Earlier changes are skipped.
     from: i64,
-    /// Revision of the first change that the watch has missed because it fell behind. The watch must read the changes
-    /// from this revision on from the store. The field is reset to `None` when the watch stream fetches the revision.
+    /// Revision of the first change that the watch has missed because it fell behind. The watch must read this change
+    /// and all later ones from the store. The field is reset to `None` once the revision has been handed to the watch
+    /// stream.
     behind: Option<i64>,
-    /// Whether the watch is currently reading its missed changes from the store. This becomes true when the watch
-    /// stream fetches `behind`, the revision at which the missed changes begin.
+    /// Whether the watch has fallen behind and is currently reading its missed changes from the store. This becomes
+    /// true when the watch stream is told the revision at which the missed changes begin.
     is_reading_store: bool,
     ended: Option<(i64, ApplyError)>,
 }

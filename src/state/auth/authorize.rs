@@ -64,7 +64,8 @@ impl AuthStore {
         }
     }
 
-    /// Checks that the caller is an admin, or holds the maintenance role `role` and that role is active.
+    /// Checks that the caller has the role `root` or the maintenance role `role`. The maintenance role counts only if
+    /// it was created at a cluster version that supports maintenance roles.
     ///
     /// # Errors
     /// Returns the same errors as [`AuthStore::check_admin`].
@@ -176,12 +177,12 @@ impl AuthStore {
         Ok(self.access_of(name))
     }
 
-    /// Checks that the caller of a long-running request is still authenticated. Returns a `Caller` to use for the
-    /// further operations of that request.
+    /// Checks that the caller of a long-running request, such as a wait for a lock, is still authenticated. Returns a
+    /// `Caller` to use for the further operations of that request.
     ///
-    /// The original token may have expired, or its auth revision may be stale. In that case, the returned caller is
-    /// treated as if it had presented a JWT with the current auth revision. That substitute credential stays valid
-    /// until the next auth change.
+    /// The original token may have expired by now, or its auth revision may be stale. In that case, the returned
+    /// `Caller` has a substitute credential: a JWT with the current auth revision. The substitute stays valid until the
+    /// next auth change.
     ///
     /// # Errors
     /// Returns the errors of [`AuthStore::long_running_access`].
@@ -214,7 +215,8 @@ impl AuthStore {
         })
     }
 
-    /// Returns the keys that `user` may access, without checking any credential.
+    /// Returns the keys that the roles of `user` allow the user to read and write. The function does not authenticate
+    /// the user.
     pub(in crate::state) fn access_of(&self, user: &UserName) -> KeyAccess<'_> {
         match self.permissions.of(user) {
             Some(rights) if rights.root => KeyAccess::Unrestricted,
@@ -270,14 +272,14 @@ impl AuthStore {
     }
 }
 
-/// Returns the auth revision that is written in the caller's JWT. Key-value requests with that JWT are rejected once
-/// the cluster's auth revision has moved past it.
+/// Returns the auth revision in the `revision` claim of the caller's JWT. Key-value requests with that JWT are rejected
+/// once the cluster's auth revision is higher.
 ///
-/// Returns `None` for every other kind of credential, because only a JWT carries a revision that is the same on every
-/// member.
+/// Returns `None` if the caller's credential is not a JWT, because only a JWT carries a revision that is the same on
+/// every member.
 ///
-/// A simple token needs no such revision. The replicated state records both whether the token is valid and what its
-/// user may do. An unrelated auth change is therefore no reason to reject a request with a simple token.
+/// A simple token needs no revision. The replicated state itself records whether the token is valid and what its user
+/// may do, so an unrelated auth change need not invalidate the token.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
         CallerIdentity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,

@@ -47,7 +47,8 @@ pub(super) struct AuthStore {
     epoch_floor: u64,
     users: OrdMap<UserName, UserRecord>,
     roles: OrdMap<RoleName, Role>,
-    /// The maintenance roles that are active. Each of them is also in `roles`.
+    /// The maintenance roles, such as `gatehouse:backup`, that currently allow their holders to call maintenance RPCs.
+    /// A role is in this set if it exists in `roles` and was created at cluster version 0.5 or later.
     maintenance_roles: MaintenanceRoleSet,
     tokens: TokenTable,
     /// Permission cache, derived from users and roles.

@@ -25,8 +25,9 @@ pub(super) type RoleRowWrite = (RoleName, Option<Vec<Permission>>);
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Role {
     permissions: Permissions,
-    /// A second copy of the role's permissions, grouped by page number. A page is one of the database rows over which a
-    /// large role spreads its permissions. The map is empty if the role fits into one row.
+    /// A second copy of the role's permissions, grouped by the database row that stores them. A large role is split
+    /// over several numbered rows, called pages, and the map key is the page number. The map is empty if the role fits
+    /// into one row.
     pages: OrdMap<u8, Permissions>,
 }
 

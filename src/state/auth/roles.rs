@@ -13,7 +13,9 @@ use crate::planted::{Bug, planted};
 use bytes::Bytes;
 
 impl AuthStore {
-    /// Creates a role without permissions on keys. A maintenance role becomes active if `cluster_version` supports it.
+    /// Creates a role that has no permissions on keys. If `name` is the name of a [`MaintenanceRole`], such as
+    /// `gatehouse:backup`, the new role allows the corresponding maintenance RPCs. This requires that `cluster_version`
+    /// is at least [`MaintenanceRole::SINCE`].
     ///
     /// # Errors
     /// Returns [`ApplyError::RoleEmpty`] for an empty name and [`ApplyError::RoleAlreadyExist`] if the role exists.
@@ -129,12 +131,15 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Whether an ordinary role has the name of the maintenance role `role`.
+    /// Whether a role with the name of the maintenance role `role` exists but allows no maintenance RPCs. That is the
+    /// case if it was imported from etcd, or was created before the cluster version supported maintenance roles.
     pub(in crate::state) fn is_inactive(&self, role: MaintenanceRole) -> bool {
         !self.maintenance_roles.contains(role) && self.role(&role.name().into()).is_ok()
     }
 
-    /// Whether `user` holds a role with the name of the maintenance role `role`, whether or not it is active.
+    /// Whether `user` has been granted the role named `role.name()`, such as `gatehouse:backup`. Only the name is
+    /// checked. A role that was created before the cluster version supported maintenance roles counts too, although it
+    /// allows no maintenance RPCs.
     pub(in crate::state) fn holds_role_named(
         &self,
         user: &UserName,

@@ -48,11 +48,11 @@ pub(in crate::state) struct KvIndex {
     pub(super) older: OrdMap<(u64, KvRevision), SupersededKeyVersion>,
     /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
     next_key_id: u64,
-    /// Counts the tombstones that have moved from `newest` to `older` although a compaction had already made them
-    /// obsolete. A tombstone moves when its deleted key is created again.
+    /// Number of obsolete tombstones that have moved from `newest` (the latest version of each key) to `older` (the
+    /// superseded versions). A tombstone moves when its deleted key is created again.
     ///
-    /// The background scan that removes compacted versions (the sweep) may already have passed `older` by then. It uses
-    /// this counter to find out whether it must scan `older` a second time.
+    /// The background scan that removes compacted versions may already have finished with `older` at that time. From a
+    /// change in this counter, the scan learns that it must go through `older` again.
     pub(super) moved_tombstones: u64,
 }
 
@@ -118,7 +118,8 @@ impl KvIndex {
         self.newest.live_count()
     }
 
-    /// Returns the number of versions of all keys, without the tombstones of keys that are still deleted.
+    /// Returns the number of key versions in the index, both current and superseded ones. A tombstone is not counted if
+    /// it is the latest version of its key.
     pub(in crate::state) fn version_count(&self) -> usize {
         self.key_count() + self.older.len()
     }

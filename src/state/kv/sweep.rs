@@ -15,9 +15,9 @@ pub(crate) struct CompactionSweep {
     /// Revision of the compaction that this sweep cleans up after. The sweep removes the key versions that this
     /// compaction made obsolete. A later compaction needs a new sweep.
     revision: i64,
-    /// The value that the counter [`KvIndex::moved_tombstones`] had when the sweep started. If the counter has changed
-    /// by the end of the sweep, tombstones have been added to the superseded key versions in the meantime. The sweep
-    /// must then scan those versions again.
+    /// The value of the counter [`KvIndex::moved_tombstones`] when this background scan for compacted key versions
+    /// started. The counter rises when a deleted key is created again and its obsolete tombstone joins the superseded
+    /// versions. If it has changed by the end of the scan, the superseded versions must be scanned again.
     moved_tombstones: u64,
     position: CompactionSweepPosition,
 }
@@ -30,9 +30,9 @@ enum CompactionSweepPosition {
     /// The sweep is scanning the latest version of each key, looking for obsolete tombstones. The field is the key at
     /// which the scan resumes.
     Newest(Vec<u8>),
-    /// The sweep is making a second scan of the key versions that are no longer the latest of their key. If a deleted
-    /// key is created again after the first scan, its tombstone becomes such a version, and the first scan has missed
-    /// it. The second scan removes these tombstones. The field is the position at which the scan resumes.
+    /// The sweep is scanning the superseded key versions for a second time. A deleted key may have been created again
+    /// after the first scan. Its tombstone then became a superseded version, which the first scan has missed. The field
+    /// is the position at which the second scan resumes.
     Moved(Bound<(u64, KvRevision)>),
     Done,
 }

@@ -16,7 +16,7 @@ impl Op {
         matches!(self, Op::Put(_) | Op::LeaseGrant(_))
     }
 
-    /// Returns the largest number of bytes of keys and values that the operation can add to the store.
+    /// Returns an upper bound on the size in bytes of the keys and values that the operation adds to the store.
     pub(crate) fn added_bytes(&self) -> usize {
         if let Op::Txn(txn) = self {
             return txn_added_bytes(txn);
@@ -46,7 +46,8 @@ fn put_bytes(put: &Put) -> usize {
     put.key.len() + put.value.len()
 }
 
-/// Returns the size of the puts in the larger branch of `txn`.
+/// Returns the total size in bytes of the keys and values that `txn` puts. The success branch and the failure branch
+/// are summed separately, and the larger sum is returned.
 fn txn_added_bytes(txn: &Txn) -> usize {
     let op_bytes = |op: &TxnOp| match op {
         TxnOp::Put(put) => put_bytes(put),

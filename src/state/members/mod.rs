@@ -64,13 +64,17 @@ impl MemberTable {
         self.change_unchecked(op, effects)
     }
 
-    /// Checks that a majority of the voters has started at least once, so that `op` leaves the cluster a quorum. A
-    /// change that names an unsuitable member passes, because it fails with a more specific error afterwards.
+    /// Checks that the membership change `op` does not leave the cluster without a quorum: a majority of the voters
+    /// must have started at least once.
+    ///
+    /// The check is skipped if `op` removes a member that is not a voter, or promotes a member that is not a learner.
+    /// If such a change is invalid, a later check rejects it with a more specific error.
     fn check_started_quorum(&self, op: &MemberOp) -> Result<(), ApplyError> {
         let has_role = |id: &u64, role| self.get(*id).is_some_and(|member| member.role == role);
         let (started, voters) = self.count_started_and_voters(None);
         match op {
-            // If only one of two voters has started, the other may never start, and the new member may replace it.
+            // Adding a voter is always allowed if only one of two voters has started. The second voter may never start,
+            // and the new member may be its replacement.
             MemberOp::Add(add) if !add.learner && (started, voters) != (1, 2) => {
                 check_quorum(started, voters)
             }

@@ -31,9 +31,9 @@ pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
         .collect()
 }
 
-/// Returns the sample keys with which the tests probe key ranges. Any two different test ranges differ in at least one
-/// sample key, because every range boundary is itself a sample. The samples also include longer keys that sort just
-/// after each boundary. For example, a three-byte key sorts just after a two-byte range end.
+/// Returns the sample keys with which the tests probe key ranges. Every range boundary is a sample key, so any two
+/// different test ranges disagree about at least one sample. For each boundary, there is also a longer sample key that
+/// sorts just after it.
 pub(in crate::state) fn sample_keys() -> Vec<Bytes> {
     let mut probes = keys();
     for key in keys() {

@@ -21,9 +21,9 @@ pub(super) enum V2KeyAccess<'a> {
 pub(super) enum V2AccessLevel {
     /// No access.
     Nothing,
-    /// The caller may access the path only if the path is a directory or does not exist. For example, the pattern
-    /// `/a/*` gives this level of access to the path `/a/`. That pattern covers the contents of a directory `/a`, but
-    /// it does not cover a key named `/a`.
+    /// The caller may access the path as a directory, but not as a key. The path must therefore be a directory or not
+    /// exist yet. For example, the pattern `/a/*` gives this level of access to a request for `/a/`: it covers the
+    /// contents of a directory `/a`, but not a key named `/a`.
     Directory,
     /// The caller may access the path, no matter whether it is a key or a directory.
     Anything,

@@ -52,9 +52,9 @@ pub enum Op {
     Expire(i64),
     /// Changes a v2 user, changes a v2 role, or enables or disables v2 auth.
     Change(AuthChange),
-    /// Applies writes to v2 users and roles that were computed in advance. The member that received the request
-    /// computed them from its local state (`--v2-auth=receiver`). As in etcd, these writes overwrite any change that
-    /// was applied after they were computed.
+    /// Stores changes to v2 users and roles that are already validated and computed. With `--v2-auth=receiver`, the
+    /// member that received the request computes these writes from its local state before it proposes them. As in etcd,
+    /// they overwrite any change that was applied in the meantime.
     Store(Vec<AuthWrite>),
 }
 
@@ -200,7 +200,7 @@ pub struct RoleChange {
     pub revoke: Option<Role>,
 }
 
-/// One write that results from a v2 auth change.
+/// One write to the v2 auth data. It stores or deletes a user or a role, or it enables or disables v2 auth.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthWrite {
     /// Enables v2 auth if the value is `true`, and disables it if the value is `false`.

@@ -27,7 +27,8 @@ pub enum V2Rejection {
 pub struct KeyError {
     /// The kind of error that occurred, for example that the key does not exist.
     pub fault: KeyErrorKind,
-    /// The path that the error is about. For some kinds of error, this holds details of the failure instead.
+    /// The `cause` field of etcd's v2 error response. It is usually the path that the error is about. For some kinds of
+    /// error, such as a failed comparison, it holds details of the failure instead.
     pub cause: String,
     /// The v2 index at the time of the error.
     pub index: u64,
@@ -120,7 +121,8 @@ pub enum AuthError {
 mod tests {
     use super::*;
 
-    /// Members of different releases hash these texts, so a changed text would look like diverged data.
+    /// Checks that the texts of v2 errors are unchanged. The texts are part of the state hash that members compare. If
+    /// two releases used different texts, a cluster that runs both would wrongly report corruption.
     #[test]
     fn hashed_error_texts_are_those_of_earlier_releases() {
         let missing = KeyError {

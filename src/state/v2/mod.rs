@@ -39,8 +39,8 @@ pub use crate::deprecated::state_v2::*;
 /// Replicated state of the v2 API at one log index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct V2State {
-    /// The metadata of the v2 state, in the form in which it is stored. The metadata includes a flag for whether auth
-    /// is enabled. Permission checks do not use that flag; they use the one in [`V2AuthStore`].
+    /// The metadata of the v2 state, in the form in which it is stored. Its flag `auth_enabled` is only a copy for the
+    /// store; permission checks use the flag in [`V2AuthStore`].
     meta: V2StateMeta,
     tree: V2KeyTree,
     auth: V2AuthStore,

@@ -91,8 +91,8 @@ pub struct V2KeyEvent {
 }
 
 impl V2KeyEvent {
-    /// Whether the changed node holds a value before or after the change. This is true if the node was or is a key, and
-    /// false if the event involves only a directory.
+    /// Whether the event concerns a key rather than only a directory. This is true if the changed node is a key either
+    /// before or after the change.
     pub(super) fn has_value(&self) -> bool {
         let mut nodes = [Some(&self.node), self.previous.as_ref()].into_iter();
         nodes.any(|node| node.is_some_and(|node| !node.is_directory()))

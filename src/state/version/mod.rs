@@ -28,7 +28,8 @@ impl Version {
     /// unreadable. Each member then deletes the obsolete key versions in the background.
     pub const V0_4: Version = Version::new(0, 4);
 
-    /// Gatehouse 0.5. `docs/upgrading.md` lists the requests that need it.
+    /// Gatehouse 0.5. From this version on, maintenance roles such as `gatehouse:backup` can be created,
+    /// `--strict-reconfig-check=false` takes effect, and a compaction does not change the result of HashKV.
     pub const V0_5: Version = Version::new(0, 5);
 
     /// Version of this build.

@@ -72,7 +72,8 @@ impl ConcatenatedKeys {
         }
     }
 
-    /// Returns these keys followed by `others`, which must all sort after them.
+    /// Returns a new list that holds the keys of `self` followed by the keys of `others`. Every key of `others` must
+    /// sort after every key of `self`.
     pub(super) fn joined(&self, others: &ConcatenatedKeys) -> ConcatenatedKeys {
         let after = others.ends.iter();
         let after = after.map(|end| offset(*end as usize + self.bytes()));

@@ -80,7 +80,7 @@ impl SubtreeStats {
         }
     }
 
-    /// Returns these statistics as they are after one key has been written. `new` is the key's new latest version.
+    /// Returns the subtree's statistics, updated for a write of one key. `new` is the key's new latest version.
     /// `previous` is the version that `new` replaces, or `None` if the key is new.
     fn replace_version(
         self,

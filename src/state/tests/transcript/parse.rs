@@ -38,7 +38,8 @@ pub(super) enum TranscriptCommand {
     RoleList,
     LoginRecord(UserName),
     CheckAdmin,
-    /// Checks the caller against the requirement of an RPC.
+    /// Checks whether the caller meets this auth requirement. The transcript selects the requirement by naming an RPC:
+    /// `check-call NAME`.
     CheckCall(AuthRequirement),
     CheckIdentity,
     Show,
