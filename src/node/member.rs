@@ -12,10 +12,10 @@ use super::log::RaftLogStore;
 use super::open_store::{initial_members, open, open_as};
 use super::peer::PeerTransport;
 use super::proposal::ProposalTracker;
-use super::recovery::{self, ForcedStart};
+use super::recovery::{self, ForceNewClusterInputs};
 use super::shared::SharedNodeState;
 use super::snapshot::inbox::SnapshotInbox;
-use super::snapshot::offers::SnapshotOffers;
+use super::snapshot::offers::OutgoingSnapshots;
 use super::startup::StartupCatchUpTracker;
 use super::ticker::RaftTicker;
 use super::token::TokenLifetimeManager;
@@ -319,7 +319,7 @@ async fn prepare_store(
         let members = initial_members(&config.members, tls.is_some()).into_iter();
         let mut records = members.map(|(_, record)| record);
         let own = records.find(|record| record.name == config.name);
-        ForcedStart {
+        ForceNewClusterInputs {
             configured: MemberRecord {
                 name: config.name.clone(),
                 ..own.unwrap_or_default()
@@ -389,7 +389,7 @@ fn start_raft(
         read_only_option: raft::ReadOnlyOption::Safe,
         ..raft::Config::default()
     };
-    let offers = SnapshotOffers::new(boot_nonce, config.snapshot_part_bytes);
+    let offers = OutgoingSnapshots::new(boot_nonce, config.snapshot_part_bytes);
     let silent = slog::Logger::root(slog::Discard, slog::o!());
     Ok(RawNode::new(
         &raft_config,

@@ -26,7 +26,7 @@ const REVISION_STEP_SPREAD: u64 = 1 << 42;
 
 /// The inputs that a member needs when it starts with `--force-new-cluster`, which makes it the only member of a new
 /// cluster.
-pub(super) struct ForcedStart<'a> {
+pub(super) struct ForceNewClusterInputs<'a> {
     /// A member record with the name and the peer URLs that this member's command-line flags specify.
     pub(super) configured: MemberRecord,
     /// Gatehouse version of this member.
@@ -44,7 +44,7 @@ pub(super) struct ForcedStart<'a> {
 /// # Errors
 /// Returns an error if the disk fails or the log cannot be applied.
 pub(super) async fn apply_flag(
-    forced: Option<ForcedStart<'_>>,
+    forced: Option<ForceNewClusterInputs<'_>>,
     (storage, commits, disk): (&Storage, &CommitCounter, &Disk),
     mut loaded: LoadedStore,
 ) -> Result<LoadedStore, MemberError> {
@@ -77,7 +77,7 @@ pub(super) async fn apply_flag(
 }
 
 fn force_new_cluster(
-    forced: ForcedStart<'_>,
+    forced: ForceNewClusterInputs<'_>,
     storage: &Storage,
     mut former: LoadedStore,
 ) -> Result<LoadedStore, MemberError> {

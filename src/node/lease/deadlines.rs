@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_checkpoint_sets_the_deadline_only_if_the_member_has_none() {
+    fn lease_checkpoint_does_not_move_a_deadline_that_the_member_already_tracks() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.applied(seconds(50), 7, record(100, 60, 1));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_gives_the_full_ttl_despite_a_checkpoint() {
+    fn resetting_lease_deadlines_restores_the_full_ttl_even_after_a_checkpoint() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 60, 1));
         deadlines.applied(seconds(0), 8, record(10, 0, 2));

@@ -3,7 +3,7 @@
 //! raft-rs panics on a storage error. A store failure is therefore recorded here, and raft gets a harmless result. The
 //! event loop checks [`RaftLogStore::take_failure`] before it acts on raft's next output, and stops if there was a failure.
 
-use super::snapshot::offers::SnapshotOffers;
+use super::snapshot::offers::OutgoingSnapshots;
 use crate::storage::{LoadedStore, RaftLogSizeTracker, Storage, StorageError};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
@@ -57,7 +57,7 @@ pub(super) struct RaftLogStore {
     truncate_up_to: u64,
     /// Snapshots that the leader holds in order to send them to followers. A follower needs a snapshot if the entries
     /// that it lacks have already been removed from the log.
-    offers: RefCell<SnapshotOffers>,
+    offers: RefCell<OutgoingSnapshots>,
     failure: RefCell<Option<StorageError>>,
 }
 
@@ -66,7 +66,7 @@ impl RaftLogStore {
         storage: Storage,
         loaded: &LoadedStore,
         snapshot_count: u64,
-        offers: SnapshotOffers,
+        offers: OutgoingSnapshots,
     ) -> RaftLogStore {
         RaftLogStore {
             storage,
@@ -245,7 +245,7 @@ impl RaftLogStore {
     }
 
     /// Returns the snapshots that are kept for sending to lagging followers.
-    pub(super) fn offers(&mut self) -> &mut SnapshotOffers {
+    pub(super) fn offers(&mut self) -> &mut OutgoingSnapshots {
         self.offers.get_mut()
     }
 

@@ -33,7 +33,7 @@ fn log() -> RaftLogStore {
         1 << 20,
     )
     .unwrap();
-    RaftLogStore::new(storage, &loaded, 10, SnapshotOffers::new(7, 1 << 20))
+    RaftLogStore::new(storage, &loaded, 10, OutgoingSnapshots::new(7, 1 << 20))
 }
 
 fn append(log: &mut RaftLogStore, new: Vec<Entry>) {
@@ -113,7 +113,7 @@ fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
 }
 
 #[test]
-fn log_truncation_keeps_half_of_the_configured_snapshot_count() {
+fn log_truncation_keeps_half_as_many_entries_as_the_snapshot_count_setting() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 10), None);
@@ -126,7 +126,7 @@ fn log_truncation_keeps_half_of_the_configured_snapshot_count() {
 }
 
 #[test]
-fn truncation_keeps_only_the_term_of_the_last_removed_entry() {
+fn log_truncation_discards_the_terms_of_all_removed_entries_except_the_last() {
     let mut log = log();
     append(&mut log, entries(1..=4, 1, 10));
     append(&mut log, entries(5..=5, 2, 10));

@@ -23,7 +23,7 @@ use crate::node::conf_change::ProposalAppendOutcome;
 use crate::node::event::EventLoopInput;
 use crate::node::proposal::OutgoingProposal;
 use crate::node::shared::SharedNodeState;
-use crate::node::snapshot::offers::SnapshotOffer;
+use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::node::snapshot::sender::SnapshotTransfer;
 use crate::pb::gatehousepb::ForwardRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
@@ -360,7 +360,7 @@ impl PeerTransport {
     pub(in crate::node) fn send_snapshot(
         &mut self,
         message: &Message,
-        offer: Arc<SnapshotOffer>,
+        offer: Arc<OutgoingSnapshot>,
     ) -> bool {
         let to = message.to;
         self.count_bulk(to, BULK_BYTES_PER_TICK);

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn late_rejection_from_an_old_term_does_not_cause_another_resend() {
+    fn proposal_is_not_resent_again_when_a_rejection_from_an_old_term_arrives_late() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_dropped_by_the_leader_is_not_resent_until_the_next_retry() {
+    fn proposal_dropped_by_the_leader_is_resent_only_when_a_retry_is_triggered() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);

@@ -18,7 +18,7 @@ const IDLE_ELECTION_TIMEOUTS_MAX: u32 = 10;
 
 /// A snapshot that the leader holds in order to send it to followers. The snapshot is sent in parts. This type also
 /// remembers the position in the store at which each part starts, for the parts that have been read so far.
-pub(in crate::node) struct SnapshotOffer {
+pub(in crate::node) struct OutgoingSnapshot {
     /// Id of the snapshot. No other snapshot taken by this member has the same id, not even after a restart.
     pub(in crate::node) id: u64,
     snapshot: StoreSnapshot,
@@ -28,9 +28,9 @@ pub(in crate::node) struct SnapshotOffer {
     parts: Mutex<Vec<(SnapshotCursor, u64)>>,
 }
 
-impl SnapshotOffer {
-    fn new(id: u64, snapshot: StoreSnapshot, part_bytes: usize) -> SnapshotOffer {
-        SnapshotOffer {
+impl OutgoingSnapshot {
+    fn new(id: u64, snapshot: StoreSnapshot, part_bytes: usize) -> OutgoingSnapshot {
+        OutgoingSnapshot {
             id,
             snapshot,
             part_bytes,
@@ -107,8 +107,8 @@ impl SnapshotOffer {
     }
 }
 
-struct SnapshotOfferedToFollower {
-    offer: Arc<SnapshotOffer>,
+struct SnapshotHeldForFollower {
+    offer: Arc<OutgoingSnapshot>,
     /// Whether the snapshot is currently being sent to the follower.
     sending: bool,
     idle_ticks: u32,
@@ -116,18 +116,18 @@ struct SnapshotOfferedToFollower {
 
 /// The snapshots that the leader currently holds in order to send them to followers. Each such snapshot is called an
 /// offer. The offers are indexed by the id of the receiving member, and several members may share the same snapshot.
-pub(in crate::node) struct SnapshotOffers {
+pub(in crate::node) struct OutgoingSnapshots {
     next_id: u64,
     part_bytes: usize,
-    held: BTreeMap<u64, SnapshotOfferedToFollower>,
+    held: BTreeMap<u64, SnapshotHeldForFollower>,
 }
 
-impl SnapshotOffers {
+impl OutgoingSnapshots {
     /// Creates an empty collection of snapshots for followers. `boot_nonce` becomes the id of the first snapshot. It
     /// must be a random number that is different each time the member starts, so that snapshot ids do not repeat after
     /// a restart.
-    pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> SnapshotOffers {
-        SnapshotOffers {
+    pub(in crate::node) fn new(boot_nonce: u64, part_bytes: usize) -> OutgoingSnapshots {
+        OutgoingSnapshots {
             next_id: boot_nonce,
             part_bytes,
             held: BTreeMap::new(),
@@ -155,11 +155,15 @@ impl SnapshotOffers {
             None => {
                 let id = self.next_id;
                 self.next_id = id.wrapping_add(1);
-                Arc::new(SnapshotOffer::new(id, storage.snapshot()?, self.part_bytes))
+                Arc::new(OutgoingSnapshot::new(
+                    id,
+                    storage.snapshot()?,
+                    self.part_bytes,
+                ))
             }
         };
         let announcement = offer.announcement();
-        let held = SnapshotOfferedToFollower {
+        let held = SnapshotHeldForFollower {
             offer,
             sending: false,
             idle_ticks: 0,
@@ -170,7 +174,7 @@ impl SnapshotOffers {
 
     /// Returns the snapshot that an earlier call of `announce` chose for member `to`, and records that the transfer of
     /// this snapshot has started.
-    pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<SnapshotOffer>> {
+    pub(in crate::node) fn send(&mut self, to: u64) -> Option<Arc<OutgoingSnapshot>> {
         let held = self.held.get_mut(&to)?;
         held.sending = true;
         Some(Arc::clone(&held.offer))

@@ -3,7 +3,7 @@
 //! one.
 
 use crate::metrics::PeerMetrics;
-use crate::node::snapshot::offers::SnapshotOffer;
+use crate::node::snapshot::offers::OutgoingSnapshot;
 use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, blocking};
@@ -41,7 +41,7 @@ pub(in crate::node) struct SnapshotTransfer {
     pub(in crate::node) channel: Channel,
     /// Raft's `MsgSnapshot`, encoded.
     pub(in crate::node) message: Bytes,
-    pub(in crate::node) offer: Arc<SnapshotOffer>,
+    pub(in crate::node) offer: Arc<OutgoingSnapshot>,
     /// This member's metrics for the peer that receives the snapshot.
     pub(in crate::node) metrics: Arc<PeerMetrics>,
 }

@@ -181,7 +181,7 @@ fn down_member_must_be_removed_before_any_other_membership_change() {
 }
 
 #[test]
-fn lagging_member_follows_a_leader_missing_from_its_member_list() {
+fn lagging_member_follows_a_leader_that_is_not_yet_in_its_member_list() {
     let led_by_new_member = Arc::new(AtomicU64::new(0));
     for seed in 120..132 {
         let led_by_new_member = Arc::clone(&led_by_new_member);

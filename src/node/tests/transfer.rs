@@ -2,7 +2,7 @@
 //! corrupted or from another snapshot.
 
 use crate::node::snapshot::inbox::{SnapshotInbox, SnapshotPartResult, SnapshotReceiverState};
-use crate::node::snapshot::offers::{SnapshotOffer, SnapshotOffers};
+use crate::node::snapshot::offers::{OutgoingSnapshot, OutgoingSnapshots};
 use crate::pb::gatehousepb as pb;
 use crate::state::{
     Caller, Command, MemberRecord, Op, PasswordHash, Put, State, StateImage, UserAdd, Version, v2,
@@ -89,10 +89,10 @@ fn populated_store() -> Storage {
 /// Prepares a snapshot transfer on the sending side. Returns part 0, which is the message that opens the transfer, and
 /// the snapshot that will be sent.
 fn announce(
-    offers: &mut SnapshotOffers,
+    offers: &mut OutgoingSnapshots,
     storage: &Storage,
     term: u64,
-) -> (pb::SnapshotPart, Arc<SnapshotOffer>) {
+) -> (pb::SnapshotPart, Arc<OutgoingSnapshot>) {
     let mut message = Message {
         from: SENDER,
         to: RECEIVER,
@@ -111,7 +111,7 @@ fn announce(
     (part, offer)
 }
 
-fn part(offer: &SnapshotOffer, number: u64) -> pb::SnapshotPart {
+fn part(offer: &OutgoingSnapshot, number: u64) -> pb::SnapshotPart {
     pb::SnapshotPart {
         sender: SENDER,
         ..offer.part(number).unwrap().unwrap()
@@ -136,7 +136,7 @@ fn requested_part(result: &SnapshotPartResult) -> u64 {
 struct SnapshotTransferFixture {
     from: Storage,
     to: Storage,
-    offers: SnapshotOffers,
+    offers: OutgoingSnapshots,
     inbox: SnapshotInbox,
 }
 
@@ -145,7 +145,7 @@ impl SnapshotTransferFixture {
         SnapshotTransferFixture {
             from: populated_store(),
             to: open(RECEIVER).0,
-            offers: SnapshotOffers::new(70, 300),
+            offers: OutgoingSnapshots::new(70, 300),
             inbox: SnapshotInbox::new(RECEIVER),
         }
     }
@@ -156,7 +156,7 @@ impl SnapshotTransferFixture {
 
     /// Sends all snapshot parts from part `number` on. Returns the resulting `MsgSnapshot` for raft and the number of
     /// the last part.
-    fn finish(&mut self, offer: &SnapshotOffer, mut number: u64) -> (Message, u64) {
+    fn finish(&mut self, offer: &OutgoingSnapshot, mut number: u64) -> (Message, u64) {
         loop {
             let result = self.receive(part(offer, number));
             if let Some(message) = result.complete {
@@ -267,7 +267,7 @@ fn receiver_starts_over_when_a_different_snapshot_arrives() {
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
     pair.receive(part(&offer, 1));
-    let mut others = SnapshotOffers::new(90, 300);
+    let mut others = OutgoingSnapshots::new(90, 300);
     let (announcement, other) = announce(&mut others, &pair.from, 5);
     assert_eq!(requested_part(&pair.receive(announcement)), 1);
     assert!(pair.receive(part(&offer, 2)).progress.refused);

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn token_refresh_time_is_forgotten_after_a_quarter_of_the_lifetime() {
+    fn reporter_stops_tracking_a_refreshed_token_after_a_quarter_of_its_lifetime() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         for round in 0..10 {
             let ms = round * 2_000;

@@ -138,7 +138,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(256))]
 
         #[test]
-        fn range_is_covered_only_when_grants_include_all_its_keys(
+        fn range_set_covers_a_range_only_if_it_contains_every_key_of_that_range(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
         ) {
             let set = set_of(&grants);

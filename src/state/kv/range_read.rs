@@ -84,7 +84,7 @@ pub(super) fn select(
         });
     }
     let (mut seen, mut stopped_early) = (0, false);
-    let mut kept: Vec<KeyInRangeResult> = Vec::new();
+    let mut kept: Vec<KeyMatchedByRange> = Vec::new();
     kv.visit(&range.range, read, |key, meta| {
         if kept.len() == kept_max {
             stopped_early = true;
@@ -92,7 +92,7 @@ pub(super) fn select(
         }
         seen += 1;
         if passes_filters(range, meta) {
-            kept.push(KeyInRangeResult {
+            kept.push(KeyMatchedByRange {
                 key: Bytes::copy_from_slice(key),
                 meta,
                 value: None,
@@ -115,7 +115,7 @@ pub(super) fn select(
     }
     let more = limit.is_some_and(|limit| kept.len() > limit);
     kept.truncate(limit.unwrap_or(usize::MAX));
-    let to_key_value = |KeyInRangeResult { key, meta, value }| match value {
+    let to_key_value = |KeyMatchedByRange { key, meta, value }| match value {
         _ if range.keys_only => Ok(key_value(key, meta, Bytes::new())),
         Some(value) => Ok(key_value(key, meta, value)),
         None => Ok(key_value(key, meta, values.value(meta.at)?)),
@@ -150,7 +150,7 @@ pub(super) fn key_value(key: Bytes, meta: LiveKeyMetadata, value: Bytes) -> KeyV
 }
 
 /// A key selected by a range read. Its value is loaded only when it is needed.
-struct KeyInRangeResult {
+struct KeyMatchedByRange {
     key: Bytes,
     meta: LiveKeyMetadata,
     value: Option<Bytes>,
@@ -167,7 +167,7 @@ fn passes_filters(range: &Range, meta: LiveKeyMetadata) -> bool {
     within(range.mod_revision, meta.at.main) && within(range.create_revision, meta.create_revision)
 }
 
-fn compare(target: SortTarget, a: &KeyInRangeResult, b: &KeyInRangeResult) -> Ordering {
+fn compare(target: SortTarget, a: &KeyMatchedByRange, b: &KeyMatchedByRange) -> Ordering {
     match target {
         SortTarget::Key => a.key.cmp(&b.key),
         SortTarget::Version => a.meta.version.cmp(&b.meta.version),

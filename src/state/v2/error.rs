@@ -124,7 +124,7 @@ mod tests {
     /// Checks that the texts of v2 errors are unchanged. The texts are part of the state hash that members compare. If
     /// two releases used different texts, a cluster that runs both would wrongly report corruption.
     #[test]
-    fn hashed_error_texts_are_those_of_earlier_releases() {
+    fn v2_error_texts_are_unchanged_because_they_are_part_of_the_state_hash() {
         let missing = KeyError {
             fault: KeyErrorKind::NotFound,
             cause: "/a".to_owned(),

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn only_underscore_segments_below_the_listed_directory_hide_a_path() {
+    fn path_is_hidden_if_a_segment_below_the_listed_directory_starts_with_underscore() {
         let path = |text: &str| Path::new(text).unwrap();
         assert!(path("/a/_b").is_hidden());
         assert!(!path("/_a/b").is_hidden());

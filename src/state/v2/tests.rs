@@ -481,7 +481,7 @@ fn user_roles_are_changed_by_grant_and_revoke() {
 }
 
 #[test]
-fn v2_role_change_computed_before_apply_overwrites_a_concurrent_grant() {
+fn v2_role_change_computed_by_the_receiving_member_overwrites_a_concurrent_grant() {
     let mut fixture = V2Fixture::default();
     fixture.user("u", &["/a"], &[]);
     let revoke = |pattern: &str| {

@@ -283,7 +283,7 @@ fn invalid_role_changes_fail_with_the_same_errors_as_in_etcd() {
 }
 
 #[test]
-fn maintenance_role_allows_exactly_its_calls_if_created_at_version_0_5() {
+fn maintenance_role_allows_its_rpcs_only_if_created_at_cluster_version_0_5_or_later() {
     check(include_str!("../testdata/maintenance_roles.txt"));
 }
 
@@ -298,7 +298,7 @@ fn tokens_become_invalid_after_password_change_or_user_deletion() {
 }
 
 #[test]
-fn log_entries_control_the_lifetime_of_simple_tokens() {
+fn simple_tokens_are_refreshed_and_expired_by_log_entries() {
     check(include_str!("../testdata/tokens.txt"));
 }
 

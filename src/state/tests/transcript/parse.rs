@@ -82,7 +82,7 @@ fn row((line, text): (usize, &str)) -> TranscriptRow {
 
 /// Parses the command in one row of a test transcript. A row consists of a caller, a command and the expected result.
 pub(super) fn request(command: &str) -> TranscriptCommand {
-    let mut words = CommandLineArgumentReader {
+    let mut words = TranscriptWordReader {
         words: command.split_whitespace().collect(),
         at: 0,
     };
@@ -94,7 +94,7 @@ pub(super) fn request(command: &str) -> TranscriptCommand {
     request
 }
 
-fn verb(words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
+fn verb(words: &mut TranscriptWordReader<'_>) -> TranscriptCommand {
     match words.next() {
         "get" => {
             let range = range(words);
@@ -177,7 +177,7 @@ fn verb(words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
 
 /// Parses one of the three alarm commands: `alarms`, `alarm-raise ID TYPE` or `alarm-end ID TYPE`. `TYPE` is `nospace`
 /// or `corrupt`.
-fn alarm_command(word: &str, words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
+fn alarm_command(word: &str, words: &mut TranscriptWordReader<'_>) -> TranscriptCommand {
     let active = match word {
         "alarms" => return TranscriptCommand::Alarms,
         "alarm-raise" => true,
@@ -194,7 +194,7 @@ fn alarm_command(word: &str, words: &mut CommandLineArgumentReader<'_>) -> Trans
     TranscriptCommand::Apply(Op::Member(MemberOp::Alarm(change)))
 }
 
-fn member_command(word: &str, words: &mut CommandLineArgumentReader<'_>) -> TranscriptCommand {
+fn member_command(word: &str, words: &mut TranscriptWordReader<'_>) -> TranscriptCommand {
     TranscriptCommand::Apply(Op::Member(match word {
         "members" => return TranscriptCommand::Members,
         "member-publish" => MemberOp::Publish(MemberPublish {
@@ -216,12 +216,12 @@ fn member_command(word: &str, words: &mut CommandLineArgumentReader<'_>) -> Tran
 }
 
 /// A cursor over the words of a command.
-struct CommandLineArgumentReader<'a> {
+struct TranscriptWordReader<'a> {
     words: Vec<&'a str>,
     at: usize,
 }
 
-impl<'a> CommandLineArgumentReader<'a> {
+impl<'a> TranscriptWordReader<'a> {
     fn peek(&self) -> Option<&'a str> {
         self.words.get(self.at).copied()
     }
@@ -300,7 +300,7 @@ fn bytes(word: &str) -> Bytes {
 
 /// Parses a key range, which is a key followed by an optional range end. The word after the key is taken as the range
 /// end unless it is a keyword or an option.
-fn raw_range(words: &mut CommandLineArgumentReader<'_>) -> RawRange {
+fn raw_range(words: &mut TranscriptWordReader<'_>) -> RawRange {
     let key = words.bytes();
     let is_range_end = |word: &str| {
         let keywords = ["prev", "detailed", "keys-only", "count-only", ";", "}", "]"];
@@ -313,7 +313,7 @@ fn raw_range(words: &mut CommandLineArgumentReader<'_>) -> RawRange {
     RawRange { key, range_end }
 }
 
-fn range(words: &mut CommandLineArgumentReader<'_>) -> Range {
+fn range(words: &mut TranscriptWordReader<'_>) -> Range {
     let mut range = Range {
         range: raw_range(words),
         ..Range::default()
@@ -361,7 +361,7 @@ fn sort_by(text: &str) -> (SortTarget, SortOrder) {
     (target, order)
 }
 
-fn put(words: &mut CommandLineArgumentReader<'_>) -> Put {
+fn put(words: &mut TranscriptWordReader<'_>) -> Put {
     let mut put = Put {
         key: words.bytes(),
         value: words.bytes(),
@@ -382,7 +382,7 @@ fn put(words: &mut CommandLineArgumentReader<'_>) -> Put {
     }
 }
 
-fn delete_range(words: &mut CommandLineArgumentReader<'_>) -> DeleteRange {
+fn delete_range(words: &mut TranscriptWordReader<'_>) -> DeleteRange {
     DeleteRange {
         range: raw_range(words),
         prev_kv: words.skip("prev"),
@@ -391,7 +391,7 @@ fn delete_range(words: &mut CommandLineArgumentReader<'_>) -> DeleteRange {
 
 /// Parses a transaction of the form `[ compare ; … ] { op ; … } { op ; … }`. The three lists are the comparisons, the
 /// success branch and the failure branch.
-fn txn(words: &mut CommandLineArgumentReader<'_>) -> Txn {
+fn txn(words: &mut TranscriptWordReader<'_>) -> Txn {
     Txn {
         compares: list(words, "[", "]", compare),
         success: list(words, "{", "}", txn_op),
@@ -400,10 +400,10 @@ fn txn(words: &mut CommandLineArgumentReader<'_>) -> Txn {
 }
 
 fn list<T>(
-    words: &mut CommandLineArgumentReader<'_>,
+    words: &mut TranscriptWordReader<'_>,
     open: &str,
     close: &str,
-    item: impl Fn(&mut CommandLineArgumentReader<'_>) -> T,
+    item: impl Fn(&mut TranscriptWordReader<'_>) -> T,
 ) -> Vec<T> {
     assert!(words.skip(open), "{open} is missing");
     let mut items = Vec::new();
@@ -414,7 +414,7 @@ fn list<T>(
     items
 }
 
-fn txn_op(words: &mut CommandLineArgumentReader<'_>) -> TxnOp {
+fn txn_op(words: &mut TranscriptWordReader<'_>) -> TxnOp {
     match words.next() {
         "get" => TxnOp::Range(range(words)),
         "put" => TxnOp::Put(put(words)),
@@ -425,7 +425,7 @@ fn txn_op(words: &mut CommandLineArgumentReader<'_>) -> TxnOp {
 }
 
 /// Parses a comparison: `field key [end] relation operand`.
-fn compare(words: &mut CommandLineArgumentReader<'_>) -> Compare {
+fn compare(words: &mut TranscriptWordReader<'_>) -> Compare {
     let field = words.next();
     let range = raw_range(words);
     let relation = match words.next() {
@@ -462,7 +462,7 @@ fn expiry_argument(word: &str) -> (String, u64) {
     )
 }
 
-fn login(words: &mut CommandLineArgumentReader<'_>) -> LoginCommand {
+fn login(words: &mut TranscriptWordReader<'_>) -> LoginCommand {
     let name = words.text().into();
     let epoch = words
         .option("epoch")
@@ -491,7 +491,7 @@ fn login(words: &mut CommandLineArgumentReader<'_>) -> LoginCommand {
     }
 }
 
-fn user_add(words: &mut CommandLineArgumentReader<'_>) -> UserAdd {
+fn user_add(words: &mut TranscriptWordReader<'_>) -> UserAdd {
     let name = words.text().into();
     let no_password = words.skip("no-password");
     let password = if words.peek().is_some() {
@@ -506,7 +506,7 @@ fn user_add(words: &mut CommandLineArgumentReader<'_>) -> UserAdd {
     }
 }
 
-fn permission(words: &mut CommandLineArgumentReader<'_>) -> Option<Permission> {
+fn permission(words: &mut TranscriptWordReader<'_>) -> Option<Permission> {
     let kind = match words.peek()? {
         "read" => PermissionKind::Read,
         "write" => PermissionKind::Write,
