@@ -6,7 +6,8 @@ use crate::harness::GatehouseCluster;
 use crate::{block_on, check_below};
 use std::time::{Duration, Instant};
 
-/// Number of turns that each member gets for each number of clients. The median turn is compared.
+/// Number of measurements for each number of clients. In each measurement, the member with an audit log and the member
+/// without one take turns to receive the load. The median cost of auditing is reported.
 const TURNS: usize = 9;
 
 const TURN: Duration = Duration::from_secs(1);
@@ -43,7 +44,7 @@ pub(crate) fn run() -> bool {
         let label = format!("cost of auditing all writes with {clients} clients, in percent");
         passed &= check_below(&label, cost, COST_PERCENT_MAX);
     }
-    // A member that dropped records would seem fast.
+    // Verify that every put was audited, because a member that dropped audit records would seem fast.
     assert!(audited.members[0].terminate().success());
     let records = std::fs::read_to_string(path).unwrap();
     assert_eq!(records.matches(r#""call":"Put""#).count(), audited_puts);
@@ -55,7 +56,8 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// Runs `clients` for one turn. Returns the number of puts, and their number per second.
+/// Sends puts from `clients` concurrent clients for the duration `TURN`. Returns the total number of puts, and the puts
+/// per second.
 fn measure(cluster: &GatehouseCluster, clients: usize) -> (usize, f64) {
     let address = cluster.addresses();
     block_on(async {

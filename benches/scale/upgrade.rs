@@ -52,7 +52,7 @@ fn member(server: &mut MeasuredServer) -> &mut GatehouseMember {
     }
 }
 
-/// Starts the member with the executable `program`. Returns the seconds until it serves a read.
+/// Starts `server` with the executable `program`. Returns the time until the server serves a read, in seconds.
 fn start(server: &mut MeasuredServer, program: &OsStr) -> f64 {
     let mut command = Command::new(program);
     command.args(member(server).command().get_args());

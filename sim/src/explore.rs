@@ -1,8 +1,11 @@
 //! Bounded exhaustive search: runs a plan once for every way to delay up to a given number of its delay points.
 //!
-//! A *schedule* is an ascending list of delay points. A delay changes what happens after it, so the points that can
-//! extend a schedule are known only once that schedule has run. The search therefore runs all schedules with one delay,
-//! then all with two, and so on. The first failure that it finds has the fewest delays.
+//! A *delay point* is one opportunity for a delay in a run: a raft message is sent, or a member reaches a place in its
+//! code where the simulator can hold it up. Delay points are numbered in the order in which they occur.
+//!
+//! A *schedule* is an ascending list of the delay points to delay. A delay changes what happens after it, so the points
+//! that can extend a schedule are known only once that schedule has run. The search therefore runs all schedules with
+//! one delay, then all with two, and so on. The first failure that it finds has the fewest delays.
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_clients::plan::{Plan, RunExpectations};
@@ -10,39 +13,50 @@ use gatehouse_judge::verdict::VerdictKind;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Numbers of the delay points at which a run is delayed, in ascending order.
+/// The delays to inject into one run, as an ascending list of delay point numbers. A delay point is one opportunity for
+/// a delay, such as the sending of a raft message. A run numbers these points from 1 as they occur.
 pub type Schedule = Vec<u64>;
 
-/// The caller's part in a search: it selects schedules, remembers results, and shows progress.
+/// Callbacks through which the caller of [`explore`] controls the search over combinations of delays. They restrict the
+/// search to a shard, store results so that it can be resumed, and show progress.
 pub trait SearchMonitor {
-    /// Whether this search covers the schedules whose first delay is at `point`.
+    /// Whether to run the schedules (combinations of delays) whose first delay is at the delay point with the number
+    /// `point`. This lets the caller split a search into shards.
     fn covers(&self, point: u64) -> bool;
 
-    /// Returns the number of delay points of `schedule`, if an earlier search has run it without a failure.
+    /// Looks up `schedule` (a combination of delays) in the results of an earlier search, so that it need not run
+    /// again. If it passed then, returns the number of delay points (opportunities for a delay) in its run. Otherwise
+    /// returns `None`.
     fn recorded(&self, schedule: &Schedule) -> Option<u64>;
 
-    /// Called before `runs` schedules with `delays` delays each are run.
+    /// Called at the start of each round of the search. The round consists of `runs` runs, and injects `delays` delays
+    /// into each of them.
     fn begin(&mut self, delays: usize, runs: usize);
 
-    /// Called for each schedule that ran without a failure. `Break` ends the search.
+    /// Called after the run with the delays in `schedule` has passed. `delay_points` is the number of opportunities for
+    /// a delay in that run. Returning `Break` ends the search.
     fn passed(&mut self, schedule: &Schedule, delay_points: u64) -> ControlFlow<()>;
 }
 
-/// Result of a search.
+/// Result of [`explore`], which runs a plan with every combination of delays up to a given number of delays.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Exploration {
-    /// Number of schedules without a failure, including the schedule without delays.
+    /// Number of schedules (combinations of injected delays) whose run passed. The run without delays counts as one.
     pub passed: usize,
-    /// Number of delay points in the run without delays.
+    /// Number of delay points in the run that has no delays injected. A delay point is one opportunity for a delay,
+    /// such as the sending of a raft message.
     pub delay_points: u64,
-    /// Whether every schedule within the bound has passed.
+    /// Whether the search ran to its end, so that every combination of delays that it had to try has passed. This is
+    /// false if a run failed or the search was stopped.
     pub is_complete: bool,
-    /// The plan with the first schedule whose verdict was not "ok".
+    /// Plan that reproduces the first run whose verdict was not "ok". It is the original plan plus the delays of that
+    /// run. `None` if there was no such run.
     pub failing: Option<Plan>,
 }
 
-/// Runs `base` with every schedule of up to `delays_max` delays, `jobs` at a time, until one fails.
+/// Searches for delays that make the run `base` fail. Repeats the run with every combination of up to `delays_max`
+/// injected delays, and stops at the first failure. Up to `jobs` runs execute in parallel.
 pub fn explore(
     base: &RunSpec,
     delays_max: usize,
@@ -101,7 +115,8 @@ pub fn explore(
     result
 }
 
-/// Returns the schedules that add one later delay to `schedule`, whose run had `points` delay points.
+/// Returns every schedule (list of delays) that consists of `schedule` plus one more delay after its last one. `points`
+/// is the number of opportunities for a delay in the run of `schedule`.
 fn extensions(schedule: &Schedule, points: u64) -> impl Iterator<Item = Schedule> {
     let first = schedule.last().map_or(1, |last| last + 1);
     (first..=points).map(|point| [&schedule[..], &[point]].concat())

@@ -15,7 +15,8 @@ fn log_path(member: &GatehouseMember) -> PathBuf {
     member.data_dir.with_extension("audit")
 }
 
-/// Configures `size` members, each with an audit log of its own at `level`.
+/// Configures `size` members without starting them. Each writes its own audit log file, with `--audit-level` set to
+/// `level`.
 fn prepare(size: usize, level: &str) -> GatehouseCluster {
     let level = format!("--audit-level={level}");
     let mut cluster = GatehouseCluster::prepare(size, &["--bcrypt-cost=4", "--enable-v2", &level]);
@@ -45,14 +46,16 @@ fn stop_and_read(member: &mut GatehouseMember) -> String {
     fs::read_to_string(log_path(member)).unwrap()
 }
 
-/// Returns the records that have all fields of `pattern`.
+/// Returns the audit records that match `pattern`. A record matches if it has every field of the JSON object `pattern`,
+/// with the same value.
 fn matching<'r>(records: &'r [Value], pattern: &Value) -> Vec<&'r Value> {
     let fields = pattern.as_object().unwrap();
     let matches = |record: &&Value| fields.iter().all(|(name, value)| record[name] == *value);
     records.iter().filter(matches).collect()
 }
 
-/// Asserts that exactly one record has all fields of `pattern`, and returns it.
+/// Asserts that exactly one audit record has every field of the JSON object `pattern` with the same value. Returns that
+/// record.
 #[track_caller]
 fn only<'r>(records: &'r [Value], pattern: &Value) -> &'r Value {
     let found = matching(records, pattern);
@@ -235,7 +238,7 @@ fn audit_log_covers_json_and_v2_and_has_no_password_hash_token_or_value() {
     let login = http_request(&address, "POST /v3/auth/authenticate", &[], login).json();
     let token = login["token"].as_str().unwrap();
     let with_token = &format!("Authorization: {token}")[..];
-    // The passwords are those of `root:v2rootpw` and `root:v2guess`.
+    // In base64, these headers hold the credentials `root:v2rootpw` and `root:v2guess`.
     let (admin, guess) = (
         "Authorization: Basic cm9vdDp2MnJvb3Rwdw==",
         "Authorization: Basic cm9vdDp2Mmd1ZXNz",
@@ -437,10 +440,11 @@ fn restart_ends_a_torn_audit_line_and_repeats_auth_changes_with_their_index() {
     );
 }
 
-/// Sends transactions with large records until the member drops one. Returns how many were sent.
+/// Overflows the member's queue of unwritten audit records. Sends transactions that produce large records until the
+/// member drops a record. Returns the number of transactions sent.
 fn overflow_queue(member: &GatehouseMember) -> u64 {
     let range = pb::RangeRequest {
-        // Each of these bytes takes five in a record.
+        // Each of these bytes is escaped to five bytes in the audit record.
         key: vec![1; 1024].into(),
         ..Default::default()
     };
@@ -458,7 +462,8 @@ fn overflow_queue(member: &GatehouseMember) -> u64 {
     sent
 }
 
-/// Asserts that each of `sent` transactions is recorded or counted, and that the auth change after them is recorded.
+/// Asserts that an audit log accounts for all of `sent` transactions: one is reported as dropped, and each of the
+/// others has a record. Also asserts that the log has a record for the creation of the role `r`.
 fn assert_all_recorded_or_counted(records: &[Value], sent: u64) {
     let written = matching(records, &json!({"call": "Txn"})).len() as u64;
     assert_eq!(written + 1, sent);

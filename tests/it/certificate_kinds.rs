@@ -18,7 +18,8 @@ const P384: &str = "EC -pkeyopt ec_paramgen_curve:P-384";
 const P521: &str = "EC -pkeyopt ec_paramgen_curve:P-521";
 const IS_CA: &str = "basicConstraints=critical,CA:TRUE";
 
-/// The defective certificates of each kind, each with the cause that its rejection must give.
+/// Invalid certificates that a member must reject. Each element holds the certificate's name, and text that the error
+/// message must contain.
 const DEFECTS: [(&str, &str); 4] = [
     ("expired", "expired at 2020-01-02T00:00:00Z"),
     ("wrong-ca", "not signed by a trusted CA"),
@@ -26,13 +27,15 @@ const DEFECTS: [(&str, &str); 4] = [
     ("wrong-usage", "extended key usage does not allow"),
 ];
 
-/// A kind of certificate.
+/// Properties of the certificates that one test issues, such as the key type, the signature digest and the X.509
+/// version.
 #[derive(Clone, Copy)]
 struct CertificateKind {
     key: &'static str,
     digest: &'static str,
     extensions: &'static str,
-    /// Extended key usage of the valid certificate.
+    /// Value of the `extendedKeyUsage` extension. Only the certificate that deliberately has a wrong usage gets another
+    /// value.
     usage: &'static str,
     is_version_1: bool,
     is_self_signed: bool,
@@ -60,7 +63,8 @@ impl CertificateKind {
         }
     }
 
-    /// Makes the certificate `valid`, those in [`DEFECTS`], and the revocation list `crl`.
+    /// Creates a CA and issues the test certificates of this kind: one named `valid`, and the invalid ones listed in
+    /// [`DEFECTS`]. Also writes a certificate revocation list to the file `crl`.
     fn issue_all(self) -> Pki {
         let [pki, other] = [(); 2].map(|()| Pki::new(self.key, self.digest));
         self.issue(&pki, "valid", self.usage, "");
@@ -139,7 +143,8 @@ impl CertificateKind {
     }
 }
 
-/// Copies the certificate `name` to the files from which the member reads its own.
+/// Makes the member present the certificate `name`, by copying the certificate and its key over the member's files
+/// `served.crt` and `served.key`.
 fn serve_with(pki: &Pki, name: &str) {
     for suffix in ["crt", "key"] {
         fs::copy(
@@ -150,7 +155,8 @@ fn serve_with(pki: &Pki, name: &str) {
     }
 }
 
-/// Sends a request as a member does to its peers, with the certificate `valid`.
+/// Sends a request to `address` through the TLS client that members use for their peers. The client presents the
+/// certificate named `valid`. If `without_1_3` is true, TLS 1.3 is disabled.
 fn connect(pki: &Pki, address: &str, without_1_3: bool) -> Result<(), String> {
     let files = TlsFiles {
         certificate: pki.path("valid.crt").into(),
@@ -301,7 +307,8 @@ fn chain_rules_apply_to_version_1_and_ca_certificates() {
     }
 }
 
-/// Returns whether a client that presents the certificate `name` and signs with the key `key` gets a response.
+/// Returns whether the member at `address` responds to a TLS client that presents the certificate `name`. The client
+/// signs the handshake with the private key `key`, which need not belong to that certificate.
 #[expect(
     deprecated,
     reason = "like the server, this test client does not use post-quantum key exchange"
@@ -376,7 +383,8 @@ fn short_rsa_key_is_rejected_with_its_size() {
         ("short", "ca", "certificate"),
         ("below", "short-ca", "certificate's CA"),
     ] {
-        // curl does not load such certificates. The exit code is not checked: it depends on when the alert arrives.
+        // Use `openssl s_client`, because curl does not load certificates with such short keys. Its exit code is not
+        // checked, because it depends on when the server's TLS alert arrives.
         let mut client = Command::new("openssl");
         client.args([
             "s_client",

@@ -8,7 +8,8 @@ use std::net::TcpStream;
 
 const MISMATCH: &str = "the peer connects from 127.0.0.1, but its certificate is for '127.0.0.9'";
 
-/// Returns a CA that has issued `a` and `b`, which are valid for the loopback address and for `NAME.example`.
+/// Creates a CA and issues two certificates, `a` and `b`. Both are valid for 127.0.0.1. They are also valid for the
+/// host names `a.example` and `b.example` respectively.
 fn pki() -> Pki {
     let pki = Pki::new(P256, "sha256");
     for name in ["a", "b"] {

@@ -319,7 +319,7 @@ fn log_output_is_appended_to_configured_files_in_zap_json_format() {
     );
 }
 
-/// Debian's systemd unit for etcd has `Type=notify`.
+/// Debian's systemd unit for etcd has `Type=notify`, so systemd waits until the member reports that it is ready.
 #[test]
 fn member_started_by_debian_systemd_unit_reports_readiness() {
     let mut standalone = StandaloneMember::new();

@@ -5,7 +5,8 @@ use crate::etcdctl::EtcdctlRunner;
 use crate::harness::GatehouseCluster;
 use gatehouse::pb::etcdserverpb as pb;
 
-/// Starts a member with `flags` and writes the revisions 2 to 7. `first` is a value that revision 3 overwrites.
+/// Starts a single-member cluster with `flags`, and makes six writes, which create the revisions 2 to 7. The first
+/// write sets the key `a` to the value `first`, and the second write overwrites that value.
 fn member_with_history(flags: &[&str], first: &str) -> (GatehouseCluster, EtcdctlRunner) {
     let cluster = GatehouseCluster::start_in_memory(flags);
     let etcdctl = EtcdctlRunner::anonymous(&cluster.addresses());

@@ -24,8 +24,8 @@ fn assert_invalid_token<T>(response: Result<T, tonic::Status>) {
     assert_eq!(grpc_error(response), Some(invalid));
 }
 
-/// Replaces the key files in `directory` as the kubelet updates a mounted Secret: it writes them to a new directory and
-/// renames a symbolic link to that directory over `..data`.
+/// Replaces the JWT key files in `directory` in the way that Kubernetes updates a mounted Secret. The files are written
+/// to a new subdirectory. The symbolic link `..data` is then atomically replaced with a link to that subdirectory.
 fn mount_secret(directory: &Path, version: &str, private: &str, public: &str) {
     fs::create_dir_all(directory.join(version)).unwrap();
     for (name, contents) in [("jwt.key", private), ("jwt.pub", public)] {
@@ -52,7 +52,8 @@ fn wait_for_metric(member: &GatehouseMember, line: &str) {
     });
 }
 
-/// Logs in at each member, and checks that every member accepts the new tokens and all earlier `tokens`.
+/// Logs in at each member and appends the new JWTs to `tokens`. Then asserts that every member accepts every token in
+/// `tokens`.
 fn check_tokens(cluster: &GatehouseCluster, tokens: &mut Vec<String>) {
     block_on(async {
         let connect = |member: &GatehouseMember| GrpcTestClient::anonymous(&member.address());

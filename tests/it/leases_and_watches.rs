@@ -172,7 +172,8 @@ fn watch_from_compacted_revision_is_cancelled() {
         .assert_next_output("PUT\nfoo\n3\nPUT\nfoo\n4\n");
 }
 
-/// Grants a lease of 100 s, lets it age by 5 s, and moves the leadership. Returns its remaining time on each member.
+/// Grants a lease with a TTL of 100 s, waits about 5 s, and transfers the leadership to the other member. Returns the
+/// lease's remaining TTL in seconds, as each of the two members reports it.
 async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster) -> Vec<i64> {
     let members = cluster.members.iter();
     let clients = members.map(|member| GrpcTestClient::anonymous(&member.address()));
@@ -192,7 +193,7 @@ async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster) -> Vec<i64> 
     let target_id = status(follower).await.header.unwrap().member_id;
     let moved = clients[1 - follower].move_leader(pb::MoveLeaderRequest { target_id });
     moved.await.unwrap();
-    // The write follows the first entry of the new leader.
+    // Once this write returns, the new leader has applied the first log entry of its term.
     clients[follower].set("foo", "1").await.unwrap();
     vec![ttl(&clients[0]).await, ttl(&clients[1]).await]
 }

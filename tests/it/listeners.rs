@@ -211,7 +211,8 @@ fn accepted_connections_use_tcp_keepalive() {
         let ends = format!(":{server:04X} 0100007F:{client:04X} ");
         let sockets = fs::read_to_string("/proc/net/tcp").unwrap();
         let (_, rest) = sockets.split_once(&ends)?;
-        // The state and the queues are followed by the kind of the running timer. Kind 2 is keepalive.
+        // In `/proc/net/tcp`, the addresses are followed by the state, the queue sizes and the type of the running
+        // timer. Type 2 is the keepalive timer.
         rest.split(' ').nth(2)?.starts_with("02:").then_some(())
     });
 }

@@ -68,7 +68,7 @@ mod jwt_rotation;
 #[cfg(not(simulated))]
 mod certificates;
 
-/// Certificates that are made with `openssl` for one test.
+/// Helper that creates a CA and certificates for a test, using `openssl`.
 #[cfg(not(simulated))]
 mod pki;
 
@@ -76,7 +76,8 @@ mod pki;
 #[cfg(not(simulated))]
 mod certificate_kinds;
 
-/// Tests of allowed names, the address check for peers, and warnings about certificates.
+/// Tests of the flags that restrict which certificate names and peer addresses a member accepts, and of the warnings
+/// that it logs about certificates.
 #[cfg(not(simulated))]
 mod certificate_policy;
 
@@ -185,7 +186,7 @@ mod backup;
 #[cfg(not(simulated))]
 mod etcd_migration;
 
-/// Tests of taking over etcd's data directory, including its write-ahead log.
+/// Tests that start Gatehouse on a data directory that etcd wrote, including etcd's write-ahead log.
 #[cfg(not(simulated))]
 mod etcd_takeover;
 

@@ -14,8 +14,9 @@ use std::path::Path;
 const DENIED: &str = "etcdserver: permission denied";
 const INACTIVE: &str = "role `gatehouse:compact` allows no maintenance calls";
 
-/// Starts a member with auth enabled. Besides `root`, it has the users `compact`, `backup` and `maintain`, who hold the
-/// maintenance role of that name. All have the password `pw`.
+/// Starts a single-member cluster with auth enabled, and creates the users `root`, `compact`, `backup` and `maintain`.
+/// Each of the last three has the matching maintenance role, such as `gatehouse:compact`. Every user has the password
+/// `pw`.
 fn start_with_roles() -> GatehouseCluster {
     let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let client = GrpcTestClient::anonymous(&cluster.addresses());
@@ -227,7 +228,8 @@ fn roles_are_ordinary_in_etcd_and_stay_so_until_they_are_created_again() {
         assert!(denial.message().contains("permission denied"), "{denial}");
     });
 
-    // In etcd, this grant allows nothing. It must not start to do so when the data returns to Gatehouse.
+    // In etcd, granting this role allows nothing. The grant must still allow nothing when the data returns to
+    // Gatehouse.
     let grant = "user grant-role backup gatehouse:compact";
     let root = etcdctl(&etcd.address(), "root");
     root.run(grant).assert_contains("granted");

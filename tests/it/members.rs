@@ -343,8 +343,8 @@ fn large_write_replicates_to_members_with_a_lower_request_size_limit() {
     block_on(assert_members_agree(&clients));
 }
 
-/// Kills a follower of `cluster`, and waits until the other members have noticed. Returns a client of those members,
-/// and an `etcdctl` command that adds a learner.
+/// Kills a follower of `cluster`, and waits until the other members log that it is unreachable. Returns an `etcdctl`
+/// runner for the remaining members, and the `etcdctl` arguments for adding a learner.
 fn kill_follower(cluster: &mut GatehouseCluster) -> (EtcdctlRunner, String) {
     let is_leader = |member: &GatehouseMember| {
         let client = GrpcTestClient::anonymous(&member.address());

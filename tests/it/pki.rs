@@ -1,4 +1,5 @@
-//! A certificate authority for one test. It runs `openssl`, so the certificates are those that operators have.
+//! A certificate authority for one test. It runs `openssl`, so that the certificates are like those that operators
+//! create.
 
 use crate::harness::{GatehouseCluster, GatehouseMember, eventually, scratch_dir};
 use std::fs;
@@ -8,7 +9,7 @@ use x509_cert::der::asn1::BitString;
 use x509_cert::der::{Decode as _, Encode as _};
 
 pub(crate) const P256: &str = "EC -pkeyopt ec_paramgen_curve:P-256";
-/// Extension that makes a certificate valid for the address of the test's members.
+/// X.509 extension that makes a certificate valid for 127.0.0.1, the address on which test members listen.
 pub(crate) const LOOPBACK: &str = "subjectAltName=IP:127.0.0.1";
 
 const CONFIGURATION: &str = "\
@@ -29,11 +30,13 @@ commonName = supplied
 issuingDistributionPoint = critical,fullname:URI:file:///crl,onlyCA:TRUE
 ";
 
-/// A directory with a CA, `ca.crt`, and the certificates that it has issued. The certificate `NAME.crt` has the common
-/// name `NAME` and the key `NAME.key`. The CAs of all instances have the same name, but different keys.
+/// Certificate authority (CA) for one test. A temporary directory holds its certificate `ca.crt` and the certificates
+/// that it issues. An issued certificate `NAME.crt` has the common name `NAME` and the key file `NAME.key`.
+///
+/// Every instance uses the same CA name, but has its own CA key.
 pub(crate) struct Pki {
     directory: TempDir,
-    /// Key type, as arguments of `openssl genpkey -algorithm`.
+    /// Type of the private keys to generate, written as the arguments that follow `openssl genpkey -algorithm`.
     key: &'static str,
     digest: &'static str,
 }
@@ -83,7 +86,8 @@ impl Pki {
         ));
     }
 
-    /// Issues the certificate `name` with `extensions`, one per line. A key is made unless `NAME.key` exists.
+    /// Issues a certificate with the common name `name`, and writes it to `<name>.crt`. `extensions` holds X.509
+    /// extensions in OpenSSL's syntax, one per line. A private key is generated unless `<name>.key` already exists.
     pub(crate) fn issue(&self, name: &str, extensions: &str) {
         self.issue_with(name, name, extensions, "");
     }
@@ -106,7 +110,8 @@ impl Pki {
         ));
     }
 
-    /// Rewrites the certificate `name` as version 1. OpenSSL 3.2 and later no longer issue that version.
+    /// Converts the certificate `name` to X.509 version 1, and signs it again. This is done by hand because OpenSSL 3.2
+    /// and later cannot issue version 1 certificates.
     pub(crate) fn convert_to_version_1(&self, name: &str) {
         let path = self.path(&format!("{name}.crt"));
         let block = pem::parse(fs::read(&path).unwrap()).unwrap();
@@ -128,14 +133,15 @@ impl Pki {
         fs::write(path, pem::encode(&block)).unwrap();
     }
 
-    /// Appends the certificate `issuer` to the file of the certificate `name`.
+    /// Builds a certificate chain by appending the contents of `<issuer>.crt` to `<name>.crt`.
     pub(crate) fn append_issuer(&self, name: &str, issuer: &str) {
         let [chain, issuer] = [name, issuer].map(|name| self.path(&format!("{name}.crt")));
         let text = fs::read_to_string(&chain).unwrap() + &fs::read_to_string(issuer).unwrap();
         fs::write(chain, text).unwrap();
     }
 
-    /// Returns the flags for mutual TLS on both ports with the certificate `name`, followed by `more`.
+    /// Returns the flags that make a member use mutual TLS on its client and peer ports. The member presents the
+    /// certificate `name` and trusts this CA. The flags in `more` are appended.
     pub(crate) fn flags(&self, name: &str, more: &[&str]) -> Vec<String> {
         let (own, ca) = (self.path(name), self.path("ca.crt"));
         let flags = ["--", "--peer-"].into_iter().flat_map(|prefix| {
@@ -148,13 +154,15 @@ impl Pki {
         flags.chain(more.iter().map(ToString::to_string)).collect()
     }
 
-    /// Starts a cluster of one member with [`Pki::flags`].
+    /// Starts a single-member cluster with mutual TLS. The member presents the certificate `name`, trusts this CA, and
+    /// gets the extra flags in `more`.
     pub(crate) fn start(&self, name: &str, more: &[&str]) -> GatehouseCluster {
         GatehouseCluster::start_tls(1, &self.flags(name, more))
     }
 
-    /// Returns whether `curl` gets an HTTP/2 response from `url` with the client certificate `name`. It does not verify
-    /// the server's certificate, but does verify the server's signature in the handshake.
+    /// Returns whether the server at `url` responds to a client that presents the certificate `name`. The client is
+    /// `curl` with HTTP/2 and the extra `arguments`. It does not validate the server's certificate, but it does verify
+    /// the server's signature in the TLS handshake.
     pub(crate) fn is_served(&self, url: &str, name: &str, arguments: &[&str]) -> bool {
         let own = self.path(name);
         let mut curl = Command::new("curl");

@@ -35,7 +35,8 @@ fn assert_token_is_invalid(member: &GatehouseMember, token: &str) {
     assert_eq!(grpc_error(response), Some(invalid));
 }
 
-/// Starts `member` with `--force-new-cluster`, and waits until it has been ready `starts` times.
+/// Starts `member` with `--force-new-cluster`, and waits until it is ready. `starts` is the number of times that the
+/// member has been started, including this time.
 fn force(member: &mut GatehouseMember, starts: usize) {
     member.flags.push(FORCE.to_owned());
     member.start();
@@ -129,7 +130,8 @@ fn lagging_learner_becomes_the_voter_and_rejects_a_jwt_that_was_revoked_without_
     let root = root.with_endpoints(&learner.address());
     assert_eq!(member_rows(&root), [started_row(learner)]);
     root.run("get foo").assert_stdout("foo\nbar\n");
-    // This change would give the cluster the auth revision of the JWT, if revisions were reused.
+    // If the new cluster reused auth revisions, this change would bring it to the JWT's revision and make the JWT
+    // valid.
     root.run("role add missed").assert_contains("created");
     assert_token_is_invalid(learner, &token);
 }

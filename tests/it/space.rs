@@ -86,7 +86,8 @@ fn request_that_would_exceed_the_quota_is_rejected() {
     });
 }
 
-/// etcd's alert `etcdDatabaseHighFragmentationRatio` fires when less than half of the store is in use.
+/// A store counts as fragmented here if less than half of its size is in use. That is the condition on which etcd's
+/// Prometheus alert `etcdDatabaseHighFragmentationRatio` fires.
 #[test]
 fn store_looks_fragmented_only_after_a_compaction() {
     for value_bytes in [10, 300, 3000] {

@@ -199,8 +199,8 @@ impl Members {
         self.net.clog_link(other, one);
     }
 
-    /// Joins two members' network link again, after [`Members::cut`] has blocked the traffic between them. This method
-    /// has nothing to do with joining a cluster: the membership does not change.
+    /// Unblocks the traffic between two members, which undoes [`Members::cut`]. Despite its name, this method does not
+    /// change the cluster's membership.
     pub fn join(&self, one: u64, other: u64) {
         let (one, other) = (self.machine_of(one).node(), self.machine_of(other).node());
         self.net.unclog_link(one, other);

@@ -1,6 +1,8 @@
-//! The file in which `explore` records each schedule that has passed, so that `--resume` can skip it.
+//! The file in which `explore` records each schedule (combination of delays) that has passed, so that `--resume` can
+//! skip it.
 //!
-//! The first line identifies the search. Each further line is a JSON array of a schedule and its number of delay points.
+//! The first line identifies the search. Each further line is a JSON array of a schedule and the number of delay points
+//! in its run.
 
 use crate::cli::file_error::with_path;
 use gatehouse_sim::explore::Schedule;
@@ -9,19 +11,22 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-/// The schedules of one search that have passed.
+/// File in which the `explore` command records each schedule (combination of injected delays) whose run has passed, so
+/// that `--resume` can skip it.
 pub(crate) struct ExploreLog {
     path: PathBuf,
     file: File,
-    /// The number of delay points of each schedule that an earlier command recorded.
+    /// The schedules (combinations of delays) that passed in an earlier `explore` command, as read for `--resume`. Each
+    /// maps to the number of opportunities for a delay in its run.
     pub(crate) resumed: BTreeMap<Schedule, u64>,
 }
 
 impl ExploreLog {
-    /// Opens the log at `path` for the search that `identity` describes. With `resume`, keeps the recorded schedules.
+    /// Opens the file at `path`, in which `explore` records its progress. `identity` is a line of text that identifies
+    /// the search. If `resume` is true, the results in the file are loaded. Otherwise the file is overwritten.
     ///
     /// # Errors
-    /// Returns an error if the file cannot be used, or if it is to be resumed but belongs to another search.
+    /// Returns an error on an I/O failure, or if `resume` is true and the file belongs to a different search.
     pub(crate) fn open(path: &Path, identity: &str, resume: bool) -> io::Result<ExploreLog> {
         let text = match resume.then(|| std::fs::read_to_string(path)) {
             Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
@@ -33,7 +38,8 @@ impl ExploreLog {
         let mut lines = text.lines();
         if lines.next().is_some_and(|first| first != identity) {
             return Err(io::Error::other(format!(
-                "{}: cannot resume a search of another plan, commit or --general setting; omit --resume to start again",
+                "{}: cannot resume, because this file was written for a different plan, Git commit or --general \
+                 setting; omit --resume to start again",
                 path.display()
             )));
         }
@@ -54,7 +60,8 @@ impl ExploreLog {
         })
     }
 
-    /// Records that `schedule` has passed.
+    /// Appends a line to the file, which says that the run with the delays in `schedule` has passed. `delay_points` is
+    /// the number of opportunities for a delay in that run.
     ///
     /// # Errors
     /// Returns an error if the file cannot be written.

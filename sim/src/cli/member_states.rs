@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-/// A member's role, log position, users and tokens.
+/// Summary of a member's state that `replay --until` prints: its raft role and term, applied index, users and auth
+/// tokens.
 #[derive(Default, Serialize)]
 pub(crate) struct MemberSummary {
     member: u64,
@@ -20,14 +21,16 @@ pub(crate) struct MemberSummary {
     tokens: Vec<TokenSummary>,
 }
 
-/// A simple token, identified by the log index of its login.
+/// An auth token of etcd's `simple` type, as `replay --until` prints it. The token is identified by the raft log index
+/// of the login that created it.
 #[derive(Serialize)]
 struct TokenSummary {
     user: String,
     login_index: u64,
 }
 
-/// Returns a summary of each member whose state was noted in `run`.
+/// Returns a summary of each member's state at the time given by `replay --until`. The list is empty if `run` was
+/// executed without that option.
 pub(crate) fn summaries(run: &FinishedRun) -> Vec<MemberSummary> {
     let members = run.notes.members.iter();
     members
@@ -72,7 +75,8 @@ fn summary(number: u64, member: &MemberState) -> MemberSummary {
     summary
 }
 
-/// Returns the members' states at the time `at` as lines of text.
+/// Formats the members' states for the text output of `replay --until`. `at` is the virtual time at which `run`
+/// captured the states.
 pub(crate) fn text(run: &FinishedRun, at: Duration) -> String {
     let mut text = format!("members at {:.3} s", at.as_secs_f64());
     if at > run.virtual_time {

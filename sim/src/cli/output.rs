@@ -32,7 +32,7 @@ struct RunJsonLine<'r> {
     commit: Option<&'static str>,
     #[serde(skip_serializing_if = "str::is_empty")]
     variation: &'r str,
-    /// The members' states at the time of `replay --until`.
+    /// State of each member at the virtual time given by `replay --until`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     members: Vec<MemberSummary>,
 }

@@ -36,7 +36,8 @@ impl ProgressDisplay {
         ProgressDisplay::start(runs, time_limit, jobs, is_logging, "")
     }
 
-    /// Starts the progress display for a search whose number of runs is not known, but rarely exceeds `runs`.
+    /// Starts the progress display for a search whose number of runs is not known in advance. `runs` is an estimate
+    /// that the search rarely exceeds.
     pub(crate) fn up_to(runs: usize, jobs: u32, is_logging: bool) -> ProgressDisplay {
         ProgressDisplay::start(runs, None, jobs, is_logging, "up to about ")
     }

@@ -3,7 +3,9 @@
 use gatehouse_sim::plan::Variation;
 use std::str::FromStr;
 
-/// A seed, and the variation of its run.
+/// Command-line argument that identifies one run of a plan, such as `7` or `7/120:3`. It consists of a seed and an
+/// optional variation. The variation changes the seed's normal run, by injecting delays or by making different random
+/// choices after a given event.
 #[derive(Clone, Debug)]
 pub(crate) struct RunName {
     pub(crate) seed: u64,

@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 #[derive(Serialize)]
 pub(super) struct HtmlReportData {
     scenario: String,
-    /// The seed and its variation. It is text also because JavaScript rounds numbers above 2^53.
+    /// The run's seed, followed by any suffix that modifies the run, as in `1+7`. Even a plain seed must be a string,
+    /// because JavaScript rounds numbers above 2^53.
     seed: String,
     bug: Option<String>,
     commit: Option<String>,

@@ -31,7 +31,8 @@ struct HtmlReportContent<'p> {
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
-    /// The result of the `why` command, if it wrote the report.
+    /// Result of the `why` command, which finds the event that made a failure inevitable. `None` if another command
+    /// wrote the report.
     #[serde(skip_serializing_if = "Option::is_none")]
     why: Option<serde_json::Value>,
 }
@@ -78,8 +79,11 @@ pub fn page_with_plan(
     HtmlReportContent::of(history, verdict, again, plan).to_html()
 }
 
-/// Returns the HTML report of a failing run, with a chart of the failure's probability over time. `replay` is the
-/// command line that repeats the run, `plan` is the TOML text of its plan, and `why` is its explanation.
+/// Returns the HTML report that the `why` command writes for a failing run. It includes a chart of how the probability
+/// of the failure changes during the run.
+///
+/// `replay` is the command line that repeats the run, and `plan` is the TOML text of the run's plan. `why` is the
+/// result of the command's analysis.
 pub fn page_with_explanation(
     history: &History,
     verdict: &Verdict,

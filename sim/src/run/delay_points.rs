@@ -1,5 +1,7 @@
-//! Numbers the delay points of a run, and delays those that the plan's variation names. Each raft message and each
-//! passage of a delay window inside the plan's race is a delay point.
+//! Numbers the delay points of a run, and delays those that `plan.variation.delays` lists.
+//!
+//! A *delay point* is one opportunity for a delay: a raft message is sent, or a member reaches a delay window (a named
+//! place in the server's code). Only the part of the run that the plan's `[race]` section selects has delay points.
 
 use super::recorder::HistoryRecorder;
 use gatehouse::message_hooks::{MessageFate, MessageFateFn, decide};
@@ -19,7 +21,8 @@ thread_local! {
     static POINTS: RefCell<Option<DelayPoints>> = const { RefCell::new(None) };
 }
 
-/// Starts numbering the delay points of the simulation on the current thread.
+/// Starts numbering the delay points of the simulation on the current thread. A delay point is one opportunity for a
+/// delay, such as the sending of a raft message. A plan selects the points to delay by their numbers.
 pub(super) fn start(plan: &Arc<Plan>, labels: &StepLabels, recorder: &HistoryRecorder) {
     POINTS.set(Some(DelayPoints {
         plan: Arc::clone(plan),
@@ -29,12 +32,16 @@ pub(super) fn start(plan: &Arc<Plan>, labels: &StepLabels, recorder: &HistoryRec
     set_message_faults(None);
 }
 
-/// Stops numbering delay points.
+/// Stops numbering and delaying the delay points (opportunities for a delay, such as raft messages) of the simulation
+/// on the current thread.
 pub(super) fn stop() {
     POINTS.set(None);
 }
 
-/// Counts one delay point if the race is in progress, and returns its delay. `subject` describes what is delayed.
+/// Returns the delay to inject at one delay point (an opportunity for a delay, such as a raft message). The point gets
+/// the next number, and its delay is zero unless the plan lists that number. `subject` describes what is delayed.
+///
+/// Outside the part of the run that the plan's `[race]` section selects, the point is not counted and not delayed.
 pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration {
     POINTS.with_borrow(|points| {
         let Some(DelayPoints {
@@ -60,7 +67,9 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration
     })
 }
 
-/// Installs or removes the faults of single raft messages. A message that `faults` lets through is a delay point.
+/// Installs `faults`, a function that decides for each raft message whether to drop, duplicate or delay it. `None`
+/// removes the function. A message that gets no fault is counted as a delay point, so the plan can still delay it by
+/// its number.
 pub(super) fn set_message_faults(mut faults: Option<MessageFateFn>) {
     decide(Some(Box::new(move |from, to| {
         let fate = faults

@@ -55,8 +55,8 @@ impl InjectedDelayTracker {
             let Some(held) = held.iter().find(applies) else {
                 return scheduled;
             };
-            // Always generate both random values, so that the decision for one pass does not shift the RNG for later
-            // passes.
+            // Always generate both random values, so that the decision for this visit to the window does not change the
+            // random values of later visits.
             let (hold, ms) = (
                 rng.chance(held.chance),
                 rng.between(held.ms.low, held.ms.high),

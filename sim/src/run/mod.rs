@@ -74,7 +74,7 @@ pub struct RunOptions {
     pub keep_trace: bool,
     /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
-    /// Virtual time at which each member's state is noted in [`RunNotes::members`].
+    /// Virtual time at which to capture each member's state. The states are returned in [`RunNotes::members`].
     pub inspect_at: Option<Duration>,
 }
 
@@ -116,12 +116,13 @@ pub struct FinishedRun {
     pub staleness: Staleness,
     /// Recorded history of the run, which is the checker's input.
     pub history: History,
-    /// Facts about the run that the history does not contain.
+    /// Diagnostic data that the history does not contain, such as the injected delays.
     pub notes: RunNotes,
 }
 
 impl FinishedRun {
-    /// Returns the name of the run within its plan: the seed, followed by the variation.
+    /// Returns the name by which `replay --seed` selects this run. The name is the seed, followed by any changes to
+    /// that seed's normal run. For example, `1+7` is seed 1 with one injected delay.
     pub fn name(&self) -> String {
         self.history.header.run_name()
     }

@@ -1,4 +1,7 @@
-//! Explains a failing run: branches it at many events, and finds the one after which the failure is inevitable.
+//! Explains a failing run by finding the event after which its failure is inevitable.
+//!
+//! A *branch* is a rerun that repeats the run up to some event, and then continues with different random choices. The
+//! search runs branches from many events, and counts how many of them fail in the same way.
 
 mod events;
 mod search;
@@ -12,76 +15,90 @@ use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
 
-/// Largest number of other seeds on which the plan's failure rate is measured.
+/// Maximum number of other seeds with which a failing plan is run to measure how often it fails.
 const OTHER_SEEDS_MAX: usize = 100;
 
-/// Number of failures after which the plan's failure rate is known well enough.
+/// Number of failed runs after which the measurement of a plan's failure rate stops. The estimate is precise enough by
+/// then.
 const OTHER_FAILURES_MAX: usize = 12;
 
-/// Accepted probability that a bug survives the recommended number of clean seeds.
+/// Accepted risk that a bug is wrongly taken to be fixed. The `why` command says how many seeds must pass to confirm a
+/// fix. If the bug is still there, all those seeds pass with at most this probability.
 const MISS_PROBABILITY: f64 = 0.01;
 
-/// Time by which the failure of a branch may be later than the original one and still count as the same, in
-/// microseconds. A much later failure belongs to another round of the scenario.
+/// Tolerance for deciding whether a rerun shows the same failure as the original run, in microseconds. If the rerun
+/// fails on a different call, it must fail at most this much later. A much later failure belongs to another repetition
+/// of the scenario's steps.
 const SAME_FAILURE_US: u64 = 250_000;
 
-/// The explanation of a failing run.
+/// Result of the `why` command's analysis of a failing run: the event that made the failure inevitable, and how often
+/// the plan fails with other seeds.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Explanation {
-    /// The event after which almost every branch fails, or `None` if that is so from the start.
+    /// The event after which the failure is inevitable: almost every rerun that repeats the run up to this event fails
+    /// too. `None` if the failure is inevitable from the start of the run.
     pub decisive: Option<DecisiveEvent>,
-    /// The results of the branches, in the order of the events at which they begin.
+    /// Failure counts of the branches, with one element for each event at which the run was branched, in event order. A
+    /// branch repeats the run up to that event, and then makes different random choices.
     pub samples: Vec<BranchSample>,
-    /// Number of other seeds with which the plan was run.
+    /// Number of other seeds with which the failing plan was run to measure how often it fails.
     pub other_seeds: usize,
-    /// Number of these seeds that failed in any way.
+    /// Number of the runs counted in `other_seeds` that failed. Their failure need not be the one that is explained.
     pub other_failures: usize,
-    /// Number of consecutive clean seeds that confirm a fix with 99 % confidence.
+    /// Number of seeds that must pass in a row to confirm, with 99 % confidence, that the bug has been fixed.
     pub seeds_to_confirm: u64,
 }
 
-/// The event after which almost every branch of a run fails.
+/// The event of a failing run that makes the failure inevitable. Almost every rerun fails if it repeats the run up to
+/// this event, whichever random choices it makes afterwards.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct DecisiveEvent {
-    /// Number of the event, from 1.
+    /// Position of the event in the run's history. The first event has the number 1.
     pub event: usize,
     /// Virtual time of the event, in microseconds.
     pub at_us: u64,
     /// Description of the event.
     pub sentence: String,
-    /// Description of the previous event, and of the delays that began since then. The random choices that decide the
-    /// failure lie between the two events.
+    /// Descriptions of the previous event in the history, and of each injected delay that began between that event and
+    /// this one. The random choices that decide the failure are made between these two events.
     pub preceded_by: Vec<String>,
-    /// Descriptions of the calls that are in flight.
+    /// Descriptions of the client calls that had been sent but had not returned at the time of this event.
     pub in_flight: Vec<String>,
 }
 
-/// The results of all branches that begin after the same event.
+/// Failure count of the branches that start at one event of a failing run. A branch is a rerun that repeats the run up
+/// to that event, and then makes different random choices.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[non_exhaustive]
 pub struct BranchSample {
-    /// Number of events that the branches share with the failing run.
+    /// Number of events of the failing run that each branch (rerun) repeats before it makes different random choices.
     pub event: usize,
-    /// Virtual time of the last of these events, in microseconds.
+    /// Virtual time of the last event that the branches (reruns) have in common with the failing run, in microseconds.
     pub at_us: u64,
-    /// Number of branches.
+    /// Number of branches that were run. Each repeats the failing run up to `event`, and then makes different random
+    /// choices.
     pub branches: usize,
-    /// Number of branches with the same failure.
+    /// Number of branches (reruns with different random choices after `event`) that failed in the same way as the
+    /// original run.
     pub failed: usize,
 }
 
-/// Error returned if a branch differs from its run before the event at which it begins.
+/// Error that reports a nondeterministic simulation. A rerun was meant to repeat the first events of the original run
+/// exactly, but it produced different events. The field identifies that rerun.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "branch {0} does not repeat the first events of the run, so the simulation is nondeterministic"
+    "the simulation is nondeterministic: a rerun (branch {0}) should have repeated the first events of the run, \
+     but produced different ones"
 )]
 #[non_exhaustive]
 pub struct DivergentPrefix(Variation);
 
-/// Explains the failure of `base`, whose complete run is `failed`. Calls `progress` after each of the runs that this
-/// takes, of which `jobs` execute in parallel.
+/// Finds the event that made the failure of a run inevitable, and measures how often the plan fails with other seeds.
+///
+/// `base` specifies the failing run, and `failed` is its result. The analysis executes many more runs, up to `jobs` of
+/// them in parallel, and calls `progress` after each.
 ///
 /// # Errors
 /// Returns an error if the simulation turns out to be nondeterministic.
@@ -91,7 +108,7 @@ pub fn explain(
     jobs: usize,
     progress: &mut dyn FnMut(),
 ) -> Result<Explanation, DivergentPrefix> {
-    // Branches skip the linearizability search, unless the failure is found only by that search.
+    // The branches skip the checker's linearizability search, unless only that search detects the failure.
     let mut base = base.clone();
     let brief = RunOptions {
         brief: true,
@@ -141,7 +158,8 @@ pub fn explain(
     })
 }
 
-/// Returns the events that were recorded while `run` executed, without those that are appended afterwards.
+/// Returns the events that were recorded while `run` executed. This leaves out the events that are appended to the
+/// history afterwards: the raft messages and the end-of-run event.
 fn recorded_events(run: &FinishedRun) -> &[Event] {
     let events = &run.history.events;
     let is_appended =
@@ -167,10 +185,12 @@ fn describe_decisive(run: &FinishedRun, event: usize) -> DecisiveEvent {
     }
 }
 
-/// Returns the number of clean seeds that an unfixed plan produces with a probability below [`MISS_PROBABILITY`].
+/// Returns how many seeds must pass in a row to confirm that a bug is fixed. Before the fix, the plan failed on
+/// `failures` out of `seeds` seeds. If the bug is still there, the returned number of seeds all pass with a probability
+/// of at most [`MISS_PROBABILITY`].
 ///
-/// The true failure rate may be lower than the measured one, so the probability of each further clean seed follows
-/// Laplace's rule of succession.
+/// The true failure rate may be lower than the measured one. The probability that one more seed passes is therefore
+/// estimated with Laplace's rule of succession.
 fn seeds_to_confirm(seeds: usize, failures: usize) -> u64 {
     let count = |count: usize| f64::from(u32::try_from(count).unwrap_or(u32::MAX));
     let (mut clean, mut probability) = (0, 1.0);
@@ -181,12 +201,13 @@ fn seeds_to_confirm(seeds: usize, failures: usize) -> u64 {
     clean as u64
 }
 
-/// The features by which the failure of a run is recognised in its branches.
+/// Details of a run's failure that are used to decide whether a rerun fails in the same way.
 struct FailureFingerprint<'r> {
     run: &'r FinishedRun,
-    /// Client and operation of the first call that the verdict names.
+    /// Client name and operation of the first call that the checker's verdict lists as part of the failure.
     call: Option<(&'r str, &'r Op)>,
-    /// Virtual time of the last event of a call that the verdict names, or the end of the run.
+    /// Virtual time at which the failure became visible, in microseconds. This is the last time at which one of the
+    /// calls listed in the verdict was sent or returned. If the verdict lists no call, it is the end of the run.
     at_us: u64,
 }
 
@@ -213,19 +234,22 @@ impl<'r> FailureFingerprint<'r> {
     }
 }
 
-/// Executes the branches of one failing run.
+/// Executes branches of one failing run in the simulator. A branch is a rerun that repeats the run up to some event,
+/// and then makes different random choices.
 struct SimulatedBranchRunner<'b> {
     base: &'b RunSpec,
     events: &'b [Event],
     failure: FailureFingerprint<'b>,
     jobs: usize,
     progress: &'b mut dyn FnMut(),
-    /// The first branch that differed from the run before its event.
+    /// The first branch (rerun) that did not exactly repeat the events that it should share with the original run. If
+    /// this is set, the simulation is nondeterministic.
     divergent: Option<Variation>,
 }
 
 impl SimulatedBranchRunner<'_> {
-    /// Runs the plan with the seeds after its own, and returns the number of runs and the number of failures.
+    /// Measures how often the failing plan fails with other seeds, by running it with the seeds that follow the
+    /// original seed. Returns the number of runs and the number of failures.
     fn measure_failure_rate(&mut self) -> (usize, usize) {
         let base = self.base;
         let work = |number: usize| RunSpec {

@@ -1,33 +1,43 @@
-//! Finds the event after which almost every branch of a run fails.
+//! Finds the *decisive event* of a failing run: the event after which almost every branch fails. A branch is a rerun
+//! that repeats the run up to some event, and then makes different random choices.
 //!
-//! The probability of the failure, given the first N events, starts at the plan's failure rate and ends at 1. It need
-//! not rise steadily, so the search first samples the whole run, and then bisects the last interval in which the
-//! probability becomes high. The number of branches is fixed, so the result does not depend on the machine's speed.
+//! Consider the probability of the failure, given the first N events. It starts at the plan's failure rate and ends at
+//! 1, but it need not rise steadily. The search therefore first samples the whole run, and then bisects the last
+//! interval in which the probability becomes high. The number of branches is fixed, so the result does not depend on
+//! the machine's speed.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
-/// Number of intervals into which the first pass divides the run.
+/// Number of equal intervals into which a failing run is divided, up to the point where its failure shows. The search
+/// first estimates the probability of the failure at each interval boundary, and then bisects one interval.
 const INTERVALS: usize = 10;
 
-/// Number of branches at each point of the first pass.
+/// Number of reruns per sampled event when the search first scans the whole failing run. Each rerun (branch) repeats
+/// the run up to that event, and then makes different random choices.
 const SAMPLE_BRANCHES: usize = 6;
 
-/// Number of branches that must be tried before the failure counts as inevitable.
+/// Number of reruns that test whether a failure is inevitable after a given event. Each rerun (branch) repeats the
+/// failing run up to that event, and then makes different random choices.
 const TEST_BRANCHES: usize = 12;
 
-/// Number of branches that may pass although the failure counts as inevitable. Some later accident, such as a lost
-/// connection, can hide almost any failure.
+/// Maximum number of passing reruns, out of [`TEST_BRANCHES`], with which a failure still counts as inevitable. It is
+/// not zero because a later random event, such as a lost connection, can hide almost any failure.
 const PASSES_TOLERATED: usize = 1;
 
-/// Number of branches on each side of the decisive event.
+/// Number of reruns that confirm the result of the search, which is the event that makes the failure inevitable. This
+/// many reruns start their own random choices just before that event, and as many just after it.
 const FINAL_BRANCHES: usize = 20;
 
-/// Number of the branches after the decisive event that may pass.
+/// Maximum number of passing reruns, out of [`FINAL_BRANCHES`], in the final test of whether an event makes the failure
+/// inevitable. If more reruns pass, the search continues at later events.
 const FINAL_PASSES_TOLERATED: usize = 2;
 
-/// Runs the branches with the given keys after `event` events. Passes whether each one fails to the callback, in order,
-/// until the callback returns `Break`.
+/// Executor of branches. A branch is a rerun that repeats the first `event` events of a failing run, and then makes
+/// different random choices, which a numeric key selects.
+///
+/// `run` executes one branch for each of `keys`, in order. It calls `each` with `true` if the branch failed, and stops
+/// when `each` returns `Break`.
 pub(super) trait BranchRunner {
     fn run(
         &mut self,
@@ -37,10 +47,12 @@ pub(super) trait BranchRunner {
     );
 }
 
-/// A search in progress.
+/// State of the search for the decisive event of a failing run, which is the event that makes the failure inevitable.
 pub(super) struct DecisiveEventSearch<'r, R> {
     runner: &'r mut R,
-    /// For each event at which the run was branched, whether the branches with the keys 1, 2, ... failed.
+    /// Results of the reruns (branches) so far. The map key is the number of events that a rerun repeats before it
+    /// makes different random choices. The value has one element per rerun, in the order of the branch keys, which is
+    /// `true` if the rerun failed.
     pub(super) outcomes: BTreeMap<usize, Vec<bool>>,
 }
 
@@ -52,8 +64,8 @@ impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
         }
     }
 
-    /// Returns the smallest number of events after which the failure is inevitable. The failure shows after
-    /// `detected` events, and the run has `total` events.
+    /// Returns the number of the event after which the run's failure is inevitable, or 0 if it is inevitable from the
+    /// start. The run has `total` events, and its failure becomes visible after the first `detected` of them.
     pub(super) fn find_decisive_event(&mut self, detected: usize, total: usize) -> usize {
         let points = (0..=INTERVALS).map(|part| detected * part / INTERVALS);
         let points: Vec<usize> = points.collect();
@@ -70,7 +82,10 @@ impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
         0
     }
 
-    /// Returns the decisive event above `low`, given that the failure seems inevitable after `high` events.
+    /// Finds the event that makes the failure inevitable, by binary search between the event numbers `low` and `high`.
+    /// The failure must be avoidable after `low` events, and must seem inevitable after `high` events.
+    ///
+    /// If further reruns show that the event found is wrong, the search continues at later events, up to `total`.
     fn bisect(&mut self, mut low: usize, mut high: usize, total: usize) -> usize {
         loop {
             while high > low + 1 {
@@ -104,8 +119,9 @@ impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
         self.sample(event, TEST_BRANCHES, PASSES_TOLERATED) <= PASSES_TOLERATED
     }
 
-    /// Runs branches after `event` until there are `count` of them or more than `passes_max` have passed. Returns the
-    /// number of branches that passed.
+    /// Executes reruns (branches) that repeat the first `event` events and then make different random choices. Stops
+    /// when there are `count` results for `event`, or when more than `passes_max` of them are passes. Results of
+    /// earlier calls count too. Returns the number of passes.
     fn sample(&mut self, event: usize, count: usize, passes_max: usize) -> usize {
         let outcomes = self.outcomes.entry(event).or_default();
         let passes = |outcomes: &[bool]| outcomes.iter().filter(|failed| !**failed).count();

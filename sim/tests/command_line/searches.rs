@@ -61,7 +61,8 @@ fn branch_repeats_the_first_events_and_then_differs() {
     assert_rejected(report.path(), &["replay", "1/60"], "expected EVENT:K");
 }
 
-/// Checks that no single delay breaks `scenario`, and that one of them reveals `bug` in a run that can be replayed.
+/// Tests the `explore` command on `scenario`. Without a planted bug, every run with one injected delay must pass. With
+/// `bug` enabled, `explore` must find delays that reveal the bug, and `replay` must reproduce that failure.
 fn assert_race_is_covered(scenario: &str, bug: &str) {
     let report = tempfile::tempdir().unwrap();
     let clean = json_result(report.path(), &format!("explore {scenario} --delays 1"), 0);
@@ -116,7 +117,7 @@ fn explore_resumes_a_shard_and_exits_1_if_it_misses_the_planted_bug() {
     let points = first["delay_points"].as_u64().unwrap();
     assert_eq!(first["schedules"], 1 + (points - 1).div_ceil(8));
 
-    // Remove the last schedule, and cut off the one before it.
+    // Simulate a crash that cut off the last line of the file of passed schedules.
     let log = report
         .path()
         .join("race-revoked-write-1-lock-key-stays-2-of-8.schedules");
@@ -133,7 +134,7 @@ fn explore_resumes_a_shard_and_exits_1_if_it_misses_the_planted_bug() {
     assert_rejected(
         report.path(),
         &Vec::from_iter(other.split(' ')),
-        "cannot resume a search of another plan",
+        "this file was written for a different plan",
     );
 }
 
@@ -163,7 +164,7 @@ fn why_names_the_random_delay_that_decides_a_race() {
         &format!("why {plan} --seed {seed} --bug {bug}"),
         0,
     );
-    // The write is delayed, and then the revocation is not.
+    // The failure needs the write to be delayed and the later revocation not to be, so the revocation decides it.
     let decisive = &why["decisive"];
     assert!(
         decisive["sentence"]

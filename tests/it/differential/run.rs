@@ -29,8 +29,8 @@ pub(super) struct UndocumentedResponseDifference {
     pub(super) step: DifferentialStep,
     pub(super) etcd: NormalisedResponse,
     pub(super) ours: NormalisedResponse,
-    /// Names of the documented differences, from `docs/differences.md`, that account for a part of this difference but
-    /// not for all of it.
+    /// Names of the rows of `docs/differences.md` that matched this call. The responses still differed after the test
+    /// had compensated for those documented differences.
     pub(super) rows: Vec<&'static str>,
     /// Explains why the attempt to bring etcd and Gatehouse back to the same state failed. The string is empty if no
     /// documented difference matched, because no such attempt is made then.

@@ -1,4 +1,5 @@
-//! Tests of which etcd data directories are converted or refused, and of what is left in them.
+//! Tests of converting an etcd data directory: which directories Gatehouse converts, which it rejects, and which files
+//! they contain afterwards.
 
 use super::node::{
     copy_directory, etcd_command, prepare, start_etcd, start_gatehouse, wait_until_serving,
@@ -14,14 +15,16 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Command;
 
-/// Starts etcd, writes the key `k`, and kills etcd before its database has the key.
+/// Starts etcd, puts the key `k`, and kills etcd. The put is then only in etcd's write-ahead log, because etcd is
+/// configured to delay the commit to its database file.
 fn kill_etcd_after_a_put(member: &mut GatehouseMember) {
     start_etcd(member, &["--backend-batch-interval=1h"]);
     block_on(GrpcTestClient::anonymous(&member.address()).set("k", "acknowledged")).unwrap();
     member.kill();
 }
 
-/// Starts Gatehouse, returns its value of the key `k`, and stops it.
+/// Starts Gatehouse on the data directory of `member`, reads the key `k`, and kills Gatehouse. Returns the value that
+/// was read.
 fn served_value(member: &mut GatehouseMember) -> Option<String> {
     start_gatehouse(member);
     let value = block_on(GrpcTestClient::anonymous(&member.address()).get("k")).unwrap();
@@ -38,7 +41,9 @@ fn names_in(directory: &Path) -> Vec<String> {
     names
 }
 
-/// The test undoes the steps of a finished conversion one by one, which gives the state after a crash at each point.
+/// Gatehouse converts an etcd data directory in several steps. To simulate a crash after each step, the test undoes the
+/// steps of a finished conversion one by one. From each of these states, etcd must refuse to start, and Gatehouse must
+/// complete the conversion.
 #[test]
 fn conversion_survives_a_crash_at_each_step_and_locks_etcd_out() {
     if EtcdVersion::installed().is_none() {
@@ -70,7 +75,8 @@ fn conversion_survives_a_crash_at_each_step_and_locks_etcd_out() {
         assert_eq!(names_in(&member.data_dir), converted, "{to}");
     }
 
-    // Before the guard file exists, etcd can run, and its later writes must not be lost to the unfinished store.
+    // The file `proxy` is what keeps etcd from starting. After a crash before it exists, etcd can run and accept more
+    // writes. Gatehouse must then convert the directory again, instead of using its half-converted store.
     fs::remove_file(state.join("proxy")).unwrap();
     member.data_dir.clone_from(&state);
     start_etcd(member, &[]);
@@ -135,7 +141,7 @@ fn restore_applies_the_wal_or_warns_and_refuses_a_damaged_one() {
         .write(true)
         .open(&segment)
         .unwrap();
-    // The second record starts at offset 16, and holds the member's id from offset 35 on.
+    // The second record of the WAL segment starts at offset 16. The member id in that record starts at offset 35.
     let mut intact = [0];
     file.read_exact_at(&mut intact, 38).unwrap();
     file.write_all_at(&[intact[0] ^ 1], 38).unwrap();

@@ -5,7 +5,8 @@ use crate::client::{GrpcTestClient, block_on, grpc_error};
 use gatehouse::pb::etcdserverpb as pb;
 use std::collections::BTreeSet;
 
-/// The data of a server with authentication on.
+/// Dump of a server's keys, leases, users and roles, as lines of text that can be compared between etcd and Gatehouse.
+/// The server must have auth enabled.
 pub(super) struct ServerDataDump {
     pub(super) lines: BTreeSet<String>,
     /// The auth revision, which etcd 3.4 does not report.
@@ -28,7 +29,7 @@ impl ServerDataDump {
         })
     }
 
-    /// Asserts that this dump of Gatehouse has the same data as `etcd`.
+    /// Asserts that `self`, a dump of Gatehouse, holds the same data as the dump `etcd`.
     #[track_caller]
     pub(super) fn assert_same_as(&self, etcd: &ServerDataDump) {
         let missing: Vec<_> = etcd.lines.difference(&self.lines).take(5).collect();
@@ -119,7 +120,7 @@ async fn users_and_roles(root: &GrpcTestClient) -> BTreeSet<String> {
         .unwrap()
         .roles
     {
-        // etcd can list a range twice, so each kind of access gets a line of its own.
+        // etcd can list the same key range twice for a role, so the dump has separate lines for read and write access.
         for grant in root
             .role_get(pb::AuthRoleGetRequest { role: role.clone() })
             .await

@@ -25,7 +25,8 @@ pub(super) fn etcd_command(member: &GatehouseMember) -> Command {
     etcd
 }
 
-/// Starts etcd with the flags of `member` and `extra`, and waits until it serves.
+/// Starts etcd in place of the Gatehouse `member`, with the member's flags plus those in `extra`. Waits until etcd
+/// serves requests.
 pub(super) fn start_etcd(member: &mut GatehouseMember, extra: &[&str]) {
     let mut etcd = etcd_command(member);
     etcd.args(extra);
@@ -39,18 +40,20 @@ pub(super) fn start_gatehouse(member: &mut GatehouseMember) {
     wait_until_serving(member);
 }
 
-/// Waits for an answer to a linearizable read. The log cannot tell, because both servers write to it.
+/// Waits until the server (etcd or Gatehouse) responds to a linearizable read. Waiting for a "ready" log line would not
+/// work, because both servers write to the same log file.
 pub(super) fn wait_until_serving(member: &GatehouseMember) {
     eventually("the member to serve requests", || {
         let answer = block_on(GrpcTestClient::anonymous(&member.address()).get("any"));
-        // Code 3 means that authentication is on.
+        // gRPC code 3 (`InvalidArgument`) means that the server is up, but requires a login.
         grpc_error(answer)
             .is_none_or(|(code, _)| code == 3)
             .then_some(())
     });
 }
 
-/// Copies a directory without filling the space that etcd preallocates.
+/// Copies a directory, and keeps its files sparse. The space that etcd preallocates for its write-ahead log therefore
+/// takes no room in the copy.
 pub(super) fn copy_directory(from: &Path, to: &Path) {
     let mut copy = Command::new("cp");
     copy.args(["--archive", "--sparse=always"]).args([from, to]);

@@ -11,15 +11,16 @@ use pb::alarm_request::AlarmAction;
 use std::cell::{Cell, RefCell};
 use std::fs;
 
-/// Returns the seeds to run, of which there are none if etcd is not installed.
+/// Returns the seeds with which a test runs. Their number is `default`, unless `GATEHOUSE_ETCD_KILLS` overrides it. The
+/// range is empty if etcd is not installed.
 fn seeds(default: u64) -> std::ops::Range<u64> {
     let count =
         std::env::var("GATEHOUSE_ETCD_KILLS").map_or(default, |count| count.parse().unwrap());
     0..EtcdVersion::installed().map_or(0, |_| count)
 }
 
-/// Writes keys and changes users from several clients, and kills `etcd` in the middle of that. Returns the lines of a
-/// [`ServerDataDump`] that acknowledged requests call for.
+/// Writes keys and changes users from several concurrent clients, and kills `etcd` while they are running. Returns one
+/// line for each write and user change that etcd acknowledged. A later [`ServerDataDump`] must contain all these lines.
 async fn write_until_killed(etcd: &mut GatehouseMember, seed: u64) -> Vec<String> {
     let root = enable_auth(&etcd.address()).await;
     let (expected, is_killed) = (RefCell::new(Vec::new()), Cell::new(false));
@@ -75,7 +76,8 @@ fn acknowledged_writes_users_and_passwords_survive_a_kill_of_etcd() {
         let mut cluster = prepare(1, &[]);
         let copy = cluster.directory().join("copy");
         let member = &mut cluster.members[0];
-        // A snapshot makes etcd write its database, so only every other run has them.
+        // A raft snapshot makes etcd commit its database, which leaves less to replay. Only every second seed therefore
+        // uses snapshots.
         start_etcd(
             member,
             &[["--backend-batch-interval=10s"], ["--snapshot-count=70"]]
@@ -126,7 +128,8 @@ async fn send_random_requests(address: &str, seed: u64) {
             member_id: 1,
             alarm,
         };
-        // Patch releases treat other users differently under an alarm, and `root` can be deleted while auth is off.
+        // Send only root's requests in two periods. During the alarm, etcd's patch releases differ in how they treat
+        // other users. While auth is off, a random request could delete `root`.
         workload.only_root = (150..165).contains(&step) || (200..230).contains(&step);
         match step {
             // Only puts are sent under NOSPACE, because patch releases differ in how they count nested transactions.
@@ -183,7 +186,8 @@ async fn send_random_requests(address: &str, seed: u64) {
     );
 }
 
-/// etcd's database is replaced with an early copy, so that hundreds of entries must be replayed.
+/// Gatehouse must rebuild etcd's data by replaying etcd's write-ahead log. The test replaces etcd's database file with
+/// an older copy, so that hundreds of log entries have to be replayed.
 #[test]
 fn replayed_log_gives_the_data_that_etcd_served() {
     for seed in seeds(1) {
@@ -196,7 +200,7 @@ fn replayed_log_gives_the_data_that_etcd_served() {
             for _ in 0..100 {
                 workload.step().await;
             }
-            // etcd 3.4 records its position in the log only with a write.
+            // etcd 3.4 stores its applied index in the database only together with a write.
             workload.root.set("last", "v").await.unwrap();
         });
         member.terminate();

@@ -1,5 +1,6 @@
-//! Random requests on a few keys, leases, users and roles, so that etcd rejects many of them after it has logged them.
-//! Requests whose outcome depends on etcd's patch release are left out.
+//! Random requests for etcd. They use only a few keys, leases, users and roles, so that many requests reach etcd's
+//! write-ahead log and then fail when they are applied. Requests whose outcome depends on etcd's patch release are left
+//! out.
 
 use crate::client::GrpcTestClient;
 use crate::rng::Rng;
@@ -9,7 +10,7 @@ use pb::compare::TargetUnion;
 use pb::request_op::Request;
 use tonic::Status;
 
-/// The passwords of all users. That of `root` is always the first.
+/// Passwords that the test's users can have. The user `root` always has the first one.
 pub(super) const PASSWORDS: [&str; 3] = ["rootpw", "second", "third"];
 
 const KEYS: [&str; 6] = ["ra", "rb", "rc", "rd", "re", "rf"];
@@ -48,14 +49,15 @@ pub(super) fn change_password(name: &str, password: &str) -> pb::AuthUserChangeP
     }
 }
 
-/// Generator and sender of random requests.
+/// Generates random requests and sends them to etcd, to fill its write-ahead log with many kinds of entry.
 pub(super) struct EtcdWorkloadGenerator {
     pub(super) rng: Rng,
     /// A client that is logged in as `root`.
     pub(super) root: GrpcTestClient,
-    /// Whether all requests are sent as `root`, and none of them deletes that user.
+    /// Whether to restrict the workload, so that every request is sent as `root` and no request deletes the user
+    /// `root`.
     pub(super) only_root: bool,
-    /// Revision of a recent write, near which compactions and comparisons are aimed.
+    /// Revision of a recent write. Generated compactions and transaction compares use revisions close to this one.
     revision: i64,
 }
 
@@ -231,7 +233,8 @@ impl EtcdWorkloadGenerator {
         }
     }
 
-    /// Returns a deletion that leaves the keys of other writers alone.
+    /// Returns a random DeleteRange request. Its range covers only this generator's own keys, so that it deletes no key
+    /// that another client of the test wrote.
     fn delete(&mut self) -> pb::DeleteRangeRequest {
         let (key, range_end) = self.range();
         let range_end = if range_end == "\0" {

@@ -54,7 +54,8 @@ fn error_is_sent_without_a_body_that_the_client_holds_back() {
     }
 }
 
-/// Posts `parts` parts of 64 KiB to an unknown path over HTTP/2. Returns the number of parts sent before the response.
+/// Sends an HTTP/2 POST request to an unknown path, with a body of `parts` chunks of 64 KiB each. Returns the number of
+/// chunks that had been sent when the response arrived.
 async fn parts_sent_before_response(address: &str, parts: usize) -> usize {
     let io = TokioIo::new(tokio::net::TcpStream::connect(address).await.unwrap());
     let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), io);

@@ -2,7 +2,8 @@
 
 use super::{assert_none, sources};
 
-/// A message that gRPC clients produce themselves.
+/// Error message that `docs/troubleshooting.md` quotes although it is not in the server's source. gRPC client libraries
+/// produce this message.
 const CLIENT_MESSAGE: &str = "context deadline exceeded";
 
 #[test]

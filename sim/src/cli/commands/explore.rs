@@ -1,4 +1,4 @@
-//! The `explore` command: tries every way to delay a few messages and steps of a race.
+//! The `explore` command: repeats a run with every way to delay a few of its raft messages and server steps.
 
 use super::run::describe_run;
 use super::selection::{SelectedRun, select_run, single_bug};
@@ -35,7 +35,7 @@ struct ExploreOutput<'e> {
     complete: bool,
     verdict: VerdictKind,
     property: Option<&'e str>,
-    /// Name of the failing run, for `replay --seed`.
+    /// Value to pass to `replay --seed` to repeat the failing run. `None` if no run failed.
     run: Option<String>,
     history: Option<PathBuf>,
 }
@@ -77,7 +77,8 @@ impl SearchMonitor for ExploreCommandMonitor<'_> {
     }
 }
 
-/// Searches the schedules of the selected run.
+/// Runs the `explore` command. It repeats the selected run with every combination of up to `--delays` injected delays,
+/// until one fails.
 ///
 /// # Errors
 /// Returns an error if the arguments are invalid or the output cannot be written.
@@ -111,7 +112,7 @@ pub(crate) fn execute(
     let mut result = explore(&spec, command.delays.into(), args.jobs, &mut monitor);
     monitor.progress.clear();
     monitor.write_result?;
-    // The search skips the parts of the check that only explain a failure.
+    // The search used the checker's fast mode, so repeat the failing run to get the full explanation.
     let failed = result
         .failing
         .take()
@@ -154,7 +155,8 @@ pub(crate) fn execute(
     })
 }
 
-/// Returns the verdict of a search. A search that was interrupted, or that had nothing to delay, proves nothing.
+/// Returns the overall verdict of the `explore` command. If a run failed, this is that run's verdict. Otherwise it is
+/// "ok", or "undecided" if the search was interrupted or found nothing to delay.
 fn verdict(result: &Exploration, failed: Option<&FinishedRun>) -> VerdictKind {
     match failed {
         Some(run) => run.verdict.kind,

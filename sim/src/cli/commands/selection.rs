@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 /// The plan and seed that the command-line arguments select.
 pub(crate) struct SelectedRun {
-    /// The plan, with the variation that follows the seed in the arguments.
+    /// The plan to run. If the seed argument has a suffix that modifies the run, as in `1+7` or `7/120:3`, the plan's
+    /// `variation` field holds that suffix.
     pub(crate) plan: Arc<Plan>,
     pub(crate) seed: u64,
     pub(crate) source: PlanSource,
@@ -22,7 +23,7 @@ pub(crate) struct SelectedRun {
 
 /// Origin of a selected plan.
 pub(crate) enum PlanSource {
-    /// The plan was read from this file, or is the built-in scenario of this path.
+    /// The plan was read from the file at this path, or it is the built-in copy of the scenario file at this path.
     File(PathBuf),
     /// The plan was generated from the seed, with this profile.
     Generated(FuzzProfile),
@@ -47,7 +48,7 @@ impl SelectedRun {
         SelectedRun::new(&scenario.plan, name, PlanSource::File(scenario.file))
     }
 
-    /// Returns the specification of this run with the planted bug `bug`.
+    /// Returns the [`RunSpec`] that executes the selected plan and seed. `bug` is the planted bug to enable, if any.
     pub(crate) fn spec(&self, args: &ValidatedArgs, bug: Option<Bug>) -> RunSpec {
         RunSpec {
             plan: Arc::clone(&self.plan),
@@ -56,7 +57,8 @@ impl SelectedRun {
         }
     }
 
-    /// Returns the arguments with which `replay` repeats `run`, which is a run of this plan.
+    /// Returns the command-line arguments that make the `replay` command repeat `run`. `run` must be a run of the
+    /// selected plan.
     pub(crate) fn replay_args(&self, run: &FinishedRun) -> String {
         match &self.source {
             PlanSource::File(file) => format!("{} --seed {}", file.display(), run.name()),

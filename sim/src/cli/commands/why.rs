@@ -20,7 +20,7 @@ use serde::Serialize;
 use std::io::{self, Write};
 use std::path::Path;
 
-/// Typical upper bound for the number of runs that an explanation takes. It is used only to show progress.
+/// Number of simulation runs that the `why` command rarely exceeds. It is used only for the progress display.
 const RUNS_ESTIMATE: usize = 300;
 
 /// The line that `why --format json` prints.

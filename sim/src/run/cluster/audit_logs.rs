@@ -5,15 +5,18 @@ use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::What;
 use std::time::Duration;
 
-/// Time that the members get to write their last records, in milliseconds. The checker expects a record after 1 s.
+/// Time to wait before the members' audit logs are read, in milliseconds. It lets the members write their last audit
+/// records. It is just over 1 s, because the checker expects each record to be written within 1 s.
 const WRITE_WAIT_MS: u64 = 1_100;
 
-/// Maximum number of lines of an audit log in one event, which keeps the lines of a history file short.
+/// Maximum number of audit log lines that are stored in one event of the history. Each event is one line of the history
+/// file, and the limit keeps that line short.
 const LINES_PER_EVENT_MAX: usize = 64;
 
 impl SimulatedCluster {
-    /// Records the audit log of every member that is in service and whose disk has no bit rot. Does nothing unless the
-    /// plan has audit logs. Call this after all faults are healed.
+    /// Copies each member's audit log from its disk into the history, for the checker. Skips members that no longer
+    /// take part in the run, and members with a corrupted disk. Does nothing unless the plan enables audit logs. Call
+    /// this after all faults are healed.
     pub(crate) async fn record_audit_logs(&self, plan: &Plan) {
         if plan.cluster.audit.is_none() {
             return;
@@ -27,7 +30,7 @@ impl SimulatedCluster {
             }
             let bytes = disk.audit_log();
             let text = String::from_utf8_lossy(&bytes);
-            // An empty file counts as one empty line, so that the checker learns of it.
+            // An empty audit log is recorded as one empty line, so that the checker sees that the log was read.
             let lines = text.strip_suffix('\n').unwrap_or(&text).split('\n');
             let lines: Vec<String> = lines.map(str::to_owned).collect();
             for lines in lines.chunks(LINES_PER_EVENT_MAX) {

@@ -6,9 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl SimulatedCluster {
-    /// Cuts the power of all members, and restarts `survivor` with `--force-new-cluster`. The other members are out of
-    /// service from then on, but boot once more after `former_return_after`. Spare machines that the cluster does not
-    /// know yet can be added to the new cluster.
+    /// Cuts the power of all members, and restarts `survivor` with `--force-new-cluster`. Spare machines that were
+    /// never added to the old cluster can later be added to the new one.
+    ///
+    /// The other members no longer count as part of the cluster. If `former_return_after` is set, they boot again with
+    /// their old data after that time.
     pub(crate) async fn force_new_cluster(
         &self,
         survivor: u64,

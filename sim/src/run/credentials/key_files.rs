@@ -1,8 +1,8 @@
 //! Simulated JWT key files, for plans with `signed_tokens.key_files`.
 //!
-//! Keys are numbered from 1. Each number stands for two Ed25519 keys that rotate together: one of the cluster, in PEM
-//! files, and one of an identity provider, in a JWKS file. The history records what the files contained when a member
-//! loaded them, and not what the member made of them.
+//! Keys are numbered from 1. Each number stands for two Ed25519 keys that are rotated together. One is the cluster's
+//! own key, in PEM files. The other is the key of an identity provider, in a JWKS file. The history records what the
+//! files contained when a member loaded them. It does not record which keys the member parsed from them.
 
 use super::jwt;
 use base64::Engine as _;
@@ -22,7 +22,7 @@ use std::time::Duration;
 const ISSUER: &str = "https://provider.example";
 const AUDIENCE: &str = "gatehouse";
 
-/// Names of a member's key files.
+/// Names of a member's JWT key files: its private key, the trusted public keys, and the identity provider's key set.
 pub(crate) const FILE_NAMES: [&str; 3] = ["jwt.key", "jwt.pub", "provider.jwks"];
 
 /// Start of the DER encoding of an Ed25519 private key (RFC 8410). The 32 bytes of the key follow.
@@ -31,10 +31,10 @@ const PRIVATE_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70
 /// Start of the DER encoding of an Ed25519 public key. The 32 bytes of the key follow.
 const PUBLIC_PREFIX: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
 
-/// Number of a key that is in no member's files.
+/// Id of a JWT signing key that no member trusts. It is used to sign forged tokens.
 const UNTRUSTED_KEY: u64 = 0;
 
-/// The party that signs with a key.
+/// Owner of a JWT signing key: the cluster itself, or an external identity provider.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum KeyOwner {
     Cluster,
@@ -46,7 +46,7 @@ fn private_der(owner: KeyOwner, key: u64) -> Vec<u8> {
     [PRIVATE_PREFIX, seed.as_flattened()].concat()
 }
 
-/// The public halves of all keys that a plan can use.
+/// Public keys of all JWT signing keys that a plan can use, by owner and key id.
 static PUBLIC_KEYS: LazyLock<BTreeMap<(KeyOwner, u64), Vec<u8>>> = LazyLock::new(|| {
     let public = |(owner, key)| {
         let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&private_der(owner, key));
@@ -63,7 +63,8 @@ fn pem(label: &str, der: &[u8]) -> String {
     format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n")
 }
 
-/// The numbers of the keys in one member's files.
+/// Ids of the JWT keys in one member's key files. The member trusts the keys from `oldest` to `newest`, and signs with
+/// the key `signing`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemberJwtKeyIds {
     pub(crate) oldest: u64,
@@ -97,18 +98,19 @@ impl MemberJwtKeyIds {
     }
 }
 
-/// The key files of one member.
+/// State of one member's JWT key files: the keys that were last written to them, and the keys that the member last
+/// loaded from them.
 #[derive(Clone, Copy)]
 struct MemberFiles {
     written: MemberJwtKeyIds,
     loaded: MemberJwtKeyIds,
-    /// Name of a file whose end is missing.
+    /// Name of the key file that is currently truncated to simulate an unfinished write, if any.
     half_written: Option<&'static str>,
 }
 
 struct SimulatedKeyFiles {
     members: BTreeMap<u64, MemberFiles>,
-    /// The key with which tokens are signed outside the cluster.
+    /// Id of the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
     external_key: u64,
 }
 
@@ -117,7 +119,7 @@ struct SimulatedKeyFiles {
 pub(crate) struct SimulatedJwtKeys {
     config: Option<JwtConfig>,
     files: Arc<Mutex<SimulatedKeyFiles>>,
-    /// Adds an event to the history.
+    /// Callback that adds an event to the run's history, for example when a member loads its key files.
     record: Arc<dyn Fn(What) + Send + Sync>,
 }
 
@@ -173,19 +175,20 @@ impl SimulatedJwtKeys {
         Some(Jwt::load(&settings, reader).expect("the simulated key files are valid"))
     }
 
-    /// Cuts off the end of the file `name` of `member`, until the next call of [`SimulatedJwtKeys::write`].
+    /// Simulates an unfinished write by truncating the key file `name` of `member`. The file stays truncated until the
+    /// next call of [`SimulatedJwtKeys::write`], or until the member boots.
     pub(crate) fn half_write(&self, member: u64, name: &'static str) {
         self.with_member(member, |files| files.half_written = Some(name));
     }
 
-    /// Replaces the files of `member`.
+    /// Overwrites the JWT key files of `member`, so that they hold the keys with the ids in `keys`.
     pub(crate) fn write(&self, member: u64, keys: MemberJwtKeyIds) {
         self.with_member(member, |files| {
             (files.written, files.half_written) = (keys, None);
         });
     }
 
-    /// Whether `member` has loaded the files that were last written.
+    /// Whether `member` has loaded the current contents of its JWT key files.
     pub(crate) fn has_reloaded(&self, member: u64) -> bool {
         let MemberFiles {
             written, loaded, ..
@@ -196,12 +199,13 @@ impl SimulatedJwtKeys {
             && (written.signing == loaded.signing || verifiers.any(|other| *other == member))
     }
 
-    /// Makes `key` the key with which tokens are signed outside the cluster.
+    /// Selects, by its id, the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
     pub(crate) fn sign_externally_with(&self, key: u64) {
         self.files().external_key = key;
     }
 
-    /// Signs the JWT that `issue` describes outside the cluster. Returns `None` if the plan uses simple tokens.
+    /// Creates and signs a JWT as an issuer outside the cluster would. `issue` describes the token. Returns `None` if
+    /// the plan uses simple tokens instead of JWTs.
     pub(crate) fn issue(&self, status: AuthStatus, issue: &ExternalJwt) -> Option<String> {
         let config = self.config.as_ref()?;
         if config.key_files.is_none() {
@@ -227,8 +231,9 @@ impl SimulatedJwtKeys {
         Some(token.expect("the simulated keys are valid"))
     }
 
-    /// Returns the claims of `token`, which the call with the number `call` produced, and records which key signed it.
-    /// Returns `None` if the token is not a JWT.
+    /// Decodes the claims of the JWT `token`. `call` is the number of the call that returned the token. If the plan
+    /// uses key files, also records in the history which key signed the token. Returns `None` if the token is not a
+    /// JWT.
     pub(crate) fn decode(&self, call: u64, token: &str, forged: bool) -> Option<Signed> {
         if self.config.as_ref()?.key_files.is_none() {
             return jwt::decode(call, token, forged);
@@ -261,7 +266,7 @@ fn decode_provider_token(call: u64, message: &str, forged: bool) -> Option<Signe
     })
 }
 
-/// The view that one member, the second field, has of its key files.
+/// Reader through which one member reads its simulated JWT key files. The second field is the member's number.
 struct MemberFileReader(SimulatedJwtKeys, u64);
 
 impl KeyFileReader for MemberFileReader {

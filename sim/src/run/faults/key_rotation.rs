@@ -9,14 +9,17 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Time for which a file stays half-written. It is long enough for a member to act on the file.
+/// Time for which a JWT key file stays truncated when the simulator imitates an unfinished write. It is long enough
+/// that the member tries to reload the truncated file.
 const HALF_WRITTEN: Duration = Duration::from_millis(1_200);
 
-/// Interval at which the operator checks whether a member has reloaded its files.
+/// Interval at which the key rotation task checks whether a member has reloaded its JWT key files.
 const RELOAD_POLL: Duration = Duration::from_millis(50);
 
-/// Starts the task that rotates the keys, if the plan has key files. The run may abort the task at any point, because
-/// every member accepts the tokens of every other one at each step.
+/// Starts the task that rotates the JWT keys. Returns `None` if the plan does not use key files.
+///
+/// It is safe to abort the task at any point. At every step of a rotation, each member accepts the tokens that any
+/// other member signs.
 pub(in crate::run) fn start(context: &Arc<RunContext>) -> Option<JoinHandle<()>> {
     let plan = context.plan.cluster.signed_tokens.as_ref()?;
     let operator = JwtKeyRotator {
@@ -56,7 +59,8 @@ impl JwtKeyRotator {
         sleep(Duration::from_millis(pause_ms)).await;
     }
 
-    /// Writes the files of one member after the other, and waits until every running member has reloaded them.
+    /// Writes `keys` to the JWT key files of each member, one member at a time. Then waits until every running member
+    /// has reloaded its files.
     async fn install(&mut self, keys: MemberJwtKeyIds) {
         let context = Arc::clone(&self.context);
         let (cluster, files) = (&context.cluster, context.cluster.jwt_keys());

@@ -23,7 +23,7 @@ pub(super) struct MembershipTracker {
     removed: BTreeSet<u64>,
     /// The machine that runs with `--force-new-cluster`, if any.
     pub(super) survivor: Option<u64>,
-    /// The machines that were left behind when a new cluster was forced.
+    /// The machines that lost their membership because another member restarted with `--force-new-cluster`.
     pub(super) former: BTreeSet<u64>,
 }
 
@@ -52,7 +52,7 @@ impl MembershipTracker {
         id.is_some_and(|id| self.learners.contains(&id) && !self.removed.contains(&id))
     }
 
-    /// Whether a machine was left behind when a new cluster was forced.
+    /// Whether a machine lost its membership because another member restarted with `--force-new-cluster`.
     pub(super) fn is_former(&self, machine: u64) -> bool {
         self.former.contains(&machine)
     }

@@ -63,7 +63,7 @@ pub(crate) struct RecordedRun {
     pub(crate) unmet_expectations: Vec<(u64, String)>,
     /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
-    /// Facts about the run that are not part of its history.
+    /// Collector of diagnostic data that is not part of the history, such as the injected delays.
     pub(crate) collector: NoteCollector,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,

@@ -1,4 +1,4 @@
-//! The methods through which the simulator adds to the notes of a run (see `notes.rs`).
+//! The methods through which the simulator adds to `RunNotes`, the diagnostic data of a run (see `notes.rs`).
 
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, now_us};
@@ -6,19 +6,22 @@ use gatehouse_clients::plan::Variation;
 use std::time::Duration;
 
 impl HistoryRecorder {
-    /// Sets the branches that the run takes, and the time at which the members' states are noted.
+    /// Configures the recorder before a run. `variation` lists the events after which the run's random number
+    /// generators are reseeded. `inspect_at` is the virtual time at which to capture each member's state.
     pub(crate) fn prepare_notes(&self, variation: &Variation, inspect_at: Option<Duration>) {
         let collector = &mut self.record().collector;
         collector.pending_branches = variation.branches.iter().copied().collect();
         collector.inspect_at = inspect_at;
     }
 
-    /// Takes the branch that precedes the first event, if there is one. Must be called inside the simulation.
+    /// Reseeds the run's random number generators if the plan asks for that before the first event (a branch at event
+    /// 0). Must be called inside the simulation.
     pub(crate) fn branch_at_start(&self) {
         self.record().collector.branch_if_due(0);
     }
 
-    /// Notes that `outage` has stopped a member, or no longer does. Ignores outages of the network.
+    /// Records in the run's diagnostic data whether a member is stopped (down or paused). `outage` identifies the
+    /// member. Does nothing if `outage` is a network outage.
     pub(super) fn note_stopped(&self, outage: LinkOrMemberOutage, is_stopped: bool) {
         if let LinkOrMemberOutage::DownOrPaused(member) = outage {
             self.record()
@@ -27,7 +30,8 @@ impl HistoryRecorder {
         }
     }
 
-    /// Counts one delay point, and returns whether its number is in `delayed`.
+    /// Gives the next number to a delay point (an opportunity for a delay, such as a raft message). Returns whether the
+    /// point is to be delayed, which is the case if `delayed` contains its number.
     pub(crate) fn count_delay_point(&self, delayed: &[u64]) -> bool {
         let notes = &mut self.record().collector.notes;
         notes.delay_points += 1;
@@ -38,7 +42,8 @@ impl HistoryRecorder {
         is_delayed
     }
 
-    /// Notes that `subject` is delayed from now on.
+    /// Adds a delay that begins now to the run's list of injected delays. `subject` describes what is delayed.
+    /// `is_scheduled` is true if the plan requested exactly this delay, and false if it was chosen at random.
     pub(crate) fn note_delay(&self, subject: &str, delay: Duration, is_scheduled: bool) {
         let RecordedRun {
             events, collector, ..

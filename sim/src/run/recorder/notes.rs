@@ -1,5 +1,6 @@
-//! Facts about a run that are neither in its history nor in its trace hash: injected delays, the variation that took
-//! effect, and the members' states at a chosen time. The commands that explain a run print them.
+//! Diagnostic data about a run that is neither in its history nor in its trace hash: the injected delays, the parts of
+//! the plan's `variation` that took effect, and the members' states at a chosen time. The commands that explain a run
+//! print this data.
 
 use gatehouse::state::State;
 use gatehouse_clients::plan::{Branch, Variation};
@@ -7,17 +8,22 @@ use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Facts about a run that its history does not contain.
+/// Diagnostic data about a run that its history does not contain, such as the injected delays and the members' states
+/// at a chosen time.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RunNotes {
-    /// The branches and delays of the plan's variation that the run reached.
+    /// The parts of the plan's `variation` that took effect. A variation lists changes to a seed's normal run: delays
+    /// to inject, and events after which the random choices change. A run may end before it reaches all of them.
     pub variation: Variation,
-    /// Number of delay points in the race.
+    /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
+    /// section selects.
     pub delay_points: u64,
-    /// The delays at delay windows and delay points, in order.
+    /// The delays that the simulator injected, in the order in which they began. The list has the random delays inside
+    /// the server, and the delays that the plan's `variation` requests.
     pub delays: Vec<InjectedDelay>,
-    /// Each member at the time `RunOptions::inspect_at`, by member number. Empty without that option.
+    /// State of each member at the virtual time `RunOptions::inspect_at`, keyed by member number. The map is empty if
+    /// that option is not set.
     pub members: BTreeMap<u64, MemberState>,
 }
 
@@ -29,13 +35,14 @@ pub struct InjectedDelay {
     pub after_events: usize,
     /// Virtual time at which the delay began, in microseconds.
     pub at_us: u64,
-    /// Whether the plan's variation asked for the delay. Otherwise one of the plan's delay windows drew it at random.
+    /// Whether the plan requested exactly this delay, in `variation.delays`. If false, the delay was chosen at random,
+    /// as a `[[window]]` section of the plan specifies.
     pub is_scheduled: bool,
     /// A sentence that names what is delayed, and for how long.
     pub description: String,
 }
 
-/// A member at one moment of a run.
+/// State of one member at one moment of a run: its raft role and term, and its state machine.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MemberState {
@@ -45,11 +52,13 @@ pub struct MemberState {
     pub is_leader: bool,
     /// The member's raft term.
     pub term: u64,
-    /// The state from which the member serves, or `None` if it has published none since it started.
+    /// The state machine contents from which the member serves requests. `None` if the member has started but has not
+    /// reported a state yet.
     pub state: Option<State>,
 }
 
-/// Collects the [`RunNotes`] of a run, and switches to other randomness at each branch.
+/// Collects the diagnostic data of a run in a [`RunNotes`]. It also reseeds the run's random number generators after
+/// each event that the plan lists in `variation.branches`.
 #[derive(Default)]
 pub(crate) struct NoteCollector {
     pub(crate) notes: RunNotes,
@@ -58,7 +67,8 @@ pub(crate) struct NoteCollector {
 }
 
 impl NoteCollector {
-    /// Takes the next branch if it is due after `events` events. This is the only place where recording affects a run.
+    /// Reseeds the run's random number generators if the plan asks for that after exactly `events` events. From there
+    /// on, the run branches off from the normal run of its seed. This is the only place where recording affects a run.
     pub(super) fn branch_if_due(&mut self, events: usize) {
         let Some(branch) = self
             .pending_branches
@@ -66,7 +76,7 @@ impl NoteCollector {
         else {
             return;
         };
-        // madsim's generator cannot be seeded again, so skipping numbers is the only way to change its sequence.
+        // madsim's generator cannot be reseeded, so skipping numbers is the only way to change its sequence.
         for _ in 0..branch.key {
             madsim::rand::random::<u64>();
         }
@@ -76,7 +86,8 @@ impl NoteCollector {
         self.notes.variation.branches.push(branch);
     }
 
-    /// Applies `change` to the noted state of `member`, unless the time of inspection has passed or none was set.
+    /// Applies `change` to the recorded state of `member`. Does nothing after the virtual time `inspect_at`, so that
+    /// the record ends up showing the member at that time. Also does nothing if `inspect_at` is `None`.
     pub(super) fn update_member(&mut self, member: u64, change: impl FnOnce(&mut MemberState)) {
         if self
             .inspect_at

@@ -1,11 +1,13 @@
-//! Records a forced new cluster: the fault that stops the former cluster, and the first state of the new one.
+//! Records a recovery with `--force-new-cluster`: the fault that stops the former cluster, and the first state of the
+//! new one.
 
 use super::{HistoryRecorder, RecordedRun, applied_entry};
 use gatehouse::state::{AppliedEntry, ApplyResponse, StateMeta};
 use gatehouse_judge::record::{FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, What};
 
 impl HistoryRecorder {
-    /// Records that the machine `survivor` is about to force a new cluster, and leaves the machines `former` behind.
+    /// Records that the machine `survivor` is about to restart with `--force-new-cluster`. `former` lists the other
+    /// machines of the old cluster, which are not members of the new one.
     pub(crate) fn begin_recovery(&self, survivor: u64, former: &[u64]) {
         self.fault(format!("{FORCE_NEW_CLUSTER_FAULT}{survivor}"));
         let mut record = self.record();
@@ -22,7 +24,8 @@ impl HistoryRecorder {
 }
 
 impl RecordedRun {
-    /// Records the first state of a forced new cluster as a log entry that `member` has applied.
+    /// Records the state with which `member` starts after `--force-new-cluster`. In the history, this state appears as
+    /// a special log entry that the member has applied.
     pub(super) fn record_new_cluster(&mut self, member: u64, meta: StateMeta) {
         // The member has just applied its whole log, which may have held membership changes.
         self.members.keep_only(member);
