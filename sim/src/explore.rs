@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schedule_is_extended_by_each_later_delay_point() {
+    fn list_of_delays_is_extended_only_with_delays_after_its_last_one() {
         let all = |schedule: Schedule, points| extensions(&schedule, points).collect::<Vec<_>>();
         assert_eq!(all(vec![], 2), [[1], [2]]);
         assert_eq!(all(vec![2], 4), [[2, 3], [2, 4]]);

@@ -81,7 +81,7 @@ fn put(member: &GatehouseMember, key: &str) {
 }
 
 #[test]
-fn every_member_records_auth_changes_and_the_receiver_records_the_client() {
+fn auth_change_is_audited_on_every_member_but_the_call_only_on_the_member_that_served_it() {
     let mut cluster = start(prepare(3, "auth"));
     set_up_auth(&cluster.members[0].address());
     for member in &cluster.members {
@@ -123,7 +123,7 @@ fn every_member_records_auth_changes_and_the_receiver_records_the_client() {
 }
 
 #[test]
-fn audit_level_selects_writes_and_reads_but_never_hides_logins_or_refusals() {
+fn logins_and_denials_are_always_audited_while_reads_and_writes_depend_on_audit_level() {
     for (level, writes, reads) in [("auth", 0, 0), ("writes", 1, 0), ("reads", 1, 1)] {
         let mut cluster = start(prepare(1, level));
         let (root, alice) = set_up_auth(&cluster.addresses());
@@ -146,7 +146,7 @@ fn audit_level_selects_writes_and_reads_but_never_hides_logins_or_refusals() {
 }
 
 #[test]
-fn audit_record_of_a_refusal_names_the_missing_permission() {
+fn audit_record_of_a_denied_call_names_the_missing_permission() {
     let mut cluster = start(prepare(1, "auth"));
     let (root, alice) = set_up_auth(&cluster.addresses());
     assert_eq!(root.run("role grant-permission reader write mine").code, 0);
@@ -230,7 +230,7 @@ fn audit_record_of_a_refusal_names_the_missing_permission() {
 }
 
 #[test]
-fn audit_log_covers_json_and_v2_and_has_no_password_hash_token_or_value() {
+fn audit_log_records_json_and_v2_requests_but_no_secrets_or_values() {
     let mut cluster = start(prepare(1, "reads"));
     let address = cluster.addresses();
     set_up_auth(&address);
@@ -324,7 +324,7 @@ fn audit_log_covers_json_and_v2_and_has_no_password_hash_token_or_value() {
 }
 
 #[test]
-fn hostile_names_and_keys_stay_inside_their_audit_record() {
+fn audit_log_escapes_special_characters_and_truncates_long_keys() {
     let mut cluster = start(prepare(1, "writes"));
     let forged = "x\"}\n{\"event\":\"change\"}\r\u{1b}[2J\u{2028}";
     block_on(async {
@@ -412,7 +412,7 @@ fn sighup_reopens_the_audit_log_and_keeps_the_old_file_if_that_fails() {
 }
 
 #[test]
-fn restart_ends_a_torn_audit_line_and_repeats_auth_changes_with_their_index() {
+fn restarted_member_starts_a_new_audit_line_and_logs_replayed_auth_changes_again() {
     let mut cluster = start(prepare(1, "auth"));
     let member = &mut cluster.members[0];
     assert_eq!(
@@ -535,7 +535,7 @@ fn stalled_audit_disk_does_not_prevent_a_shutdown() {
 }
 
 #[test]
-fn member_does_not_start_without_its_audit_log() {
+fn member_does_not_start_if_it_cannot_open_its_audit_log() {
     let first = start(prepare(1, "auth"));
     let in_use = log_path(&first.members[0]);
     let missing = first.directory().join("missing/audit.log");

@@ -1,7 +1,7 @@
 //! Tests that each kind of certificate works for clients and for servers, and that every check still applies to it.
 
 use crate::harness::{GatehouseCluster, GatehouseMember, run_to_exit};
-use crate::pki::{LOOPBACK, P256, Pki, wait_for_log};
+use crate::pki::{LOOPBACK, P256, TestCertificateAuthority, wait_for_log};
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, TlsFiles, TlsRules};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -51,7 +51,7 @@ const PLAIN: CertificateKind = CertificateKind {
 };
 
 impl CertificateKind {
-    fn issue(self, pki: &Pki, name: &str, usage: &str, arguments: &str) {
+    fn issue(self, pki: &TestCertificateAuthority, name: &str, usage: &str, arguments: &str) {
         let extensions = format!("{LOOPBACK}\nextendedKeyUsage={usage}\n{}", self.extensions);
         if self.is_self_signed {
             fs::copy(pki.path("ca.key"), pki.path(&format!("{name}.key"))).unwrap();
@@ -65,8 +65,8 @@ impl CertificateKind {
 
     /// Creates a CA and issues the test certificates of this kind: one named `valid`, and the invalid ones listed in
     /// [`DEFECTS`]. Also writes a certificate revocation list to the file `crl`.
-    fn issue_all(self) -> Pki {
-        let [pki, other] = [(); 2].map(|()| Pki::new(self.key, self.digest));
+    fn issue_all(self) -> TestCertificateAuthority {
+        let [pki, other] = [(); 2].map(|()| TestCertificateAuthority::new(self.key, self.digest));
         self.issue(&pki, "valid", self.usage, "");
         self.issue(
             &pki,
@@ -108,7 +108,7 @@ impl CertificateKind {
         self.check_as_server(&pki, member);
     }
 
-    fn check_as_client(self, pki: &Pki, member: &GatehouseMember) {
+    fn check_as_client(self, pki: &TestCertificateAuthority, member: &GatehouseMember) {
         let url = member.client_url();
         assert!(pki.is_served(&url, "valid", &["--tlsv1.3"]));
         assert!(pki.is_served(&url, "valid", &["--tls-max", "1.2"]));
@@ -123,7 +123,7 @@ impl CertificateKind {
         );
     }
 
-    fn check_as_server(self, pki: &Pki, member: &GatehouseMember) {
+    fn check_as_server(self, pki: &TestCertificateAuthority, member: &GatehouseMember) {
         let address = member.address();
         for without_1_3 in [false, true] {
             match connect(pki, &address, without_1_3) {
@@ -145,7 +145,7 @@ impl CertificateKind {
 
 /// Makes the member present the certificate `name`, by copying the certificate and its key over the member's files
 /// `served.crt` and `served.key`.
-fn serve_with(pki: &Pki, name: &str) {
+fn serve_with(pki: &TestCertificateAuthority, name: &str) {
     for suffix in ["crt", "key"] {
         fs::copy(
             pki.path(&format!("{name}.{suffix}")),
@@ -157,7 +157,7 @@ fn serve_with(pki: &Pki, name: &str) {
 
 /// Sends a request to `address` through the TLS client that members use for their peers. The client presents the
 /// certificate named `valid`. If `without_1_3` is true, TLS 1.3 is disabled.
-fn connect(pki: &Pki, address: &str, without_1_3: bool) -> Result<(), String> {
+fn connect(pki: &TestCertificateAuthority, address: &str, without_1_3: bool) -> Result<(), String> {
     let files = TlsFiles {
         certificate: pki.path("valid.crt").into(),
         key: pki.path("valid.key").into(),
@@ -189,7 +189,7 @@ fn connect(pki: &Pki, address: &str, without_1_3: bool) -> Result<(), String> {
 }
 
 #[test]
-fn version_1_certificate_is_accepted_and_fully_checked() {
+fn x509_v1_certificate_is_accepted_only_if_valid() {
     CertificateKind {
         is_version_1: true,
         ..PLAIN
@@ -198,7 +198,7 @@ fn version_1_certificate_is_accepted_and_fully_checked() {
 }
 
 #[test]
-fn self_signed_ca_certificate_is_accepted_and_fully_checked() {
+fn self_signed_ca_certificate_is_accepted_as_leaf_only_if_valid() {
     CertificateKind {
         extensions: IS_CA,
         is_self_signed: true,
@@ -208,7 +208,7 @@ fn self_signed_ca_certificate_is_accepted_and_fully_checked() {
 }
 
 #[test]
-fn issued_certificate_marked_as_ca_is_accepted_and_fully_checked() {
+fn intermediate_ca_certificate_is_accepted_as_leaf_only_if_valid() {
     CertificateKind {
         extensions: IS_CA,
         ..PLAIN
@@ -217,7 +217,7 @@ fn issued_certificate_marked_as_ca_is_accepted_and_fully_checked() {
 }
 
 #[test]
-fn certificate_for_any_usage_is_accepted_and_fully_checked() {
+fn certificate_with_any_extended_key_usage_is_accepted_only_if_valid() {
     CertificateKind {
         usage: "anyExtendedKeyUsage",
         ..PLAIN
@@ -226,7 +226,7 @@ fn certificate_for_any_usage_is_accepted_and_fully_checked() {
 }
 
 #[test]
-fn p521_certificate_is_accepted_and_fully_checked() {
+fn certificate_with_p521_key_is_accepted_only_if_valid() {
     for digest in ["sha256", "sha384", "sha512"] {
         CertificateKind {
             key: P521,
@@ -238,7 +238,7 @@ fn p521_certificate_is_accepted_and_fully_checked() {
 }
 
 #[test]
-fn ecdsa_signature_with_sha512_is_accepted_and_fully_checked() {
+fn certificate_signed_with_ecdsa_sha512_is_accepted_only_if_valid() {
     for key in [P256, P384] {
         CertificateKind {
             key,
@@ -250,8 +250,8 @@ fn ecdsa_signature_with_sha512_is_accepted_and_fully_checked() {
 }
 
 #[test]
-fn one_self_signed_certificate_serves_a_cluster_and_its_clients() {
-    let pki = Pki::new(P256, "sha256");
+fn all_members_and_clients_can_share_one_self_signed_certificate() {
+    let pki = TestCertificateAuthority::new(P256, "sha256");
     let cluster = GatehouseCluster::start_tls(2, &pki.flags("ca", &["--client-cert-auth"]));
     let ca = pki.path("ca");
     let etcdctl = crate::etcdctl::EtcdctlRunner::anonymous(&cluster.client_urls());
@@ -261,8 +261,8 @@ fn one_self_signed_certificate_serves_a_cluster_and_its_clients() {
 }
 
 #[test]
-fn chain_rules_apply_to_version_1_and_ca_certificates() {
-    let pki = Pki::new(P256, "sha256");
+fn certificate_chain_validation_also_applies_to_x509_v1_and_ca_certificates() {
+    let pki = TestCertificateAuthority::new(P256, "sha256");
     let issue_by = |issuer: &str, name: &str, extensions: &str| {
         pki.issue_with(
             name,
@@ -314,7 +314,7 @@ fn chain_rules_apply_to_version_1_and_ca_certificates() {
     reason = "like the server, this test client does not use post-quantum key exchange"
 )]
 fn is_served_with_key(
-    pki: &Pki,
+    pki: &TestCertificateAuthority,
     address: &str,
     [name, key]: [&str; 2],
     version: &'static rustls::SupportedProtocolVersion,
@@ -340,8 +340,8 @@ fn is_served_with_key(
 }
 
 #[test]
-fn version_1_and_ca_certificates_are_useless_without_their_key() {
-    let pki = Pki::new(P256, "sha256");
+fn client_with_x509_v1_or_ca_certificate_is_rejected_without_the_matching_private_key() {
+    let pki = TestCertificateAuthority::new(P256, "sha256");
     pki.issue("member", LOOPBACK);
     pki.issue("version-1", "");
     pki.convert_to_version_1("version-1");
@@ -361,8 +361,8 @@ fn version_1_and_ca_certificates_are_useless_without_their_key() {
 }
 
 #[test]
-fn short_rsa_key_is_rejected_with_its_size() {
-    let pki = Pki::new(P256, "sha256");
+fn short_rsa_key_is_rejected_and_the_error_states_its_size() {
+    let pki = TestCertificateAuthority::new(P256, "sha256");
     for name in ["short", "short-ca"] {
         pki.openssl(&format!(
             "genpkey -algorithm RSA -pkeyopt rsa_keygen_bits:1024 -out {name}.key"
@@ -416,8 +416,8 @@ fn short_rsa_key_is_rejected_with_its_size() {
 }
 
 #[test]
-fn files_with_byte_order_mark_crlf_and_sec1_key_are_read() {
-    let pki = Pki::new(P521, "sha256");
+fn pem_files_may_have_a_byte_order_mark_or_crlf_line_ends_or_a_sec1_key() {
+    let pki = TestCertificateAuthority::new(P521, "sha256");
     pki.openssl("ecparam -genkey -name secp521r1 -out member.key");
     pki.issue("member", LOOPBACK);
     for (from, to) in [

@@ -2,7 +2,7 @@
 
 use crate::etcdctl::EtcdctlRunner;
 use crate::harness::{GatehouseCluster, run_to_exit};
-use crate::pki::{LOOPBACK, P256, Pki, wait_for_log};
+use crate::pki::{LOOPBACK, P256, TestCertificateAuthority, wait_for_log};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
@@ -10,8 +10,8 @@ const MISMATCH: &str = "the peer connects from 127.0.0.1, but its certificate is
 
 /// Creates a CA and issues two certificates, `a` and `b`. Both are valid for 127.0.0.1. They are also valid for the
 /// host names `a.example` and `b.example` respectively.
-fn pki() -> Pki {
-    let pki = Pki::new(P256, "sha256");
+fn pki() -> TestCertificateAuthority {
+    let pki = TestCertificateAuthority::new(P256, "sha256");
     for name in ["a", "b"] {
         pki.issue(name, &format!("{LOOPBACK},DNS:{name}.example"));
     }
@@ -19,7 +19,7 @@ fn pki() -> Pki {
 }
 
 #[test]
-fn each_port_admits_only_its_allowed_names() {
+fn client_and_peer_ports_each_accept_only_their_allowed_certificate_names() {
     let pki = pki();
     for (flags, cause) in [
         (
@@ -44,7 +44,7 @@ fn each_port_admits_only_its_allowed_names() {
 }
 
 #[test]
-fn member_does_not_connect_to_peer_whose_name_is_not_allowed() {
+fn member_does_not_connect_to_peer_whose_certificate_name_is_not_allowed() {
     let pki = pki();
     let mut cluster = GatehouseCluster::prepare_tls(2, &[]);
     cluster.members[0]
@@ -72,7 +72,7 @@ fn member_does_not_connect_to_peer_whose_name_is_not_allowed() {
 
 #[test]
 fn cluster_forms_with_separate_server_and_client_certificates() {
-    let pki = Pki::new(P256, "sha256");
+    let pki = TestCertificateAuthority::new(P256, "sha256");
     pki.issue(
         "server",
         &format!("{LOOPBACK}\nextendedKeyUsage=serverAuth"),
@@ -94,7 +94,7 @@ fn cluster_forms_with_separate_server_and_client_certificates() {
 }
 
 #[test]
-fn unlisted_peer_address_is_logged_or_rejected_as_configured() {
+fn peer_whose_address_is_not_in_its_certificate_is_logged_or_rejected_depending_on_flags() {
     let pki = pki();
     pki.issue("elsewhere", "subjectAltName=IP:127.0.0.9");
     pki.issue("by-name", "subjectAltName=IP:127.0.0.9,DNS:localhost");
@@ -119,8 +119,8 @@ fn unlisted_peer_address_is_logged_or_rejected_as_configured() {
 }
 
 #[test]
-fn member_warns_about_its_own_certificates_and_starts() {
-    let (pki, other) = (pki(), Pki::new(P256, "sha256"));
+fn member_starts_with_a_warning_if_clients_or_peers_may_reject_its_certificate() {
+    let (pki, other) = (pki(), TestCertificateAuthority::new(P256, "sha256"));
     pki.issue(
         "own",
         "subjectAltName=IP:127.0.0.9\nextendedKeyUsage=serverAuth",
@@ -162,7 +162,7 @@ fn repeated_handshake_failure_is_logged_once_and_counted() {
 }
 
 #[test]
-fn certificate_requirements_that_cannot_work_are_rejected_at_startup() {
+fn incomplete_or_conflicting_certificate_flags_are_rejected_at_startup() {
     for (flags, text) in [
         ("--peer-cert-allowed-cn=a", "needs --peer-trusted-ca-file"),
         (

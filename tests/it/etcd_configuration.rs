@@ -424,7 +424,7 @@ fn member_starts_with_a_generated_configuration_file_and_feature_gates_of_etcd_3
 }
 
 #[test]
-fn version_output_has_the_line_that_scripts_for_etcd_parse() {
+fn version_flag_prints_an_etcd_version_line_for_existing_scripts() {
     let output = run_to_exit(StandaloneMember::new().command("--version"));
     let own = env!("CARGO_PKG_VERSION");
     let expected = format!("gatehouse {own}\netcd Version: 3.6.0\n");

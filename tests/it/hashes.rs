@@ -24,7 +24,7 @@ fn hash_at(cluster: &GatehouseCluster, revision: i64) -> u32 {
 }
 
 #[test]
-fn compaction_does_not_change_the_hash_at_a_revision() {
+fn compaction_does_not_change_hashkv_results_for_the_remaining_revisions() {
     let (cluster, etcdctl) = member_with_history(&[], "1");
     let hashes = |from| Vec::from_iter((from..=7).map(|revision| hash_at(&cluster, revision)));
     let mut expected = hashes(2);
@@ -39,7 +39,7 @@ fn compaction_does_not_change_the_hash_at_a_revision() {
 }
 
 #[test]
-fn hash_covers_old_versions_at_a_negative_revision_and_in_a_cluster_of_version_0_4() {
+fn hashkv_includes_overwritten_values_if_revision_is_negative_or_cluster_version_is_0_4() {
     let (one, _) = member_with_history(&[], "1");
     let (other, _) = member_with_history(&[], "other");
     assert_ne!(hash_at(&one, 2), hash_at(&other, 2));

@@ -71,7 +71,7 @@ fn check_tokens(cluster: &GatehouseCluster, tokens: &mut Vec<String>) {
 }
 
 #[test]
-fn rotation_in_the_documented_order_rejects_no_call_until_the_old_key_is_removed() {
+fn jwts_stay_valid_during_key_rotation_until_their_signing_key_is_removed() {
     let (old, new) = (
         test_data(&["ed25519.key"]),
         test_data(&["ed25519-next.key"]),
@@ -117,7 +117,7 @@ fn rotation_in_the_documented_order_rejects_no_call_until_the_old_key_is_removed
 }
 
 #[test]
-fn removing_a_key_ends_the_watches_and_lock_waits_of_its_tokens() {
+fn removing_a_jwt_key_cancels_watches_and_lock_calls_whose_tokens_it_signed() {
     let directory = scratch_dir();
     let mount = |version, name: &str| {
         let [private, public] = ["key", "pub"].map(|end| test_data(&[&format!("{name}.{end}")]));

@@ -199,7 +199,7 @@ async fn lease_ttls_after_leader_change(cluster: &GatehouseCluster) -> Vec<i64> 
 }
 
 #[test]
-fn leader_change_restarts_leases_unless_checkpoints_are_enabled() {
+fn leader_change_resets_lease_ttls_unless_lease_checkpoints_are_enabled() {
     let plain = GatehouseCluster::start(2, &[]);
     let checkpoints = GatehouseCluster::start(2, &["--feature-gates=LeaseCheckpoint=true"]);
     let (restarted, kept) = block_on(async {

@@ -103,7 +103,7 @@ fn member_joins_over_a_unix_socket_once_the_cluster_version_allows_it() {
 }
 
 #[test]
-fn only_a_stale_socket_file_is_replaced() {
+fn unix_listener_replaces_an_existing_file_only_if_it_is_a_stale_socket() {
     let mut cluster = GatehouseCluster::prepare(1, &[]);
     let path = cluster.directory().join("metrics.sock");
     let flag = format!("--listen-metrics-urls=unix:{}", path.display());
@@ -175,7 +175,7 @@ fn sole_member_may_listen_on_and_advertise_port_zero() {
 }
 
 #[tokio::test]
-async fn ipv4_wildcard_address_also_accepts_ipv6_if_the_port_is_free_there() {
+async fn listener_on_ipv4_wildcard_address_also_accepts_ipv6_unless_the_ipv6_port_is_taken() {
     let Ok(taken) = TcpListener::bind((Ipv6Addr::LOCALHOST, free_port())) else {
         return eprintln!("this machine has no IPv6; skipping the test");
     };

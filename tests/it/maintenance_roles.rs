@@ -95,7 +95,7 @@ fn backup_user_saves_a_snapshot_but_cannot_read_keys_or_list_users() {
 }
 
 #[test]
-fn each_role_allows_exactly_its_calls_over_json() {
+fn each_maintenance_role_allows_only_its_own_calls_on_the_json_gateway() {
     let cluster = start_with_roles();
     let address = cluster.addresses();
     let disarm = r#"{"action":"DEACTIVATE","alarm":"NOSPACE","memberID":"1"}"#;
@@ -139,7 +139,7 @@ fn hashkv_reports_the_digest_of_applied_entries_only_to_administrators() {
 }
 
 #[test]
-fn revocation_ends_running_backups_and_frees_their_slots() {
+fn revoking_backup_role_aborts_running_snapshot_streams_so_that_new_ones_can_start() {
     let cluster = start_with_roles();
     let address = cluster.addresses();
     block_on(async {
@@ -205,7 +205,7 @@ fn maintenance_role_cannot_be_created_before_cluster_version_0_5() {
 }
 
 #[test]
-fn roles_are_ordinary_in_etcd_and_stay_so_until_they_are_created_again() {
+fn maintenance_roles_allow_nothing_after_migration_to_etcd_and_back_until_recreated() {
     if EtcdVersion::installed().is_none() {
         return;
     }

@@ -375,7 +375,7 @@ fn learner_can_be_added_while_one_of_four_members_is_down() {
 }
 
 #[test]
-fn member_without_strict_reconfig_check_makes_changes_that_risk_the_quorum() {
+fn learner_can_be_added_while_a_member_is_down_if_strict_reconfig_check_is_off() {
     let mut cluster = GatehouseCluster::start(3, &["--strict-reconfig-check=false"]);
     // The flag needs the current cluster version, which rises only while all members run.
     eventually("the cluster version to rise", || {

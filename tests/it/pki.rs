@@ -34,17 +34,17 @@ issuingDistributionPoint = critical,fullname:URI:file:///crl,onlyCA:TRUE
 /// that it issues. An issued certificate `NAME.crt` has the common name `NAME` and the key file `NAME.key`.
 ///
 /// Every instance uses the same CA name, but has its own CA key.
-pub(crate) struct Pki {
+pub(crate) struct TestCertificateAuthority {
     directory: TempDir,
     /// Type of the private keys to generate, written as the arguments that follow `openssl genpkey -algorithm`.
     key: &'static str,
     digest: &'static str,
 }
 
-impl Pki {
-    pub(crate) fn new(key: &'static str, digest: &'static str) -> Pki {
+impl TestCertificateAuthority {
+    pub(crate) fn new(key: &'static str, digest: &'static str) -> TestCertificateAuthority {
         let directory = scratch_dir();
-        let pki = Pki {
+        let pki = TestCertificateAuthority {
             directory,
             key,
             digest,

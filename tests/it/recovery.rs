@@ -44,7 +44,7 @@ fn force(member: &mut GatehouseMember, starts: usize) {
 }
 
 #[test]
-fn survivor_keeps_its_writes_and_former_members_stop_when_they_return() {
+fn force_new_cluster_keeps_the_data_and_former_members_exit_when_restarted() {
     let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.members[0].address());
     let token = log_in(&cluster.members[0], "root", "rootpw");
@@ -75,7 +75,7 @@ fn survivor_keeps_its_writes_and_former_members_stop_when_they_return() {
 }
 
 #[test]
-fn flag_that_stays_set_keeps_added_members_and_acts_again_after_a_start_without_it() {
+fn force_new_cluster_flag_is_ignored_on_later_restarts_until_member_starts_once_without_it() {
     let mut cluster = GatehouseCluster::start(2, &[]);
     let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
     etcdctl.run("put before 1").assert_stdout("OK\n");
@@ -108,7 +108,7 @@ fn flag_that_stays_set_keeps_added_members_and_acts_again_after_a_start_without_
 }
 
 #[test]
-fn lagging_learner_becomes_the_voter_and_rejects_a_jwt_that_was_revoked_without_it() {
+fn cluster_forced_from_a_lagging_learner_rejects_jwt_of_a_user_whose_deletion_it_missed() {
     let mut cluster = GatehouseCluster::prepare(2, &["--bcrypt-cost=4", JWT]);
     let [voter, learner] = &mut cluster.members[..] else {
         unreachable!("the cluster has two members")
@@ -137,7 +137,7 @@ fn lagging_learner_becomes_the_voter_and_rejects_a_jwt_that_was_revoked_without_
 }
 
 #[test]
-fn data_directory_can_be_forced_under_another_name_and_address() {
+fn force_new_cluster_works_with_a_different_member_name_and_address() {
     let mut lost = GatehouseCluster::start(2, &[]);
     let etcdctl = EtcdctlRunner::anonymous(&lost.members[1].address());
     etcdctl.run("put foo bar").assert_stdout("OK\n");
@@ -156,7 +156,7 @@ fn data_directory_can_be_forced_under_another_name_and_address() {
 }
 
 #[test]
-fn flag_has_no_effect_on_a_member_without_data() {
+fn force_new_cluster_flag_has_no_effect_on_a_member_without_data() {
     let cluster = GatehouseCluster::start(2, &[FORCE]);
     assert!(
         cluster.members[0]
@@ -180,7 +180,7 @@ fn reset_root_password(data_dir: &Path, input: &[u8]) -> Output {
 }
 
 #[test]
-fn root_password_is_reset_once_for_the_whole_cluster() {
+fn resetting_root_password_on_one_member_changes_it_on_all_members() {
     let mut cluster = GatehouseCluster::start(2, &["--bcrypt-cost=4"]);
     let [member, other] = &mut cluster.members[..] else {
         unreachable!("the cluster has two members")
@@ -204,7 +204,7 @@ fn root_password_is_reset_once_for_the_whole_cluster() {
 }
 
 #[test]
-fn unusable_root_passwords_and_reset_files_are_rejected() {
+fn root_password_reset_rejects_an_invalid_password_or_reset_file() {
     let mut cluster = GatehouseCluster::start_in_memory(&[]);
     let directory = cluster.directory().to_owned();
     let member = &mut cluster.members[0];

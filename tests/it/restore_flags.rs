@@ -19,7 +19,7 @@ fn restore(snapshot: &Path, data_dir: &Path, flags: &[&str]) -> Output {
 }
 
 #[test]
-fn restore_into_an_empty_volume_with_only_data_dir_serves_under_the_old_flags() {
+fn member_starts_with_its_usual_flags_after_a_restore_given_only_the_data_dir_flag() {
     let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let member = &mut cluster.members[0];
     let snapshot = testdata_path("etcd/3.6.db");
@@ -52,7 +52,7 @@ fn restore_into_an_empty_volume_with_only_data_dir_serves_under_the_old_flags() 
 }
 
 #[test]
-fn bump_revision_raises_and_compacts_the_revision() {
+fn restore_with_bump_revision_raises_the_revision_and_marks_earlier_ones_compacted() {
     let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let member = &mut cluster.members[0];
     let snapshot = testdata_path("etcd/3.6.db");
@@ -115,7 +115,7 @@ fn bump_revision_raises_and_compacts_the_revision() {
 }
 
 #[test]
-fn skip_hash_check_accepts_a_wrong_checksum() {
+fn restore_with_skip_hash_check_accepts_a_wrong_checksum() {
     let cluster = GatehouseCluster::prepare(1, &[]);
     let (snapshot, data_dir) = (
         cluster.directory().join("etcd.db"),

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// File in which the `explore` command records each schedule (combination of injected delays) whose run has passed, so
 /// that `--resume` can skip it.
-pub(crate) struct ExploreLog {
+pub(crate) struct ExploreProgressFile {
     path: PathBuf,
     file: File,
     /// The schedules (combinations of delays) that passed in an earlier `explore` command, as read for `--resume`. Each
@@ -21,13 +21,17 @@ pub(crate) struct ExploreLog {
     pub(crate) resumed: BTreeMap<Schedule, u64>,
 }
 
-impl ExploreLog {
+impl ExploreProgressFile {
     /// Opens the file at `path`, in which `explore` records its progress. `identity` is a line of text that identifies
     /// the search. If `resume` is true, the results in the file are loaded. Otherwise the file is overwritten.
     ///
     /// # Errors
     /// Returns an error on an I/O failure, or if `resume` is true and the file belongs to a different search.
-    pub(crate) fn open(path: &Path, identity: &str, resume: bool) -> io::Result<ExploreLog> {
+    pub(crate) fn open(
+        path: &Path,
+        identity: &str,
+        resume: bool,
+    ) -> io::Result<ExploreProgressFile> {
         let text = match resume.then(|| std::fs::read_to_string(path)) {
             Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(with_path(path)(error));
@@ -53,7 +57,7 @@ impl ExploreLog {
             }
             false => File::options().append(true).open(path),
         };
-        Ok(ExploreLog {
+        Ok(ExploreProgressFile {
             path: path.to_owned(),
             file: file.map_err(with_path(path))?,
             resumed,

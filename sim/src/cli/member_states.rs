@@ -18,13 +18,13 @@ pub(crate) struct MemberSummary {
     auth_revision: u64,
     /// The roles of each user.
     users: BTreeMap<String, Vec<String>>,
-    tokens: Vec<TokenSummary>,
+    tokens: Vec<AuthTokenSummary>,
 }
 
 /// An auth token of etcd's `simple` type, as `replay --until` prints it. The token is identified by the raft log index
 /// of the login that created it.
 #[derive(Serialize)]
-struct TokenSummary {
+struct AuthTokenSummary {
     user: String,
     login_index: u64,
 }
@@ -67,7 +67,7 @@ fn summary(number: u64, member: &MemberState) -> MemberSummary {
         }
         summary
             .tokens
-            .extend(image.tokens.iter().map(|(key, token)| TokenSummary {
+            .extend(image.tokens.iter().map(|(key, token)| AuthTokenSummary {
                 user: token.user.as_str().to_owned(),
                 login_index: key.index,
             }));

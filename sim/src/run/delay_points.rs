@@ -11,20 +11,20 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-struct DelayPoints {
+struct DelayInjectionContext {
     plan: Arc<Plan>,
     labels: StepLabels,
     recorder: HistoryRecorder,
 }
 
 thread_local! {
-    static POINTS: RefCell<Option<DelayPoints>> = const { RefCell::new(None) };
+    static POINTS: RefCell<Option<DelayInjectionContext>> = const { RefCell::new(None) };
 }
 
 /// Starts numbering the delay points of the simulation on the current thread. A delay point is one opportunity for a
 /// delay, such as the sending of a raft message. A plan selects the points to delay by their numbers.
 pub(super) fn start(plan: &Arc<Plan>, labels: &StepLabels, recorder: &HistoryRecorder) {
-    POINTS.set(Some(DelayPoints {
+    POINTS.set(Some(DelayInjectionContext {
         plan: Arc::clone(plan),
         labels: labels.clone(),
         recorder: recorder.clone(),
@@ -44,7 +44,7 @@ pub(super) fn stop() {
 /// Outside the part of the run that the plan's `[race]` section selects, the point is not counted and not delayed.
 pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration {
     POINTS.with_borrow(|points| {
-        let Some(DelayPoints {
+        let Some(DelayInjectionContext {
             plan,
             labels,
             recorder,

@@ -305,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rarer_failures_need_more_clean_seeds() {
+    fn confirming_a_fix_needs_more_passing_seeds_if_the_failure_was_rare() {
         assert_eq!(seeds_to_confirm(12, 12), 2);
         assert_eq!(seeds_to_confirm(23, 12), 8);
         assert_eq!(seeds_to_confirm(99, 1), 896);

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn search_finds_the_event_after_which_all_branches_fail() {
+    fn search_finds_the_event_after_which_all_reruns_fail() {
         for decisive in [1, 20, 137, 200, 263] {
             let found = decisive_event(|event, key| event >= decisive || key.is_multiple_of(3));
             assert_eq!(found, decisive);
@@ -167,17 +167,17 @@ mod tests {
     }
 
     #[test]
-    fn one_passing_branch_does_not_move_the_decisive_event() {
+    fn search_finds_the_event_that_causes_a_failure_even_if_one_rerun_from_it_passes() {
         assert_eq!(decisive_event(|event, key| event >= 50 && key != 4), 50);
     }
 
     #[test]
-    fn earlier_period_of_certain_failure_is_ignored_if_branches_pass_after_it() {
+    fn search_picks_the_later_event_if_a_failure_seems_inevitable_in_two_separate_periods() {
         assert_eq!(decisive_event(|event, _| !(70..130).contains(&event)), 130);
     }
 
     #[test]
-    fn event_whose_further_branches_pass_is_not_decisive() {
+    fn search_rejects_an_event_as_cause_of_failure_if_additional_reruns_from_it_pass() {
         assert_eq!(
             decisive_event(|event, key| event >= 90 || (event >= 50 && key <= 12)),
             90
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_that_always_fails_has_no_decisive_event() {
+    fn search_blames_no_event_if_every_rerun_fails() {
         assert_eq!(decisive_event(|_, _| true), 0);
     }
 }

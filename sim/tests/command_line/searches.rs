@@ -24,7 +24,7 @@ fn history_lines(run: &Value) -> Vec<String> {
 }
 
 #[test]
-fn branch_repeats_the_first_events_and_then_differs() {
+fn run_branched_at_an_event_matches_the_original_run_only_up_to_that_event() {
     let report = tempfile::tempdir().unwrap();
     let replay = |name: &str| {
         json_result(
@@ -90,27 +90,27 @@ fn assert_race_is_covered(scenario: &str, bug: &str) {
 }
 
 #[test]
-fn explore_covers_login_against_password_change() {
+fn explore_command_finds_planted_race_between_login_and_password_change() {
     assert_race_is_covered("race-login", "authn-changepw-toctou/a");
 }
 
 #[test]
-fn explore_covers_a_stale_follower() {
+fn explore_command_finds_planted_bug_in_which_a_follower_uses_stale_permissions() {
     assert_race_is_covered("race-stale-follower", "stale-member-check/a");
 }
 
 #[test]
-fn explore_covers_token_lag() {
+fn explore_command_finds_planted_bug_in_which_a_follower_rejects_a_new_token() {
     assert_race_is_covered("race-token-lag", "token-activation-lag");
 }
 
 #[test]
-fn explore_covers_revocation_during_a_write() {
+fn explore_command_finds_planted_race_between_write_and_role_revocation() {
     assert_race_is_covered("race-revoked-write", "check-at-api-layer/a");
 }
 
 #[test]
-fn explore_resumes_a_shard_and_exits_1_if_it_misses_the_planted_bug() {
+fn explore_command_resumes_an_interrupted_search_and_exits_1_if_planted_bug_is_not_found() {
     let report = tempfile::tempdir().unwrap();
     let command = "explore race-revoked-write --shard 2/8 --bug lock-key-stays";
     let first = json_result(report.path(), command, 1);
@@ -139,7 +139,7 @@ fn explore_resumes_a_shard_and_exits_1_if_it_misses_the_planted_bug() {
 }
 
 #[test]
-fn why_names_the_random_delay_that_decides_a_race() {
+fn why_command_reports_the_event_that_made_a_failure_inevitable() {
     let report = tempfile::tempdir().unwrap();
     let plan = report.path().join("plan.toml");
     let window = "[cluster]\nmembers = 1\n[[window]]\nname = \"token-resolved-to-proposed\"\nms = 200\nchance = 0.3\n";
@@ -195,7 +195,7 @@ fn why_names_the_random_delay_that_decides_a_race() {
 }
 
 #[test]
-fn replay_until_shows_that_a_follower_lacks_a_new_token() {
+fn replay_with_until_flag_shows_a_new_token_on_the_leader_but_not_yet_on_a_follower() {
     let report = tempfile::tempdir().unwrap();
     let options = "race-token-lag --bug token-activation-lag";
     let found = json_result(report.path(), &format!("explore {options}"), 0);

@@ -45,7 +45,7 @@ fn names_in(directory: &Path) -> Vec<String> {
 /// steps of a finished conversion one by one. From each of these states, etcd must refuse to start, and Gatehouse must
 /// complete the conversion.
 #[test]
-fn conversion_survives_a_crash_at_each_step_and_locks_etcd_out() {
+fn interrupted_conversion_of_etcd_data_directory_completes_on_restart_and_blocks_etcd() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -97,7 +97,7 @@ fn conversion_survives_a_crash_at_each_step_and_locks_etcd_out() {
 }
 
 #[test]
-fn restore_applies_the_wal_or_warns_and_refuses_a_damaged_one() {
+fn etcd_wal_is_replayed_if_intact_and_is_reported_if_missing_or_damaged() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -155,7 +155,7 @@ fn restore_applies_the_wal_or_warns_and_refuses_a_damaged_one() {
 }
 
 #[test]
-fn member_of_a_larger_cluster_is_refused_with_steps_that_work() {
+fn data_directory_of_multi_member_etcd_is_rejected_with_working_migration_instructions() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -196,7 +196,7 @@ fn member_of_a_larger_cluster_is_refused_with_steps_that_work() {
 }
 
 #[test]
-fn directories_that_etcds_own_tool_has_restored_are_converted() {
+fn member_starts_on_a_data_directory_created_by_etcd_snapshot_restore() {
     if EtcdVersion::installed().is_none() {
         return;
     }

@@ -71,7 +71,7 @@ async fn write_until_killed(etcd: &mut GatehouseMember, seed: u64) -> Vec<String
 }
 
 #[test]
-fn acknowledged_writes_users_and_passwords_survive_a_kill_of_etcd() {
+fn gatehouse_started_on_data_of_a_killed_etcd_has_all_acknowledged_changes() {
     for seed in seeds(2) {
         let mut cluster = prepare(1, &[]);
         let copy = cluster.directory().join("copy");
@@ -189,7 +189,7 @@ async fn send_random_requests(address: &str, seed: u64) {
 /// Gatehouse must rebuild etcd's data by replaying etcd's write-ahead log. The test replaces etcd's database file with
 /// an older copy, so that hundreds of log entries have to be replayed.
 #[test]
-fn replayed_log_gives_the_data_that_etcd_served() {
+fn replaying_etcd_wal_produces_the_same_data_as_in_etcd() {
     for seed in seeds(1) {
         let mut cluster = prepare(1, &[]);
         let member = &mut cluster.members[0];

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 const BODY_BYTES: usize = 16 << 20;
 
 #[test]
-fn client_that_sends_its_whole_body_first_gets_the_error() {
+fn client_that_sends_a_huge_body_before_reading_still_receives_the_error_response() {
     let cluster = GatehouseCluster::start_in_memory(&["--host-whitelist=m"]);
     let body = "A".repeat(BODY_BYTES);
     let sized = format!("Content-Length: {BODY_BYTES}\r\n\r\n{body}");
@@ -43,7 +43,7 @@ fn client_that_sends_its_whole_body_first_gets_the_error() {
 }
 
 #[test]
-fn error_is_sent_without_a_body_that_the_client_holds_back() {
+fn oversized_request_is_rejected_without_waiting_for_its_body() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     for expect in ["Expect: 100-continue\r\n", ""] {
         let request = format!(
@@ -75,7 +75,7 @@ async fn parts_sent_before_response(address: &str, parts: usize) -> usize {
 }
 
 #[tokio::test]
-async fn http2_error_follows_the_body_unless_the_body_is_endless() {
+async fn http2_error_is_sent_after_reading_the_request_body_unless_that_body_is_endless() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     assert_eq!(parts_sent_before_response(&address, 64).await, 64);

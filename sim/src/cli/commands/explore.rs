@@ -5,7 +5,7 @@ use super::selection::{SelectedRun, select_run, single_bug};
 use super::{CommandError, ExitStatus};
 use crate::cli::args::{ExploreArgs, SeedShard};
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::explore_log::ExploreLog;
+use crate::cli::explore_log::ExploreProgressFile;
 use crate::cli::interrupt::InterruptFlag;
 use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 /// The line that `explore --format json` prints.
 #[derive(Serialize)]
-struct ExploreOutput<'e> {
+struct ExploreCommandJsonOutput<'e> {
     scenario: &'e str,
     seed: u64,
     bug: Option<&'e str>,
@@ -43,7 +43,7 @@ struct ExploreOutput<'e> {
 struct ExploreCommandMonitor<'m> {
     args: &'m ValidatedArgs,
     shard: Option<SeedShard>,
-    log: ExploreLog,
+    log: ExploreProgressFile,
     interrupt: InterruptFlag,
     progress: ProgressDisplay,
     delays: usize,
@@ -127,7 +127,7 @@ pub(crate) fn execute(
         return Ok(ExitStatus::Nondeterminism);
     }
     let history = failed.as_ref().map(|run| directory.store_if_needed(run));
-    let output = ExploreOutput {
+    let output = ExploreCommandJsonOutput {
         scenario: &spec.plan.name,
         seed: spec.seed,
         bug,
@@ -170,7 +170,7 @@ fn open_log(
     args: &ValidatedArgs,
     spec: &RunSpec,
     bug: Option<&str>,
-) -> io::Result<ExploreLog> {
+) -> io::Result<ExploreProgressFile> {
     let bug = bug
         .map(|slug| format!("-{}", slug.replace('/', "-")))
         .unwrap_or_default();
@@ -185,7 +185,7 @@ fn open_log(
         "plan {plan_hash:016x}, commit {commit}, general {}",
         args.general
     );
-    ExploreLog::open(&args.report.join(name), &identity, command.resume)
+    ExploreProgressFile::open(&args.report.join(name), &identity, command.resume)
 }
 
 fn delay_count(delays: usize) -> String {
@@ -194,7 +194,7 @@ fn delay_count(delays: usize) -> String {
 
 fn print_failure(
     out: &mut impl Write,
-    output: &ExploreOutput<'_>,
+    output: &ExploreCommandJsonOutput<'_>,
     run: &FinishedRun,
     selected: &SelectedRun,
     args: &ValidatedArgs,
@@ -221,10 +221,10 @@ fn print_failure(
 
 fn print_bound(
     out: &mut impl Write,
-    output: &ExploreOutput<'_>,
+    output: &ExploreCommandJsonOutput<'_>,
     shard: Option<SeedShard>,
 ) -> io::Result<()> {
-    let ExploreOutput {
+    let ExploreCommandJsonOutput {
         scenario,
         seed,
         schedules,

@@ -25,7 +25,7 @@ const RUNS_ESTIMATE: usize = 300;
 
 /// The line that `why --format json` prints.
 #[derive(Serialize)]
-struct WhyOutput<'w> {
+struct WhyCommandJsonOutput<'w> {
     scenario: &'w str,
     seed: u64,
     verdict: VerdictKind,
@@ -93,7 +93,7 @@ pub(crate) fn execute(
     match args.format {
         OutputFormat::Json => json_line(
             out,
-            &WhyOutput {
+            &WhyCommandJsonOutput {
                 scenario: &run.scenario,
                 seed: run.seed,
                 verdict: run.verdict.kind,

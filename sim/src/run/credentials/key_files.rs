@@ -36,25 +36,25 @@ const UNTRUSTED_KEY: u64 = 0;
 
 /// Owner of a JWT signing key: the cluster itself, or an external identity provider.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum KeyOwner {
+enum JwtKeyOwner {
     Cluster,
     Provider,
 }
 
-fn private_der(owner: KeyOwner, key: u64) -> Vec<u8> {
+fn private_der(owner: JwtKeyOwner, key: u64) -> Vec<u8> {
     let seed = [key, owner as u64, 0, 0].map(u64::to_le_bytes);
     [PRIVATE_PREFIX, seed.as_flattened()].concat()
 }
 
 /// Public keys of all JWT signing keys that a plan can use, by owner and key id.
-static PUBLIC_KEYS: LazyLock<BTreeMap<(KeyOwner, u64), Vec<u8>>> = LazyLock::new(|| {
+static PUBLIC_KEYS: LazyLock<BTreeMap<(JwtKeyOwner, u64), Vec<u8>>> = LazyLock::new(|| {
     let public = |(owner, key)| {
         let pair = Ed25519KeyPair::from_pkcs8_maybe_unchecked(&private_der(owner, key));
         let pair = pair.expect("any 32 bytes are an Ed25519 key");
         ((owner, key), pair.public_key().as_ref().to_vec())
     };
     let keys = 1..=KEY_ROTATIONS_MAX + 1;
-    let keys = keys.flat_map(|key| [(KeyOwner::Cluster, key), (KeyOwner::Provider, key)]);
+    let keys = keys.flat_map(|key| [(JwtKeyOwner::Cluster, key), (JwtKeyOwner::Provider, key)]);
     keys.map(public).collect()
 });
 
@@ -83,15 +83,18 @@ impl MemberJwtKeyIds {
     fn file(self, name: &str) -> String {
         let trusted = self.oldest..=self.newest;
         let public_pem = |key| {
-            let public = &PUBLIC_KEYS[&(KeyOwner::Cluster, key)];
+            let public = &PUBLIC_KEYS[&(JwtKeyOwner::Cluster, key)];
             pem("PUBLIC KEY", &[PUBLIC_PREFIX, public].concat())
         };
         let jwk = |key: u64| {
-            let x = URL_SAFE_NO_PAD.encode(&PUBLIC_KEYS[&(KeyOwner::Provider, key)]);
+            let x = URL_SAFE_NO_PAD.encode(&PUBLIC_KEYS[&(JwtKeyOwner::Provider, key)]);
             json!({ "kty": "OKP", "crv": "Ed25519", "kid": key.to_string(), "x": x })
         };
         match name {
-            "jwt.key" => pem("PRIVATE KEY", &private_der(KeyOwner::Cluster, self.signing)),
+            "jwt.key" => pem(
+                "PRIVATE KEY",
+                &private_der(JwtKeyOwner::Cluster, self.signing),
+            ),
             "jwt.pub" => trusted.rev().map(public_pem).collect(),
             _ => json!({ "keys": trusted.map(jwk).collect::<Vec<_>>() }).to_string(),
         }
@@ -101,7 +104,7 @@ impl MemberJwtKeyIds {
 /// State of one member's JWT key files: the keys that were last written to them, and the keys that the member last
 /// loaded from them.
 #[derive(Clone, Copy)]
-struct MemberFiles {
+struct MemberJwtKeyFiles {
     written: MemberJwtKeyIds,
     loaded: MemberJwtKeyIds,
     /// Name of the key file that is currently truncated to simulate an unfinished write, if any.
@@ -109,7 +112,7 @@ struct MemberFiles {
 }
 
 struct SimulatedKeyFiles {
-    members: BTreeMap<u64, MemberFiles>,
+    members: BTreeMap<u64, MemberJwtKeyFiles>,
     /// Id of the key with which the simulator signs JWTs when it acts as an issuer outside the cluster.
     external_key: u64,
 }
@@ -144,12 +147,17 @@ impl SimulatedJwtKeys {
         self.files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn with_member<T>(&self, member: u64, access: impl FnOnce(&mut MemberFiles) -> T) -> T {
-        access(self.files().members.entry(member).or_insert(MemberFiles {
-            written: MemberJwtKeyIds::FIRST,
-            loaded: MemberJwtKeyIds::FIRST,
-            half_written: None,
-        }))
+    fn with_member<T>(&self, member: u64, access: impl FnOnce(&mut MemberJwtKeyFiles) -> T) -> T {
+        access(
+            self.files()
+                .members
+                .entry(member)
+                .or_insert(MemberJwtKeyFiles {
+                    written: MemberJwtKeyIds::FIRST,
+                    loaded: MemberJwtKeyIds::FIRST,
+                    half_written: None,
+                }),
+        )
     }
 
     /// Returns the signer and verifier with which `member` boots, or `None` if the plan uses simple tokens.
@@ -171,7 +179,7 @@ impl SimulatedJwtKeys {
         settings.claims.audiences = vec![AUDIENCE.to_owned()];
         settings.claims.user_claim = Some("sub".to_owned());
         settings.claims.revision_optional = true;
-        let reader = MemberFileReader(self.clone(), member);
+        let reader = MemberJwtKeyFileReader(self.clone(), member);
         Some(Jwt::load(&settings, reader).expect("the simulated key files are valid"))
     }
 
@@ -190,7 +198,7 @@ impl SimulatedJwtKeys {
 
     /// Whether `member` has loaded the current contents of its JWT key files.
     pub(crate) fn has_reloaded(&self, member: u64) -> bool {
-        let MemberFiles {
+        let MemberJwtKeyFiles {
             written, loaded, ..
         } = self.with_member(member, |files| *files);
         // A member that only verifies does not read the private key.
@@ -217,14 +225,14 @@ impl SimulatedJwtKeys {
         };
         let mut header = Header::new(Algorithm::EdDSA);
         let mut claims = json!(jwt::claims(status, issue));
-        let mut owner = KeyOwner::Cluster;
+        let mut owner = JwtKeyOwner::Cluster;
         if issue.provider {
             let mut audiences = vec!["other-service"];
             audiences.extend((!issue.wrong_audience).then_some(AUDIENCE));
             let exp = &claims["exp"];
             claims = json!({ "iss": ISSUER, "aud": audiences, "sub": issue.user, "exp": exp });
             header.kid = Some(self.files().external_key.to_string());
-            owner = KeyOwner::Provider;
+            owner = JwtKeyOwner::Provider;
         }
         let key = EncodingKey::from_ed_der(&private_der(owner, key));
         let token = jsonwebtoken::encode(&header, &claims, &key);
@@ -267,9 +275,9 @@ fn decode_provider_token(call: u64, message: &str, forged: bool) -> Option<Signe
 }
 
 /// Reader through which one member reads its simulated JWT key files. The second field is the member's number.
-struct MemberFileReader(SimulatedJwtKeys, u64);
+struct MemberJwtKeyFileReader(SimulatedJwtKeys, u64);
 
-impl KeyFileReader for MemberFileReader {
+impl KeyFileReader for MemberJwtKeyFileReader {
     fn read(&mut self, path: &Path) -> io::Result<Vec<u8>> {
         let name = path.to_str().unwrap_or_default();
         let files = self.0.with_member(self.1, |files| *files);
@@ -281,7 +289,7 @@ impl KeyFileReader for MemberFileReader {
     }
 
     fn loaded(&mut self) {
-        let MemberFileReader(keys, member) = self;
+        let MemberJwtKeyFileReader(keys, member) = self;
         let loaded = keys.with_member(*member, |files| {
             files.loaded = files.written;
             files.loaded

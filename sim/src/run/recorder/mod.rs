@@ -26,7 +26,7 @@ use madsim::net::NetSim;
 use madsim::time::TimeHandle;
 use members::MembershipTracker;
 use messages::RaftMessageLog;
-use notes::NoteCollector;
+use notes::RunNotesCollector;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(crate) struct RecordedRun {
     /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
     /// Collector of diagnostic data that is not part of the history, such as the injected delays.
-    pub(crate) collector: NoteCollector,
+    pub(crate) collector: RunNotesCollector,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
     /// The client name and auth token of each call to the Lock or Election service, keyed by call number. A member

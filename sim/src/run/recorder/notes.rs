@@ -60,13 +60,13 @@ pub struct MemberState {
 /// Collects the diagnostic data of a run in a [`RunNotes`]. It also reseeds the run's random number generators after
 /// each event that the plan lists in `variation.branches`.
 #[derive(Default)]
-pub(crate) struct NoteCollector {
+pub(crate) struct RunNotesCollector {
     pub(crate) notes: RunNotes,
     pub(super) pending_branches: VecDeque<Branch>,
     pub(super) inspect_at: Option<Duration>,
 }
 
-impl NoteCollector {
+impl RunNotesCollector {
     /// Reseeds the run's random number generators if the plan asks for that after exactly `events` events. From there
     /// on, the run branches off from the normal run of its seed. This is the only place where recording affects a run.
     pub(super) fn branch_if_due(&mut self, events: usize) {
