@@ -78,12 +78,14 @@ pub enum Bug {
     KeyRotationC,
     /// A member that reads a half-written key file stops trusting its JWT keys. Detected by property P7 (valid tokens).
     KeyRotationD,
-    /// A watch continues after the key that signed its JWT was removed. Detected by property P13 (watch permissions).
+    /// A watch stays open after the key that signed its caller's JWT has been removed from the trusted keys. Detected
+    /// by property P13 (watch permissions).
     KeyRotationE,
     /// A token that an identity provider issued for another audience is accepted. Detected by property P6 (token
     /// invalidation).
     ProviderTokenA,
-    /// A token from an identity provider may name the user `root`. Detected by property P6 (token invalidation).
+    /// A member accepts a token from an external identity provider even if the token names the user `root`. Such a
+    /// token must be rejected. Detected by property P6 (token invalidation).
     ProviderTokenB,
     /// A token from an identity provider still authenticates after its user was deleted. Detected by properties P6
     /// (token invalidation) and P1 (decision in log order).
@@ -220,19 +222,21 @@ pub enum Bug {
     /// it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
     /// (administration).
     MaintenanceUnguardedC,
-    /// Each maintenance role allows the calls of all maintenance roles. Detected by property P16 (administration).
+    /// A user who holds one of the built-in maintenance roles, such as `gatehouse:backup`, may also make the calls that
+    /// only the other maintenance roles allow. Detected by property P16 (administration).
     MaintenanceRoleA,
-    /// The holder of a maintenance role may manage users, roles and members like an administrator. Detected by property
-    /// P16 (administration).
+    /// A user who holds a built-in maintenance role, such as `gatehouse:backup`, may manage users, roles and members
+    /// like an administrator. Detected by property P16 (administration).
     MaintenanceRoleB,
-    /// Revoking a maintenance role does not update the permission cache. Detected by properties P2 (revocation) and P10
-    /// (derived data).
+    /// Revoking a built-in maintenance role, such as `gatehouse:backup`, from a user does not update the permission
+    /// cache. Detected by properties P2 (revocation) and P10 (derived data).
     MaintenanceRoleC,
-    /// A member allows Defragment and MoveLeader to the holder of a maintenance role without a ReadIndex, and so misses
-    /// a revocation. Detected by property P2 (revocation).
+    /// A member authorises Defragment and MoveLeader against its local state, without waiting for a ReadIndex, if the
+    /// caller holds the built-in role for these calls. It can therefore miss that the role has been revoked. Detected
+    /// by property P2 (revocation).
     MaintenanceRoleD,
-    /// The maintenance roles become ordinary roles when a member restarts or installs a snapshot. Detected by
-    /// properties P3 (granted access), P9 (member agreement) and P10 (derived data).
+    /// The built-in maintenance roles, such as `gatehouse:backup`, stop allowing their calls after a member restarts or
+    /// installs a snapshot. Detected by properties P3 (granted access), P9 (member agreement) and P10 (derived data).
     MaintenanceRoleE,
     /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
     /// property P17 (liveness and expiry).
@@ -348,26 +352,31 @@ pub enum Bug {
     /// If a snapshot arrives before the previous one is installed, its data is written on top of the previous one's
     /// instead of replacing it (modelled on etcd #18055). Detected by property P9 (member agreement).
     SnapshotStagingKept,
-    /// A member syncs its store without first syncing the audit records of the auth changes in it, so a power cut can
-    /// lose records of entries that are never applied again. Detected by property P24 (audit log).
+    /// A member syncs auth changes to its store before it has synced their records to the audit log. A power cut can
+    /// then lose those records for good, because the member does not apply the changes again after its restart.
+    /// Detected by property P24 (audit log).
     AuditSyncedAfterStore,
-    /// A member that installs a snapshot does not mark the gap in its audit log. Detected by property P24 (audit log).
+    /// A member that installs a snapshot skips log entries, but does not write the audit log record that reports this
+    /// gap. Detected by property P24 (audit log).
     AuditGapUnmarked,
-    /// Only the member that received an auth change records it. Detected by property P24 (audit log).
+    /// An auth change is written only to the audit log of the member that received the request, instead of to the audit
+    /// log of every member. Detected by property P24 (audit log).
     AuditOnlyOwnChanges,
-    /// The record of an auth change overtakes the records that wait to be written. Detected by property P24 (audit
-    /// log).
+    /// The audit record of an auth change is written to the audit log ahead of older records that are still queued.
+    /// Detected by property P24 (audit log).
     AuditChangesReordered,
-    /// An auth change that was rejected is recorded as applied. Detected by property P24 (audit log).
+    /// The audit log records a rejected auth change as if it had been applied. Detected by property P24 (audit log).
     AuditRecordsRejectedChange,
-    /// `--force-new-cluster` discards the log after the stored commit index, which lags behind what the member had
-    /// applied when it crashed. Detected by property P25 (forced recovery).
+    /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
+    /// after a crash, so entries that the member had already applied are lost. Detected by property P25 (forced
+    /// recovery).
     RecoveryDropsLogTail,
-    /// `--force-new-cluster` keeps the tokens, including those that were revoked in entries that the member lacks.
-    /// Detected by property P25 (forced recovery).
+    /// `--force-new-cluster` keeps all auth tokens instead of revoking them. A token is then valid again if the former
+    /// cluster revoked it in a log entry that this member never received. Detected by property P25 (forced recovery).
     RecoveryKeepsTokensA,
-    /// `--force-new-cluster` raises the auth revision by only one, so the new cluster reuses auth revisions and accepts
-    /// JWTs that the former cluster signed for them. Detected by property P25 (forced recovery).
+    /// `--force-new-cluster` raises the auth revision by only one. The new cluster then reaches auth revisions that the
+    /// former cluster has already used, and accepts the former cluster's JWTs with those revisions. Detected by
+    /// property P25 (forced recovery).
     RecoveryKeepsTokensB,
 }
 

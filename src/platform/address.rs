@@ -2,9 +2,12 @@
 
 use rustls::pki_types::ServerName;
 
-/// Returns the `host:port` of a URL of the exact form `http://host:port` or `https://host:port`, in which an IPv6
-/// address must be in brackets. Returns the URL itself for `unix://PATH` and `unixs://PATH`, and `None` for any other
-/// text.
+/// Extracts the address to connect to from `url`:
+///
+/// - For `http://host:port` or `https://host:port`, returns `host:port`. Nothing may follow the port, and an IPv6
+///   address must be in brackets.
+/// - For `unix://PATH` or `unixs://PATH`, returns the whole URL.
+/// - For any other text, returns `None`.
 pub fn address_in(url: &str) -> Option<&str> {
     if let Some(path) = unix_socket_path(url) {
         // Commas separate addresses in lists.
@@ -37,7 +40,8 @@ pub fn unix_socket_path(url: &str) -> Option<&str> {
 }
 
 /// Returns the host name that a server's certificate must contain if the server listens on the Unix socket at `path`.
-/// As in etcd's client, it is the file name without a `:port`. It is `localhost` if that is not a valid host name.
+/// As in etcd's client, the host name is the socket's file name without any `:port` suffix. If that file name is not a
+/// valid host name, returns `localhost`.
 pub fn unix_socket_host(path: &str) -> &str {
     let file = path.rsplit_once('/').map_or(path, |(_, file)| file);
     let host = file.split_once(':').map_or(file, |(host, _)| host);
@@ -47,7 +51,8 @@ pub fn unix_socket_host(path: &str) -> &str {
     }
 }
 
-/// Returns the name of the server at `address` for HTTP and TLS: `host:port`, or only a host for a Unix socket.
+/// Returns the server name to use in the HTTP `:authority` header and in TLS when connecting to `address`. For a TCP
+/// address, this is `host:port` unchanged. For a Unix socket, it is a host name derived from the socket's file name.
 pub(super) fn authority(address: &str) -> &str {
     unix_socket_path(address).map_or(address, unix_socket_host)
 }

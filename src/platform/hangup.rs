@@ -2,7 +2,8 @@
 
 use std::io;
 
-/// Receiver of SIGHUP. Once one has been created, the signal no longer ends the process. A simulation has no signals.
+/// Listener for the signal SIGHUP. Once a listener has been created, SIGHUP no longer terminates the process. In a
+/// simulation, the listener never receives a signal.
 pub(crate) struct HangupSignal {
     #[cfg(not(simulated))]
     signal: tokio::signal::unix::Signal,

@@ -76,11 +76,11 @@ pub enum StorageError {
          lost acknowledged writes and must not serve: restore the newest files, or {REPLACE}"
     )]
     LostCommits {
-        /// Number of the store's latest commit.
+        /// Sequence number of the latest database transaction that the store contains.
         found: u64,
-        /// Number of the latest durable commit, according to the commit counter.
+        /// Sequence number of the latest durable database transaction, according to the separate commit counter file.
         noted: u64,
-        /// Number of missing commits.
+        /// Number of durable database transactions that are missing from the store.
         missing: u64,
     },
     /// The store is missing, although the commit counter file shows that a store existed.
@@ -89,10 +89,11 @@ pub enum StorageError {
          restore the store, or {REPLACE}"
     )]
     LostStore {
-        /// Number of the latest durable commit, according to the commit counter.
+        /// Sequence number of the latest durable database transaction, according to the separate commit counter file.
         commits: u64,
     },
-    /// The commit counter is missing or damaged, so the store cannot be checked for lost commits.
+    /// The store cannot be checked for lost transactions, because the commit counter file is missing or damaged. That
+    /// file records the number of the store's latest durable transaction.
     #[error(
         "the commit counter file, member.commits, is {what}, so the store cannot be checked for lost commits: \
          restore it, or {REPLACE}"

@@ -263,7 +263,8 @@ impl Storage {
         self.health.guard(read)
     }
 
-    /// Whether the next [`CommitDurability::Journaled`] transaction syncs the store.
+    /// Returns whether a sync of the store is due. If so, the next [`CommitDurability::Journaled`] transaction syncs
+    /// the whole store, instead of only the write-ahead log (journal).
     pub(crate) fn is_sync_due(&self) -> bool {
         self.shared.is_sync_due()
     }

@@ -9,7 +9,7 @@ use raft::eraftpb::HardState;
 use redb::ReadableDatabase as _;
 
 impl Storage {
-    /// Whether the member's previous start had `--force-new-cluster`.
+    /// Returns whether the member was started with `--force-new-cluster` the previous time that it ran.
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the store cannot be read.
@@ -20,8 +20,8 @@ impl Storage {
         })
     }
 
-    /// Records whether the member runs with `--force-new-cluster`, and syncs the store. Returns the transaction's
-    /// number.
+    /// Records in the store whether the member was started with `--force-new-cluster`, and syncs the store. Returns the
+    /// sequence number of the database transaction that wrote the record.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -33,11 +33,14 @@ impl Storage {
         transaction.commit()
     }
 
-    /// Makes the store that of the cluster `cluster_id`, whose state is `meta` and the buffered writes. `former` is the
-    /// store as it was loaded. Returns the store as it is afterwards.
+    /// Converts the store so that it belongs to the new cluster `cluster_id`, for `--force-new-cluster`. Stores the
+    /// contents of the write buffer and the state machine's metadata `meta`, which together give the new cluster its
+    /// first state. `former` is the store as it was loaded before the conversion. Returns the store as loaded
+    /// afterwards.
     ///
-    /// One synced transaction makes all changes, so a crash leaves a member of either the former cluster or the new
-    /// one. It also empties the raft log: the log does not explain the new state, so later members need a snapshot.
+    /// All changes are made in one synced transaction. After a crash, the store therefore belongs entirely to either
+    /// the former cluster or the new one. The transaction also empties the raft log, because replaying that log would
+    /// not produce the new state. Members that join later receive a snapshot instead.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

@@ -1,39 +1,45 @@
-//! The sizes that a member reports as `dbSize` and `dbSizeInUse`. Operators defragment when the second is a small part
-//! of the first. redb counts its pages only by reading all of them, so the size in use is estimated from counters.
+//! The sizes that a member reports as `dbSize` and `dbSizeInUse`. Operators defragment when `dbSizeInUse` is much
+//! smaller than `dbSize`. redb counts its pages only by reading all of them, so the size in use is estimated from
+//! counters.
 
 use super::Storage;
 
-/// Space in bytes that a row takes in addition to its value: its key and its offset in the page.
+/// Estimated overhead of one row in a redb page, in bytes. It covers the row's key and the offset that locates the row
+/// in the page.
 const ROW_OVERHEAD_BYTES: u64 = 20;
 
-/// Space in bytes that a log entry takes in addition to its data: its row, index, term and checksum.
+/// Estimated overhead of storing one raft log entry, in bytes. It covers the table row, and the entry's index, term and
+/// checksum.
 const ENTRY_OVERHEAD_BYTES: u64 = 32;
 
-/// Space in bytes that is in use in a store without keys: a page each for the header, the list of tables, the metadata
-/// and the members.
+/// Estimated number of bytes in use in a store that has no keys. Such a store needs four pages: one each for the file
+/// header, the list of tables, the metadata and the members.
 const EMPTY_STORE_BYTES: u64 = 4 * 4096;
 
-/// Counts that describe what a store holds.
+/// The number of key versions in a store and the size of its raft log. They are used to estimate how much of the
+/// store's space is in use.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StoreContents {
     /// Number of versions of all keys.
     pub(crate) versions: u64,
     pub(crate) log_entries: u64,
-    /// Size of the data of the raft log's entries.
+    /// Total size in bytes of the data in all entries of the raft log.
     pub(crate) log_bytes: u64,
 }
 
 impl Storage {
-    /// Returns the size of the store and the part of it that is in use, both in bytes. As in etcd, the size leaves out
-    /// the space that is reserved for growth.
+    /// Returns the two sizes that a member reports as `dbSize` and `dbSizeInUse`, in bytes. The first is the size of
+    /// the store's files. As in etcd, it excludes space that is only preallocated. The second is an estimate of how
+    /// much of that size holds live data.
     pub(crate) fn size_and_use(&self, contents: StoreContents) -> (u64, u64) {
         let keys = self.kv_bytes() + contents.versions * ROW_OVERHEAD_BYTES;
         let log = contents.log_bytes + contents.log_entries * ENTRY_OVERHEAD_BYTES;
         // The newest keys may still be in the write buffer.
         let files = self.store_file().occupied_bytes() + self.shared.blobs.size_bytes();
         let size = files.max(EMPTY_STORE_BYTES + keys);
-        // The log repeats the newest keys, which is no fragmentation. A log that is larger than the keys mostly holds
-        // compacted versions, and that part does not count as in use.
+        // The raft log holds a second copy of the newest keys. That copy is not fragmentation, so it counts as in use.
+        // If the log is larger than all keys together, it mostly holds compacted versions, so the excess does not
+        // count.
         (size, size.min(EMPTY_STORE_BYTES + keys + log.min(keys)))
     }
 }

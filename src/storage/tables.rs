@@ -89,8 +89,8 @@ pub(super) const JOURNALED_KEY: &str = "journaled";
 /// The row is absent or empty until the first blob has been written. Older Gatehouse versions do not update the row, so
 /// it is ignored if such a version was the last to sync the store.
 pub(super) const BLOBS_KEY: &str = "blobs";
-/// Key of the `meta` row that is 1 if the member's latest start had `--force-new-cluster` (8 bytes). The row is absent
-/// until the flag is first used.
+/// Key of the `meta` row that records whether the member was last started with `--force-new-cluster`. The row holds 1
+/// if it was, and 0 if not (8 bytes). It is absent until the flag is first used.
 pub(super) const FORCED_KEY: &str = "forced";
 
 /// Key of the `meta` row that holds raft's `eraftpb.HardState`: term, vote and commit index.

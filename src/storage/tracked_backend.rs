@@ -15,12 +15,13 @@ pub(super) struct SizeTrackingBackend<B> {
     health: StoreHealth,
 }
 
-/// Size of a database file, in bytes.
+/// The length of a database file and the extent to which it is used, both in bytes.
 #[derive(Debug, Default)]
 pub(super) struct TrackedFileSize {
     pub(super) length: AtomicU64,
-    /// End of the last page that has been read or written. redb doubles the length of a full file, and the part beyond
-    /// this offset holds no data. Opening a store reads every page that is in use.
+    /// File offset of the end of the highest page that has been read or written since the store was opened. The file
+    /// holds no data beyond this offset, because opening a store reads every page that is in use. The file can be much
+    /// longer, because redb doubles its length whenever it is full.
     pub(super) high_water_mark: AtomicU64,
 }
 

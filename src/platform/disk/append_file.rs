@@ -24,7 +24,8 @@ enum RealOrSimulatedAppendFile {
     #[cfg(simulated)]
     Simulated {
         disk: SimDisk,
-        /// Number of power cuts before the file was opened.
+        /// Number of simulated power cuts that had happened when the file was opened. After another power cut, all
+        /// operations on this handle fail.
         epoch: u64,
     },
 }
@@ -36,7 +37,8 @@ struct RealAppendFile {
 }
 
 impl Disk {
-    /// Opens or creates the file at `path` for appending. A simulated disk has one such file and ignores `path`.
+    /// Opens or creates the file at `path` for appending. A simulated disk has only one append-only file, so it ignores
+    /// `path`.
     ///
     /// # Errors
     /// Returns an I/O error that names the file. Its kind is `ResourceBusy` if the file is already in use.
@@ -57,7 +59,8 @@ impl Disk {
 }
 
 impl AppendFile {
-    /// Appends `bytes`. Returns the number of bytes that were written, and the error if that is not all of them.
+    /// Appends `bytes` to the file. Returns the number of bytes that were written, together with the result. The result
+    /// is an error if not all bytes were written.
     pub(crate) async fn append(&self, bytes: &[u8]) -> (usize, io::Result<()>) {
         match &self.0 {
             RealOrSimulatedAppendFile::Real(real) => {
@@ -91,7 +94,8 @@ impl AppendFile {
         }
     }
 
-    /// Makes all appended bytes durable. After an error, any bytes since the previous sync may be lost.
+    /// Makes all appended bytes durable. If this fails, the bytes that were appended since the previous sync may be
+    /// lost.
     pub(crate) async fn sync(&self) -> io::Result<()> {
         match &self.0 {
             RealOrSimulatedAppendFile::Real(real) => real.run(sync).await,
@@ -103,7 +107,8 @@ impl AppendFile {
         }
     }
 
-    /// Opens the path again, because the file may have been renamed. After an error, the old file stays in use.
+    /// Opens the file's path again and appends there from now on, because log rotation may have renamed the open file.
+    /// If this fails, the old file stays in use.
     pub(crate) async fn reopen(&mut self) -> io::Result<()> {
         match &mut self.0 {
             RealOrSimulatedAppendFile::Real(real) => {
@@ -132,7 +137,8 @@ impl RealAppendFile {
 fn open(path: &Path) -> io::Result<File> {
     with_path_context(path, || {
         let mut options = OpenOptions::new();
-        // Read access serves to find a partial line. It also lets a named pipe open before its reader has started.
+        // Read access is needed to detect a partial last line. It also lets a named pipe open before its reader has
+        // started.
         options.read(true).append(true).create(true).mode(0o600);
         let file = options.open(path)?;
         if !file.metadata()?.is_file() {
@@ -143,7 +149,8 @@ fn open(path: &Path) -> io::Result<File> {
             let text = "in use by another process";
             return Err(io::Error::new(ErrorKind::ResourceBusy, text));
         }
-        // The name of a new file must be durable too. A directory of logs may forbid the read access that this needs.
+        // Sync the directory, so that the name of a new file is durable too. This is skipped if the directory cannot be
+        // opened, because a log directory may forbid read access.
         if let Ok(directory) = File::open(super::file::directory(path)) {
             sync(&directory)?;
         }
@@ -152,7 +159,8 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 fn reopen(old: &File, path: &Path) -> io::Result<File> {
-    // The path may still name the old file, whose lock would then be in the way. Not every file can be locked.
+    // Unlock the old file first, because the path may still refer to it. Errors are ignored, because not every file
+    // supports locks.
     let _ = old.unlock();
     open(path).inspect_err(|_| drop(old.try_lock()))
 }

@@ -63,7 +63,7 @@ pub(super) const JOURNAL: SimFileId = 1;
 /// File number of the blob file, which holds large values.
 pub(super) const BLOBS: SimFileId = 2;
 
-/// File number of the file that is only appended to, which is the audit log.
+/// File number of the audit log, the only append-only file on the simulated disk.
 pub(super) const APPENDED: SimFileId = 3;
 
 /// A file sync or rename that has been issued but is not durable yet.
@@ -86,8 +86,8 @@ pub(super) struct SimDiskState {
     durable_store: SimFileId,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
     pending_changes: VecDeque<PendingDiskChange>,
-    /// Sequence number of the oldest change in `sealed`, the queue of syncs and renames that are not durable yet.
-    /// Changes are numbered consecutively from the creation of the disk.
+    /// Sequence number of the oldest change in `pending_changes`, the queue of syncs and renames that are not durable
+    /// yet. Changes are numbered consecutively from the creation of the disk.
     first_pending_sequence: u64,
     spare: Vec<SimWriteBatch>,
     /// Number of power cuts so far. A file handle stores the value that this field had when the handle was opened.
@@ -291,7 +291,8 @@ impl SimDisk {
         self.state().counters
     }
 
-    /// Returns the contents of the member's audit log, as a read would see them. This is no disk operation.
+    /// Returns the contents of the member's audit log, including writes that are not durable yet. The call does not
+    /// count as a simulated disk operation, so injected faults do not affect it.
     pub fn audit_log(&self) -> Vec<u8> {
         self.state().files[APPENDED].visible.clone()
     }
@@ -336,7 +337,7 @@ impl SimDisk {
     }
 
     /// Handles the closing of the last handle to `file`. Frees the file's contents unless it is the database, the
-    /// journal or the blob file.
+    /// journal, the blob file or the audit log.
     pub(super) fn close(&self, file: SimFileId, epoch: u64) {
         let mut state = self.state();
         if state.epoch == epoch {

@@ -60,7 +60,8 @@ impl SimDisk {
         self.state().failed
     }
 
-    /// Clears all reversible faults, including a power cut scheduled with [`SimDisk::set_fuse`].
+    /// Ends all injected disk faults that can be undone: failing writes and syncs, the limit on free space, a stall and
+    /// extra latency. Also cancels a power cut that was scheduled with [`SimDisk::set_fuse`].
     pub fn heal(&self) {
         for operation in [DiskOperation::Write, DiskOperation::Sync] {
             self.set_failing(operation, Some(0));

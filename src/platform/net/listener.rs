@@ -15,13 +15,15 @@ const TLS_HANDSHAKE_RECORD: u8 = 22;
 /// Time limit for a client's first byte on a socket that serves both TLS and plaintext.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// An accepted connection. Its buffer of one byte allows a look at the first byte; larger reads bypass it.
+/// An accepted connection, wrapped in a one-byte read buffer. The buffer lets the listener peek at the first byte to
+/// tell TLS from plaintext. Larger reads bypass the buffer.
 pub(super) type AcceptedStream = BufReader<Socket>;
 
 /// The result of an accept: the connection and the client's address.
 type AcceptResult = io::Result<(AcceptedStream, SocketAddr)>;
 
-/// A bound listener. Pass it to `super::serve` to accept connections. It is displayed as its address or path.
+/// A listener that is bound to a TCP address or a Unix socket. Pass it to `super::serve` to accept connections. Its
+/// `Display` output is the address or the socket's path.
 pub struct Listener {
     source: ConnectionSource,
     address: SocketAddr,
@@ -30,7 +32,8 @@ pub struct Listener {
 
 enum ConnectionSource {
     Socket(ListeningSocket),
-    /// The TLS or the plaintext connections of a shared socket.
+    /// A channel that delivers connections from a socket that serves both TLS and plaintext clients. The channel
+    /// carries only one of these two kinds.
     Shared(mpsc::Receiver<AcceptResult>),
 }
 
@@ -49,10 +52,10 @@ pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
     })
 }
 
-/// Binds a listener to the Unix socket at `path`. Dropping the listener removes the file.
+/// Binds a listener to the Unix socket at `path`. Dropping the listener removes the socket file.
 ///
 /// # Errors
-/// Returns an error like those of [`bind`], also if another kind of file exists at `path`.
+/// Returns an I/O error that names `path`. One possible cause is that a file other than a socket exists there.
 pub(crate) async fn bind_unix(path: &Path) -> io::Result<Listener> {
     let bound = ListeningSocket::unix(path).await;
     let socket = bound.map_err(|error| bind_error(path.display(), &error))?;
@@ -73,7 +76,8 @@ fn bind_error(address: impl fmt::Display, error: &io::Error) -> io::Error {
 }
 
 impl Listener {
-    /// Returns the bound address, with the actual port if port 0 was requested. A Unix socket has `127.0.0.1:0`.
+    /// Returns the bound address, with the actual port if port 0 was requested. For a Unix socket, returns the
+    /// placeholder `127.0.0.1:0`.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
@@ -83,8 +87,8 @@ impl Listener {
         self.address.port() == 0
     }
 
-    /// Splits the listener into one for its TLS clients and one for its plaintext clients, in that order. The socket is
-    /// closed after one of them has been dropped.
+    /// Splits the listener into two. The first receives the clients that use TLS, and the second those that use
+    /// plaintext. Dropping either listener closes the socket that they share.
     pub(crate) fn split_by_tls(self) -> (Listener, Listener) {
         let half = || {
             let (sender, receiver) = mpsc::channel(1);
@@ -100,7 +104,8 @@ impl Listener {
         (secure, plain)
     }
 
-    /// Accepts connections and sends each to `secure` or `plain`, according to its first byte.
+    /// Accepts connections, and uses the first byte of each to tell TLS from plaintext. Sends TLS connections to
+    /// `secure` and plaintext connections to `plain`.
     async fn dispatch(
         mut self,
         secure: mpsc::Sender<AcceptResult>,

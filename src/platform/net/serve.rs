@@ -76,7 +76,8 @@ pub struct ServeOptions {
     pub traffic: Arc<TrafficCounters>,
     /// Whether the listener is a Unix socket. The accept loop sets this field.
     pub is_unix_socket: bool,
-    /// Whether requests carry the address of their client as an extension. The audit log needs it.
+    /// Whether the server adds the client's address to the extensions of each request. The audit log needs that
+    /// address.
     pub attaches_address: bool,
 }
 

@@ -18,8 +18,8 @@ pub(super) struct BlobAllocator {
     free: usize,
     /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
     free_range: Range<u64>,
-    /// Number of free blocks that lay in gaps in the blob file when a search for a large enough gap last failed. The
-    /// allocator does not search again until it has more free blocks than this.
+    /// Number of free blocks in the blob file's gaps at the time of the last failed search for a large enough gap. The
+    /// allocator does not search again until the number of free blocks has grown beyond this value.
     skipped: usize,
     /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
     /// being opened.
@@ -38,8 +38,8 @@ impl BlobAllocator {
         }
     }
 
-    /// Allocates `len` bytes in the blob file, and returns their offset. The bytes are placed as close behind the
-    /// previous allocation as free space allows.
+    /// Allocates `len` bytes in the blob file, and returns their offset. The bytes are placed directly after the
+    /// previous allocation if there is room, and otherwise in the next free range that is large enough.
     pub(super) fn allocate(&mut self, len: u64) -> u64 {
         if self.free_range.end - self.free_range.start < len {
             self.free_range = self.next_free_range(len);

@@ -31,8 +31,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 /// build, so that the short values of simulated clients also exercise the blob file.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Size in bytes from which a write-ahead log (journal) record stores large log entries by reference. The size is the
-/// sum over all large entries in the record.
+/// Size threshold in bytes for keeping the data of large log entries out of the write-ahead log (journal). It is
+/// compared with the total size of all large entries in one journal record.
 ///
 /// At or above this size, the entries' data is written only to the blob file, and the record holds references to it.
 /// This costs an extra sync of the blob file, but for so much data that is cheaper than writing the data to both files.

@@ -28,7 +28,7 @@ pub(in crate::storage) struct WriteBuffer {
     /// Blobs that hold the data of the large log entries in this buffer. No table row refers to these blobs yet, but
     /// journal records do, so their space must stay allocated.
     pub(in crate::storage) held_blobs: Vec<BlobRef>,
-    /// The latest hard state.
+    /// The latest raft hard state (term, vote and commit index) that is waiting to be written to the store.
     pub(in crate::storage) hard_state: Option<HardState>,
     /// The writes that applying log entries has produced, in order.
     pub(in crate::storage) writes: Vec<StoreWrite>,

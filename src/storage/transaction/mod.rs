@@ -50,7 +50,8 @@ pub(crate) enum CommitDurability {
 pub(crate) struct StoreTransaction {
     inner: PanicGuard<WriteTransaction>,
     durability: CommitDurability,
-    /// The journal record being built, used only with `Durability::Journaled`.
+    /// The record that this transaction will append to the write-ahead log (journal) when it commits. It is used only
+    /// with `CommitDurability::Journaled`.
     record: RefCell<pb::JournalRecord>,
     /// Total size in bytes of all key versions, including the changes of this transaction.
     kv_bytes: Cell<u64>,

@@ -79,7 +79,8 @@ pub(super) struct Http2AuthorityRewriter {
     /// Whether the client has sent a URL scheme such as `http://` in an `:authority` header. If it has, the rewriter
     /// also inspects the client's later requests, and not only the first one.
     found_scheme: bool,
-    /// Whether the connection is on a Unix socket, where every `:authority` is overwritten.
+    /// Whether the connection is on a Unix socket. Clients then send the socket's path in the `:authority` header,
+    /// which h2 would reject, so the rewriter overwrites every value of that header.
     is_unix_socket: bool,
     /// Whether the rewriter has stopped inspecting the stream, so that all further bytes pass through unchanged.
     done: bool,

@@ -15,11 +15,13 @@ use tokio_util::either::Either;
 /// queue full waits a second before it tries again. Linux caps the value at `net.core.somaxconn`.
 const BACKLOG: i32 = 4_096;
 
-/// Idle time after which TCP probes a connection, and the interval between probes. The probes detect a vanished
-/// HTTP/1.1 client, which cannot be pinged, and keep idle connections alive in firewalls.
+/// Idle time after which TCP sends a keepalive probe, and also the interval between probes. The probes detect an
+/// HTTP/1.1 client that has disappeared, which is needed because HTTP/1.1 has no pings. They also keep firewalls from
+/// dropping idle connections.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// The address reported for the client of a Unix socket, which has none but runs on this machine.
+/// Placeholder IP address and port for a client that connects through a Unix socket. Such a client has no IP address.
+/// The loopback address is used because the client runs on this machine.
 const UNIX_CLIENT: (Ipv4Addr, u16) = (Ipv4Addr::LOCALHOST, 0);
 
 /// A connected socket.
@@ -32,8 +34,8 @@ pub(in crate::platform::net) enum ListeningSocket {
 }
 
 impl ListeningSocket {
-    /// Binds a TCP socket, and returns it with its actual address. As in Go, `0.0.0.0` and `[::]` both accept IPv4 and
-    /// IPv6. `0.0.0.0` falls back to IPv4 alone if the machine has no IPv6, or if the port is taken there.
+    /// Binds a TCP socket, and returns it with the address that it is bound to. As in Go, `0.0.0.0` and `[::]` both
+    /// accept IPv4 and IPv6. If the machine has no IPv6 or the IPv6 port is in use, `0.0.0.0` accepts only IPv4.
     pub(in crate::platform::net) async fn tcp(
         mut address: SocketAddr,
     ) -> io::Result<(Self, SocketAddr)> {
@@ -50,7 +52,7 @@ impl ListeningSocket {
         Ok((ListeningSocket::Tcp(listener), address))
     }
 
-    /// Binds a Unix socket. The socket file of a process that has crashed is replaced.
+    /// Binds a Unix socket at `path`. If a crashed process has left a socket file there, that file is replaced.
     pub(in crate::platform::net) async fn unix(path: &Path) -> io::Result<Self> {
         remove_stale_socket(path).await?;
         let socket = socket2::Socket::new(Domain::UNIX, Type::STREAM, None)?;
@@ -122,7 +124,8 @@ fn set_tcp_options(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-/// Removes the socket file at `path` if no process listens on it. Any other file is kept, and is an error.
+/// Removes the socket file at `path` if no process listens on it. If `path` is a file other than a socket, leaves it in
+/// place and returns an error.
 async fn remove_stale_socket(path: &Path) -> io::Result<()> {
     // If the path cannot be inspected, binding reports the cause.
     let Ok(metadata) = fs::symlink_metadata(path) else {

@@ -8,10 +8,11 @@ use super::certificate::CertificateFields;
 use std::net::IpAddr;
 use tokio::sync::{Semaphore, oneshot};
 
-/// Limits the number of threads that wait for the resolver.
+/// Semaphore that limits the number of concurrent DNS lookups. Each lookup blocks a thread of its own.
 static LOOKUPS: Semaphore = Semaphore::const_new(8);
 
-/// A peer's address that its certificate does not list as an IP address. It may still match by a host name.
+/// The IP address from which a peer connects, in the case that the peer's certificate does not list that address. The
+/// address can still be accepted if DNS shows that it belongs to one of the certificate's host names.
 pub(super) struct UnlistedAddress {
     address: IpAddr,
     addresses: Vec<IpAddr>,
@@ -19,7 +20,9 @@ pub(super) struct UnlistedAddress {
 }
 
 impl UnlistedAddress {
-    /// Returns `None` if `address` matches `certificate` without any DNS lookup.
+    /// Checks a peer's IP `address` against its `certificate`, without using DNS. Returns `None` if the certificate
+    /// lists the address, or if it lists no addresses and no host names at all. Otherwise returns the address as
+    /// unlisted.
     pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<UnlistedAddress> {
         let address = address.to_canonical();
         let fields = CertificateFields::parse(certificate);
@@ -38,7 +41,8 @@ impl UnlistedAddress {
         })
     }
 
-    /// Asks the system's resolver whether the address belongs to one of the certificate's host names.
+    /// Returns whether the peer's IP address belongs to one of the host names in its certificate, according to a
+    /// forward or reverse DNS lookup.
     pub(super) async fn matches_by_name(&self) -> bool {
         // A simulation has no resolver.
         if self.names.is_empty() || cfg!(simulated) {
@@ -62,7 +66,8 @@ impl UnlistedAddress {
         spawned.is_ok() && receiver.await.unwrap_or(false)
     }
 
-    /// Explains the mismatch.
+    /// Returns a message that states the peer's IP address, and the addresses and host names that its certificate lists
+    /// instead.
     pub(super) fn explain(&self) -> String {
         let mut listed: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
         listed.extend(self.names.iter().cloned());

@@ -7,12 +7,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-/// Maximum length of a name from a certificate in a message, in characters.
+/// Maximum number of characters of a certificate's host name or common name that an error message quotes.
 const NAME_CHARS_MAX: usize = 100;
-/// Maximum number of names from a certificate in a message.
+/// Maximum number of a certificate's names that an error message lists.
 const NAMES_MAX: usize = 8;
 
-/// The reason for rejecting a certificate, where rustls has no error for it.
+/// A custom reason for rejecting a certificate. It is used when rustls's `CertificateError` has no suitable variant.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct CertificateRejection(String);
@@ -22,14 +22,16 @@ pub(super) fn rejection(reason: String) -> Error {
     CertificateError::Other(OtherError(Arc::new(CertificateRejection(reason)))).into()
 }
 
-/// Explains why an RSA key of `bits` bits is rejected. `owner` is the certificate that has the key.
+/// Returns the error message for an RSA key that is too short, with only `bits` bits. `owner` is the phrase with which
+/// the message refers to the key's certificate, such as "the certificate's CA".
 pub(super) fn weak_rsa_key(owner: &str, bits: usize) -> String {
     format!(
         "{owner} has an RSA key of {bits} bits, but at least {RSA_BITS_MIN} are required; replace the key"
     )
 }
 
-/// Formats names for a message. The other side of a connection chooses them, so they are escaped and truncated.
+/// Formats names from a certificate as a quoted list for an error message. The names are escaped and truncated, because
+/// they come from the untrusted other side of a connection.
 pub(super) fn quoted(names: &[String]) -> String {
     let quote = |name: &String| {
         let name: String = name.chars().take(NAME_CHARS_MAX).collect();
@@ -42,7 +44,8 @@ pub(super) fn quoted(names: &[String]) -> String {
     quoted.join(", ")
 }
 
-/// Converts an error of webpki. Where rustls has a variant for it, that variant selects the alert for the other side.
+/// Converts a certificate error from webpki into a rustls error. Uses the matching rustls variant if there is one,
+/// because the variant determines which TLS alert is sent to the other side.
 pub(super) fn from_webpki(error: webpki::Error) -> Error {
     use webpki::Error as E;
     let reason = match error {
@@ -76,7 +79,8 @@ pub(super) fn from_webpki(error: webpki::Error) -> Error {
     rejection(reason.to_owned())
 }
 
-/// Explains an error from a handshake. Returns `None` if the connection itself failed, not TLS.
+/// Returns a readable explanation of the TLS error inside `error`, which comes from a failed handshake. Returns `None`
+/// if `error` is a plain I/O error, such as a connection reset.
 pub(super) fn explain_io(error: &io::Error) -> Option<String> {
     error.get_ref()?.downcast_ref().map(explain)
 }

@@ -37,13 +37,15 @@ pub(super) struct CertificateFields<'a> {
     pub(super) signature: [AnyRef<'a>; 2],
     /// The version field, which certificates of version 1 omit.
     pub(super) version: Option<AnyRef<'a>>,
-    /// Serial number, signature algorithm, issuer, validity, subject and public key.
+    /// The six fields that every certificate has, in this order: serial number, signature algorithm, issuer, validity,
+    /// subject and public key.
     pub(super) required: [AnyRef<'a>; 6],
     pub(super) extensions: Vec<AnyRef<'a>>,
 }
 
 impl<'a> CertificateFields<'a> {
-    /// Splits a DER certificate. Returns `None` if it is malformed or has the obsolete unique identifiers.
+    /// Splits a DER-encoded certificate into its fields. Returns `None` if the certificate is malformed, or if it has
+    /// one of the obsolete fields `issuerUniqueID` and `subjectUniqueID`.
     pub(super) fn parse(der: &'a [u8]) -> Option<Self> {
         let [signed, algorithm, signature] = sequence(der)?.try_into().ok()?;
         let fields = elements(signed)?;
@@ -74,8 +76,8 @@ impl<'a> CertificateFields<'a> {
         self.required[4]
     }
 
-    /// Returns the common name (CN) of the subject, unless it is missing or empty. Of several, the last one counts, as
-    /// in Go.
+    /// Returns the common name (CN) of the certificate's subject, or `None` if it is missing or empty. If the subject
+    /// has several common names, returns the last one, as Go does.
     pub(super) fn common_name(&self) -> Option<String> {
         let subject: Name = self.subject().decode_as().ok()?;
         let mut parts = subject.0.iter().flat_map(|part| part.0.iter());
@@ -107,7 +109,8 @@ impl<'a> CertificateFields<'a> {
         names.filter_map(address).collect()
     }
 
-    /// Returns the index in `extensions` of the basic constraints, if they say `CA:TRUE`.
+    /// Returns the position of the basic constraints extension in `extensions` if that extension marks the certificate
+    /// as a CA (`CA:TRUE`). Otherwise returns `None`.
     pub(super) fn ca_extension(&self) -> Option<usize> {
         let (index, value) = self.extension(BASIC_CONSTRAINTS)?;
         BasicConstraints::from_der(value).ok()?.ca.then_some(index)

@@ -15,23 +15,26 @@ use rustls::pki_types::{
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{self, Decode as _, Encode as _};
 
-/// DER of the integer 2, which stands for version 3.
+/// DER encoding of the version number of an X.509 version 3 certificate. X.509 counts from 0, so the integer is 2.
 const VERSION_3: &[u8] = &[0x02, 0x01, 0x02];
 /// DER of a basic constraints extension that says `CA:FALSE`.
 const NOT_A_CA: &[u8] = &[
     0x30, 0x09, 0x06, 0x03, 0x55, 0x1d, 0x13, 0x04, 0x02, 0x30, 0x00,
 ];
 
-/// An end-entity certificate in a form that webpki can process.
+/// An end-entity certificate in a form that webpki accepts. webpki rejects certificates that have X.509 version 1 or
+/// are marked `CA:TRUE`. For those, this type holds a modified copy that says version 3 and `CA:FALSE`.
 pub(super) struct LeafCertificate<'a> {
-    /// The certificate itself, or its adapted copy.
+    /// The certificate to pass to webpki. If the original has X.509 version 1 or is marked `CA:TRUE`, which webpki
+    /// rejects, this is a copy that says version 3 and `CA:FALSE`. Otherwise it is the original.
     pub(super) der: CertificateDer<'a>,
-    /// Whether the original is marked `CA:TRUE`.
+    /// Whether the certificate is marked `CA:TRUE` as it was presented, before any modification for webpki.
     pub(super) is_ca: bool,
     signed: Option<TbsCertificatePair>,
 }
 
-/// The `tbsCertificate` of an adapted copy and of its original.
+/// The signed part (`tbsCertificate`) of a certificate in two forms: as in the copy that was modified so that webpki
+/// accepts it, and as in the original that the issuer signed.
 #[derive(Debug)]
 struct TbsCertificatePair {
     copy: Vec<u8>,
@@ -39,7 +42,8 @@ struct TbsCertificatePair {
 }
 
 impl<'a> LeafCertificate<'a> {
-    /// Adapts `certificate` if necessary. A malformed certificate is left as it is, for webpki to reject.
+    /// Prepares `certificate` for webpki. If it has X.509 version 1 or is marked `CA:TRUE`, which webpki rejects, makes
+    /// a copy that says version 3 and `CA:FALSE`. A malformed certificate is left unchanged, so that webpki rejects it.
     pub(super) fn new(certificate: &'a CertificateDer<'_>) -> LeafCertificate<'a> {
         let fields = CertificateFields::parse(certificate);
         let fields = fields.filter(|it| it.version.is_none() || it.ca_extension().is_some());
@@ -77,7 +81,8 @@ impl<'a> LeafCertificate<'a> {
         })
     }
 
-    /// Wraps `algorithm` for use in the verification of this certificate's chain.
+    /// Wraps the signature `algorithm` for verifying this certificate's chain. If the certificate was modified so that
+    /// webpki accepts it, the wrapper checks the issuer's signature against the original, unmodified bytes.
     pub(super) fn wrap(
         &self,
         algorithm: &'static dyn SignatureVerificationAlgorithm,
@@ -89,7 +94,9 @@ impl<'a> LeafCertificate<'a> {
     }
 }
 
-/// A signature algorithm that verifies the original when it is asked about the adapted copy.
+/// A wrapper around a signature algorithm, for a certificate that was modified so that webpki accepts it. The issuer's
+/// signature is valid only for the original certificate. When webpki asks to verify the modified bytes, the wrapper
+/// therefore verifies the original bytes instead.
 #[derive(Debug)]
 pub(super) struct OriginalSignatureVerifier<'a> {
     algorithm: &'static dyn SignatureVerificationAlgorithm,

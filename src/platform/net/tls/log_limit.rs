@@ -5,12 +5,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Period in which a warning is not repeated.
+/// Length of one period of the rate limit for TLS warnings. The same warning is logged at most once per period.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Maximum number of different warnings in one [`WINDOW`].
+/// Maximum number of different warnings that are logged in one period of the rate limit ([`WINDOW`]).
 const WARNINGS_MAX: usize = 20;
 
-/// Admits each warning once a minute, and at most [`WARNINGS_MAX`] different ones.
+/// Rate limiter for logging TLS warnings. In each minute, it allows the same warning only once, and at most
+/// [`WARNINGS_MAX`] different warnings.
 #[derive(Debug, Default)]
 pub(super) struct WarningRateLimiter(Mutex<RateLimitWindow>);
 
@@ -22,8 +23,8 @@ struct RateLimitWindow {
 }
 
 impl WarningRateLimiter {
-    /// Decides whether the warning identified by `key` may be logged at the time `now`. If so, returns the number of
-    /// warnings that were suppressed since the last admitted one.
+    /// Decides whether the warning identified by `key` may be logged at the time `now`. Returns `None` if it must be
+    /// suppressed. Otherwise returns the number of warnings that were suppressed since a warning was last logged.
     pub(super) fn admit(&self, key: String, now: Instant) -> Option<u64> {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if window.start.is_none_or(|start| now >= start + WINDOW) {

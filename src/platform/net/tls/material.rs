@@ -47,9 +47,12 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
-    /// Checks the certificate as the other side of a connection would if it had the same CA and `policy`, and returns
-    /// the reasons for which it would reject the certificate. The other side is assumed to connect to each of `hosts`.
-    /// Without a CA, the issuer is not checked.
+    /// Checks this side's own certificate, to find problems before a peer or client rejects it. Returns one message for
+    /// each problem.
+    ///
+    /// The check assumes that the other side uses the same CA file and `policy`, and connects to each of `hosts`.
+    /// `role` says whether the certificate is used as a server or a client certificate. If no CA file is configured,
+    /// the issuer is not checked.
     #[doc(hidden)]
     pub fn self_check(
         &self,
@@ -241,7 +244,7 @@ fn identity(
     Ok(CertifiedKey::new(chain, key))
 }
 
-/// Reads a file, without the byte order mark that some editors add.
+/// Reads the file at `path`, and removes a leading UTF-8 byte order mark, which some editors add.
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
     let bytes = std::fs::read(path).map_err(|cause| file_error(path, cause))?;
     Ok(bytes

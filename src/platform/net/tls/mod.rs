@@ -35,7 +35,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
-/// Time limit for the DNS lookups of an address check that only warns.
+/// Time limit for the DNS lookups that check whether a peer's IP address belongs to a host name in its certificate. It
+/// applies with [`AddressCheck::Warn`], where a mismatch is only logged.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A function that reads the certificate and key files again and builds a TLS configuration from their current
@@ -90,7 +91,7 @@ impl<C> ReloadingTlsConfig<C> {
 pub struct ServerTls {
     config: Arc<ReloadingTlsConfig<ServerConfig>>,
     address_check: AddressCheck,
-    /// Rate limit for address checks that only warn.
+    /// Rate limiter for the warning that a client connects from an IP address that its certificate does not list.
     address_warnings: Arc<WarningRateLimiter>,
 }
 
@@ -193,7 +194,10 @@ impl ServerTls {
         UnlistedAddress::find(certificate?, peer.ip())
     }
 
-    /// Applies the address check to a client whose certificate does not list its IP address.
+    /// Handles a client whose certificate does not list the client's IP address. Does nothing if `unlisted` is `None`.
+    ///
+    /// The address is acceptable if DNS shows that it belongs to a host name in the certificate. If it does not,
+    /// returns an error with [`AddressCheck::Enforce`], and only logs a warning with [`AddressCheck::Warn`].
     async fn check_address(
         &self,
         unlisted: Option<UnlistedAddress>,

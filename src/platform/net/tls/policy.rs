@@ -9,23 +9,25 @@ use std::path::PathBuf;
 pub struct CertificatePolicy {
     /// Path of a file with certificate revocation lists (CRLs).
     pub crl_file: Option<PathBuf>,
-    /// Allowed common names. An empty list allows all.
+    /// The common names (CN) that the other side's certificate may have. An empty list allows any common name.
     pub common_names: Vec<String>,
-    /// Host names or IP addresses, for one of which the certificate must be valid. An empty list allows all.
+    /// Allowed host names or IP addresses. The other side's certificate must be valid for at least one of them. An
+    /// empty list disables this check.
     pub hostnames: Vec<String>,
-    /// Handling of a client that connects from an address which its certificate does not list.
+    /// Selects what the server does if a client connects from an IP address that the client's certificate does not
+    /// list.
     pub address_check: AddressCheck,
 }
 
-/// Handling of a client that connects from an address which its certificate does not list.
+/// Selects what the server does if a client connects from an IP address that the client's certificate does not list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AddressCheck {
-    /// The address is not checked.
+    /// The server does not compare the client's IP address with the client's certificate.
     #[default]
     Skip,
-    /// The client is served, and a warning is logged.
+    /// If the client's IP address does not match its certificate, the server logs a warning but accepts the connection.
     Warn,
-    /// The client is rejected.
+    /// If the client's IP address does not match its certificate, the server rejects the connection.
     Enforce,
 }

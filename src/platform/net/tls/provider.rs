@@ -20,7 +20,8 @@ use std::sync::{Arc, LazyLock};
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// Returns the provider for all TLS configurations.
+/// Returns the rustls `CryptoProvider` that all TLS configurations use. It is the provider based on `ring`, extended
+/// with the ECDSA variants that `ring` lacks.
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         signature_verification_algorithms: algorithms(),
@@ -89,7 +90,7 @@ pub(super) fn signing_key(key: PrivateKeyDer<'static>) -> Option<Arc<dyn Signing
 /// Verifies a signature. The arguments are the public key, the hash of the message, and the signature.
 type VerifyFn = fn(&[u8], &[u8], &[u8]) -> signature::Result<()>;
 
-/// Verification of ECDSA signatures with one curve and one hash.
+/// Verifier for ECDSA signatures that use one particular combination of curve and hash function.
 #[derive(Debug)]
 struct EcdsaVerifier {
     curve: AlgorithmIdentifier,

@@ -1,7 +1,7 @@
 //! Verifies the certificates of clients and servers with webpki, and applies a [`CertificatePolicy`].
 //!
-//! The verifiers of rustls are not used, because they offer no way to accept the certificates of [`super::leaf`] or the
-//! extended key usage "any".
+//! The verifiers of rustls are not used, because they cannot be made to accept some certificates that Go accepts: those
+//! with X.509 version 1 or `CA:TRUE` (see [`super::leaf`]), and those with the extended key usage "any".
 
 use super::cause::{from_webpki, quoted, rejection, weak_rsa_key};
 use super::certificate::{CertificateFields, RSA_BITS_MIN};
@@ -24,17 +24,18 @@ use webpki::{
 /// The extended key usage `anyExtendedKeyUsage`, 2.5.29.37.0.
 const ANY_USAGE: KeyPurposeId<'static> = KeyPurposeId::new(&[0x55, 0x1d, 0x25, 0x00]);
 
-/// The end of a TLS connection at which a certificate is presented.
+/// Says whether a certificate is presented by the server or by the client of a TLS connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CertificateRole {
-    /// The end that accepts the connection.
+    /// The certificate is presented by the server, which accepts the connection.
     Server,
-    /// The end that opens the connection.
+    /// The certificate is presented by the client, which opens the connection.
     Client,
 }
 
-/// An extended key usage that either is listed or is covered by "any", as in Go.
+/// Validator for a certificate's extended key usage. As in Go, it accepts a certificate that lists either the required
+/// usage or `anyExtendedKeyUsage`.
 struct RequiredOrAnyKeyUsage(KeyUsage);
 
 impl ExtendedKeyUsageValidator for RequiredOrAnyKeyUsage {
@@ -135,7 +136,8 @@ impl CertificateVerifier {
             revocation,
             None,
         )?;
-        // For an end entity, webpki skips a CRL that covers only CAs. A revoked CA must not get in by that route.
+        // webpki treats this certificate as an end entity, so it skips CRLs that cover only CAs. Check those here, or a
+        // revoked CA could connect with its own certificate.
         for crl in self.crls.iter().filter(|_| leaf.is_ca) {
             if crl.issuer() == certificate.issuer()
                 && crl.find_serial(certificate.serial())?.is_some()
@@ -146,7 +148,8 @@ impl CertificateVerifier {
         Ok(())
     }
 
-    /// Returns the key size of an issuer in the chain whose RSA key is too short, if there is one.
+    /// Looks for an RSA key that is too short among the issuers of `certificate`, that is, its intermediate
+    /// certificates and its trusted CA. Returns the size of that key in bits, or `None` if there is no such key.
     fn weak_issuer_bits(
         &self,
         certificate: &CertificateDer<'_>,
@@ -268,10 +271,12 @@ impl ClientCertVerifier for CertificateVerifier {
     }
 }
 
-/// Verifier for the certificate of a server. In both variants, the server must hold the certificate's private key.
+/// Selects how a client verifies the server's certificate. With either variant, the server must prove that it holds the
+/// certificate's private key.
 #[derive(Debug)]
 pub(super) enum ServerVerifier {
-    /// The certificate must pass the verifier and be valid for the server's name.
+    /// The server's certificate must be accepted by the given `CertificateVerifier`, and must be valid for the host
+    /// name to which the client connects.
     Trusted(Box<CertificateVerifier>),
     /// Any certificate is accepted.
     AcceptAny,

@@ -27,7 +27,7 @@ pub enum BackupError {
         /// The etcd version recorded in the snapshot.
         found: String,
     },
-    /// The revision of the backup cannot be raised. The text gives the reason.
+    /// The option `--bump-revision` cannot be used with this backup. The string gives the reason.
     #[error("--bump-revision cannot be used with this backup: {0}")]
     RevisionBump(&'static str),
     /// The file is corrupt. The text describes the damage.

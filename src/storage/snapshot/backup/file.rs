@@ -51,8 +51,8 @@ impl<F: Read + Seek> BackupFile<F> {
         }
     }
 
-    /// Makes the restore raise the revision by `amount` and compact the history at the new revision. Call this before
-    /// [`BackupFile::remarks`].
+    /// Arranges for the restore to add `amount` to the key-value revision, and to compact the history at the new
+    /// revision. This implements `--bump-revision`. Call this before [`BackupFile::remarks`].
     ///
     /// # Errors
     /// Returns [`BackupError::RevisionBump`] for a backup in the legacy format.

@@ -1,5 +1,6 @@
-//! The buckets of an etcd database, as etcd stores them. The small ones are held in memory, and rows can be appended to
-//! the large one, so that entries of etcd's write-ahead log can be applied without writing to etcd's file.
+//! The buckets of an etcd database, as etcd stores them. The small buckets are held in memory. The large `key` bucket
+//! stays in the file, but rows can be appended to it in memory. Entries of etcd's write-ahead log can therefore be
+//! applied without writing to etcd's file.
 
 use super::super::error::BackupError;
 use super::contents::{FORMAT_ROW, GATEHOUSE_BUCKET};
@@ -56,11 +57,12 @@ pub(in crate::storage::snapshot::backup) struct EtcdBuckets {
     pub(in crate::storage::snapshot::backup) versions: KeyBucket,
     /// Version of the etcd cluster, if it is recorded.
     pub(in crate::storage::snapshot::backup) release: Option<EtcdRelease>,
-    /// Whether the cluster may have had keys of the v2 API, which are not in the database.
+    /// Whether the cluster may have had keys of etcd's v2 API. etcd keeps such keys outside its database, so they
+    /// cannot be restored from it.
     pub(in crate::storage::snapshot::backup) may_have_v2: bool,
-    /// The bucket that Gatehouse adds to its backups.
+    /// The extra bbolt bucket that Gatehouse adds to its own backups. It is empty if the file has no such bucket.
     pub(super) own: InMemoryBoltBucket,
-    /// Names of the buckets that etcd does not create.
+    /// Names of the buckets in the file that belong to neither etcd nor Gatehouse.
     pub(super) unknown: Vec<Bytes>,
 }
 
@@ -140,7 +142,8 @@ fn check_format(own: &InMemoryBoltBucket) -> Result<(), BackupError> {
     }
 }
 
-/// The `key` bucket: the rows in the file, followed by rows that exist in memory only.
+/// etcd's `key` bucket, which holds every version of every key. It consists of the rows in the database file, followed
+/// by the rows that replaying etcd's write-ahead log has added in memory.
 pub(in crate::storage::snapshot::backup) struct KeyBucket {
     stored: BucketLocation,
     pub(in crate::storage::snapshot::backup) appended: Vec<BoltRow>,

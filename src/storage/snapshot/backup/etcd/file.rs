@@ -22,19 +22,21 @@ pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
     pub(in crate::storage::snapshot::backup) database: BoltDatabase<F>,
     /// Whether the file ends with a checksum.
     pub(in crate::storage::snapshot::backup) has_checksum: bool,
-    /// Buckets that are restored instead of those in the file, because etcd's write-ahead log has been applied to them.
+    /// The file's buckets after etcd's write-ahead log has been applied to them in memory. If this is `Some`, the
+    /// restore uses these buckets instead of reading them from the file.
     pub(in crate::storage::snapshot::backup) replayed: Option<EtcdBuckets>,
-    /// Amount by which the restore raises the revision.
+    /// Amount that the restore adds to the key-value revision (`--bump-revision`), or 0 to keep the revision.
     pub(in crate::storage::snapshot::backup) revision_bump: u64,
-    /// Everything in the etcd snapshot except the key versions, such as users, roles and leases. It is `None` until it
-    /// is first needed.
+    /// The users, roles, leases and all other contents of the etcd snapshot, except for the key versions. It is `None`
+    /// until it is first needed.
     metadata: Option<EtcdSnapshotMetadata>,
     /// Cursor into etcd's `key` bucket. It points just after the last key version that this reader has returned.
     versions: Option<KeyBucketCursor>,
 }
 
 impl<F: Read + Seek> EtcdSnapshotFile<F> {
-    /// Opens `file`, which is `length` bytes long, and verifies its checksum if it has one and `verify` is true.
+    /// Opens the etcd snapshot `file`, which is `length` bytes long. If `verify` is true and the file ends with a
+    /// checksum, the checksum is verified.
     ///
     /// # Errors
     /// Returns a [`BackupError`] if the file is unreadable, damaged or not a bbolt database.

@@ -30,8 +30,8 @@ pub(super) struct EtcdRevisionHistory {
 
 impl EtcdRevisionHistory {
     /// Scans all key versions in etcd's `key` bucket, `versions`, and returns a summary of them. `compacted` is the
-    /// revision of etcd's latest compaction, even if that compaction was only scheduled and has not finished. A `bump`
-    /// above 0 raises the newest revision by that amount, and compacts the history at the result.
+    /// revision of etcd's latest compaction, even if that compaction was only scheduled and has not finished. If `bump`
+    /// is above 0, it is added to the newest revision, and the history is compacted at the new revision.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.

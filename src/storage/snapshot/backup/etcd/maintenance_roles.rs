@@ -1,24 +1,28 @@
-//! The row of a backup that records which maintenance roles are active. It is in the bucket that etcd ignores, so the
-//! roles are ordinary roles there.
+//! The row of a backup that records which maintenance roles are active. A maintenance role is a built-in role, such as
+//! `gatehouse:backup`, that allows certain maintenance calls. A role with such a name allows them only if it is active.
+//! The row is in Gatehouse's own bucket, which etcd ignores, so etcd treats these roles as ordinary roles.
 //!
-//! etcd keeps that bucket, and copies it into its own snapshots. Its administrators may meanwhile have granted the
-//! roles, which allow nothing there. The row therefore holds the auth revision of the backup, and applies only to a
-//! file that still has this auth revision.
+//! If etcd restores the backup, it keeps that bucket and copies it into its own snapshots. In the meantime, an
+//! administrator may have granted the roles to more users, since they allow nothing in etcd. Those users must not gain
+//! permissions when the data returns to Gatehouse. The row therefore holds the auth revision of the backup, and applies
+//! only to a file that still has this auth revision.
 
 use super::rows::InMemoryBoltBucket;
 use crate::state::{MaintenanceRole, MaintenanceRoleSet, StateMeta};
 
 const ROW: &str = "maintenance_roles";
 
-/// Returns the key and the value of the row, or `None` if no maintenance role is active.
+/// Encodes the backup row that lists the active maintenance roles, and returns its key and value. These are the
+/// built-in roles, such as `gatehouse:backup`, that allow maintenance calls. Returns `None` if no such role is active.
 pub(super) fn row(meta: &StateMeta) -> Option<(Vec<u8>, Vec<u8>)> {
     let mut value = meta.auth_revision.to_be_bytes().to_vec();
     value.extend(meta.maintenance_roles.bits().to_be_bytes());
     (!meta.maintenance_roles.is_empty()).then(|| (ROW.into(), value))
 }
 
-/// Returns the maintenance roles that are active in a file with this `auth_revision`. `own` is Gatehouse's bucket in
-/// that file.
+/// Reads which maintenance roles (built-in roles such as `gatehouse:backup`) a backup file records as active. `own` is
+/// the bbolt bucket that Gatehouse adds to its backups, and `auth_revision` is the file's auth revision. Returns an
+/// empty set if the record was written at a different auth revision.
 pub(super) fn active(own: &InMemoryBoltBucket, auth_revision: u64) -> MaintenanceRoleSet {
     let bits = own
         .get(ROW)
@@ -27,7 +31,9 @@ pub(super) fn active(own: &InMemoryBoltBucket, auth_revision: u64) -> Maintenanc
     MaintenanceRoleSet::from_bits(bits.map_or(0, |bits| u32::from_be_bytes(*bits)))
 }
 
-/// Returns a warning for each role in the bucket `roles` that has the name of a maintenance role but is not `active`.
+/// Returns a warning for each role in etcd's bucket `roles` that is named like a built-in maintenance role, such as
+/// `gatehouse:backup`, but is not in the set `active`. Such a role is restored as an ordinary role, and allows no
+/// maintenance calls.
 pub(super) fn warnings(
     roles: &InMemoryBoltBucket,
     active: MaintenanceRoleSet,

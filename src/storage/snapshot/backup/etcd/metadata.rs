@@ -39,8 +39,8 @@ pub(super) struct EtcdSnapshotMetadata {
 
 impl EtcdSnapshotMetadata {
     /// Converts the `buckets` of `database` to Gatehouse's format. The `key` bucket, which holds the key versions, is
-    /// not converted here. It is only scanned to build a `EtcdRevisionHistory`. A `revision_bump` above 0 raises the
-    /// revision by that amount and compacts the history.
+    /// not converted here. It is only scanned to build an `EtcdRevisionHistory`. If `revision_bump` is above 0, it is
+    /// added to the key-value revision, and the history is compacted at the new revision.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if the contents are invalid.
@@ -155,8 +155,11 @@ fn role_row_of(name: &Bytes, row: &Bytes) -> Result<EncodedSnapshotRow, BackupEr
     })
 }
 
-/// Gives each permission the access of all permissions with the same range. etcd can list a range twice and then allows
-/// what either entry allows, whereas a role in Gatehouse keeps one entry for each range.
+/// Merges the access types of a role's permissions that have the same key range. For example, if one permission allows
+/// reading a range and another allows writing it, both become read-write.
+///
+/// An etcd role can list a range twice, and then grants the access of both entries. A Gatehouse role keeps only one
+/// entry per range, so that entry must carry the combined access.
 fn merge_repeated_ranges(mut permissions: Vec<Permission>) -> Vec<Permission> {
     let mut kinds = BTreeMap::new();
     for Permission { kind, range } in &permissions {

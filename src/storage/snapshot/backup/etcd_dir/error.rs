@@ -17,10 +17,11 @@ pub enum EtcdDirError {
     File {
         /// Path of the file.
         path: PathBuf,
-        /// The cause.
+        /// The error that occurred while the file was opened or read.
         error: BackupError,
     },
-    /// A record of the write-ahead log is invalid, and is not merely the last, interrupted write.
+    /// A record of etcd's write-ahead log is corrupt. A torn write at the very end of the log is normal after a crash,
+    /// and does not cause this error.
     #[error("etcd's write-ahead log is damaged in {} at offset {offset}: {reason}. {ADVICE}", path.display())]
     Damaged {
         /// Path of the segment file.
@@ -30,10 +31,11 @@ pub enum EtcdDirError {
         /// Description of the damage.
         reason: &'static str,
     },
-    /// The files are intact, but a part of the log is missing. The text says which.
+    /// The files are intact, but a part of etcd's write-ahead log is missing. The string describes the missing part.
     #[error("etcd's write-ahead log is incomplete: {0}. {ADVICE}")]
     Incomplete(String),
-    /// An intact log entry holds a request that cannot be decoded, such as one with a name that is not UTF-8.
+    /// An intact log entry holds a request that cannot be decoded, for example because a user name in it is not UTF-8.
+    /// The field is the index of the entry.
     #[error(
         "entry {0} of etcd's write-ahead log holds a request that this version cannot read. Start etcd, run `etcdctl \
          snapshot save`, and restore that snapshot"
@@ -42,7 +44,7 @@ pub enum EtcdDirError {
 }
 
 impl EtcdDirError {
-    /// Returns a function that adds `path` to an error.
+    /// Returns a function for `map_err` that wraps an error in [`EtcdDirError::File`], together with `path`.
     pub(super) fn in_file<E: Into<BackupError>>(path: &Path) -> impl Fn(E) -> EtcdDirError {
         |error| EtcdDirError::File {
             path: path.to_owned(),

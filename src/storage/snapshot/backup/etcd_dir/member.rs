@@ -27,24 +27,28 @@ pub struct EtcdMemberPaths {
 /// Settings for applying etcd's write-ahead log.
 #[derive(Clone, Copy, Debug)]
 pub struct WalReplayOptions {
-    /// Whether entries of unknown fate are applied: those that a member of a larger cluster has not seen committed.
+    /// Whether to also apply the log entries after the member's commit index. The cluster may or may not have committed
+    /// them. If the member is the only voter, they are always applied.
     pub apply_uncommitted: bool,
-    /// bcrypt cost for the passwords that etcd 3.4 logs in the clear.
+    /// The bcrypt cost with which the replay hashes passwords. It is needed because etcd 3.4 writes passwords to its
+    /// write-ahead log in plaintext.
     pub bcrypt_cost: u32,
 }
 
-/// The data of a stopped etcd member.
+/// The data that was read from the data directory of a stopped etcd member.
 #[non_exhaustive]
 pub struct EtcdMember<F> {
-    /// The database, with the write-ahead log applied.
+    /// The member's data as a backup that can be restored. It consists of etcd's database and the changes from etcd's
+    /// write-ahead log that the database did not contain yet.
     pub backup: BackupFile<F>,
-    /// The member's cluster.
+    /// The id and the members of the cluster to which this etcd member belonged.
     pub membership: EtcdMembership,
-    /// Whether the member has keys or users of the v2 API, which `backup` lacks.
+    /// Whether the member has keys or users of etcd's v2 API. Such data is not included in `backup`.
     pub has_v2_data: bool,
-    /// Descriptions of what was applied.
+    /// Messages for the operator that say which entries of etcd's write-ahead log were applied.
     pub notes: Vec<String>,
-    /// Descriptions of what may be missing, such as entries of unknown fate.
+    /// Warnings for the operator about data that may be missing from `backup` or may differ from etcd's. An example is
+    /// a log entry that is not known to be committed.
     pub warnings: Vec<String>,
 }
 
@@ -53,7 +57,7 @@ struct EtcdDatabaseFile<F> {
     path: PathBuf,
     file: EtcdSnapshotFile<F>,
     buckets: EtcdBuckets,
-    /// etcd's consistent index.
+    /// Index of the last log entry whose changes are in this database. etcd calls it the consistent index.
     applied: u64,
 }
 
@@ -75,8 +79,10 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
         })
     }
 
-    /// Applies `requests`, and records `index` and `term` as the position in the log. Returns the backup and the
-    /// indexes of the entries whose outcome depends on etcd's patch release.
+    /// Turns the database into a backup by applying `requests`, which come from the write-ahead log `wal`. `index`
+    /// becomes the backup's applied index.
+    ///
+    /// Also returns the log indexes of the requests that some patch releases of etcd accept and others reject.
     fn into_backup(
         mut self,
         wal: &Wal,
@@ -98,11 +104,11 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
         self.buckets
             .meta
             .set("consistent_index", &index.to_be_bytes());
-        // Some clients take a falling term for a sign of a stale member.
+        // Keep etcd's term, because some clients treat a member as stale if its term has decreased.
         self.buckets
             .meta
             .set("term", &wal.hard_state.term.to_be_bytes());
-        // The caller knows for certain.
+        // Suppress the general warning about v2 data. `EtcdMember::read` warns only if such data really exists.
         self.buckets.may_have_v2 = false;
         self.file.replayed = Some(self.buckets);
         Ok((BackupFile::from_etcd(self.file), ambiguous))
@@ -110,11 +116,12 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
 }
 
 impl<F: Read + Seek> EtcdMember<F> {
-    /// Reads the files at `paths`, each of which is opened with `open`.
+    /// Reads the database, the write-ahead log and the snapshot files of a stopped etcd member. `paths` locates the
+    /// files, and the function `open` opens each of them.
     ///
     /// # Errors
-    /// Returns an [`EtcdDirError`] if a file is unreadable or damaged, or if entries that the database lacks are
-    /// missing from the log.
+    /// Returns an [`EtcdDirError`] if a file is unreadable or damaged. Also returns one if a log entry is in neither
+    /// the database nor the write-ahead log.
     pub fn read(
         paths: &EtcdMemberPaths,
         open: impl Fn(&Path) -> io::Result<F>,
@@ -146,8 +153,9 @@ impl<F: Read + Seek> EtcdMember<F> {
             commit,
             &database.buckets.members,
         );
-        // etcd syncs an entry before it answers, but not the commit index. A sole voter commits its whole log when it
-        // starts again.
+        // etcd syncs an entry before it responds to the client, but it does not sync the commit index. Entries after
+        // the stored commit index may therefore have been acknowledged. If the member is the only voter, etcd would
+        // commit all of them at its next start.
         let applies_all = is_sole_voter || options.apply_uncommitted;
         let end = if applies_all {
             wal.last_index.max(commit)
@@ -202,7 +210,8 @@ impl<F: Read + Seek> EtcdMember<F> {
     }
 }
 
-/// Returns the entries after index `applied`.
+/// Returns the entries of `wal` that etcd's database does not contain yet, namely those after index `applied`. Fails if
+/// the first of them are missing from `wal`.
 fn pending_entries(wal: &Wal, applied: u64) -> Result<&[Entry], EtcdDirError> {
     let pending = &wal.entries[wal.entries.partition_point(|entry| entry.index <= applied)..];
     let last_missing = pending
@@ -216,7 +225,8 @@ fn pending_entries(wal: &Wal, applied: u64) -> Result<&[Entry], EtcdDirError> {
     Ok(pending)
 }
 
-/// Returns the index and the contents of the newest snapshot whose members are known.
+/// Finds the newest raft snapshot for which the list of cluster members is available, either from its `.snap` file or
+/// from its record in `wal`. Returns the snapshot's index and contents.
 fn newest_snapshot<F: Read>(
     wal: &Wal,
     snap_dir: &Path,
@@ -244,7 +254,8 @@ fn newest_snapshot<F: Read>(
     })
 }
 
-/// Decodes the entries that can change restored data, and returns them with their indexes.
+/// Decodes the requests in `entries`, and returns each with its log index. Skips the entries that do not affect the
+/// restored data: membership changes, v2 requests, and requests such as logins.
 fn decode_requests(entries: &[Entry]) -> Result<Vec<(u64, Request)>, EtcdDirError> {
     let mut requests = Vec::new();
     for entry in entries.iter().filter(|entry| entry.kind == Entry::NORMAL) {
@@ -261,7 +272,8 @@ fn decode_requests(entries: &[Entry]) -> Result<Vec<(u64, Request)>, EtcdDirErro
     Ok(requests)
 }
 
-/// Describes the requests after index `commit`, as in `entries 8 to 10 (2 Put, 1 Txn)`.
+/// Summarises the `requests` whose log index is above `commit`, for a message to the operator. An example is
+/// `entries 8 to 10 (2 Put, 1 Txn)`. Returns `None` if there are no such requests.
 fn describe_after(commit: u64, requests: &[(u64, Request)]) -> Option<String> {
     let requests = &requests[requests.partition_point(|(index, _)| *index <= commit)..];
     let (first, last) = (requests.first()?.0, requests.last()?.0);
@@ -279,7 +291,9 @@ fn describe_after(commit: u64, requests: &[(u64, Request)]) -> Option<String> {
     Some(format!("entries {first} to {last} ({})", counts.join(", ")))
 }
 
-/// Returns warnings about writes that the log may lack.
+/// Returns warnings for the operator about writes that may be missing from the write-ahead log `wal`. There is one
+/// warning for each of these cases: the last record is torn, the log ends before the database's index `applied`, or
+/// other members may have newer entries.
 fn log_warnings(
     wal: &Wal,
     applied: u64,

@@ -1,5 +1,6 @@
-//! Determines the members of an etcd cluster from a raft snapshot and the membership changes after it. The database
-//! only supplies names and URLs: after a restore or an upgrade, its list can lack members or have removed ones.
+//! Determines the members of an etcd cluster from a raft snapshot and the membership changes after it. etcd's database
+//! is used only for names and URLs. Its list of members is unreliable: after a restore or an upgrade, the list can lack
+//! current members or contain removed ones.
 
 use super::super::etcd::InMemoryBoltBucket;
 use super::messages::{ConfChange, ConfState};
@@ -18,27 +19,34 @@ pub struct EtcdMembership {
     pub member_id: u64,
     /// The members by id, with their names, peer URLs and roles.
     pub members: BTreeMap<u64, MemberRecord>,
-    /// Whether other members can have data that this one lacks.
+    /// The kind of cluster: single-member, freshly restored or replicated. It determines whether other members can have
+    /// data that this member lacks.
     pub kind: EtcdClusterKind,
 }
 
-/// The relation of an etcd data directory to the other members of its cluster.
+/// The kind of cluster that an etcd data directory comes from. It determines whether other members can have data that
+/// this directory lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EtcdClusterKind {
-    /// The cluster has no other member.
+    /// The owner of the data directory is the only member of its cluster.
     Single,
-    /// `etcdutl snapshot restore` made the directory, and etcd has never run on it. All members have the same data.
+    /// The data directory was created by `etcdutl snapshot restore`, and etcd has never run on it. All members of the
+    /// cluster therefore have the same data.
     Restored,
-    /// The cluster has other members, and has run.
+    /// The cluster has several members and has been running, so other members may have newer data than this one.
     Replicated,
 }
 
 type Members = BTreeMap<u64, MemberRecord>;
 
 impl EtcdMembership {
-    /// Determines the membership at the end of `wal`, starting from the members of the snapshot at `base_index`. Also
-    /// returns whether the owner of the log is the only voter at index `commit` and at the end of the log.
+    /// Determines the cluster's members at the end of the write-ahead log `wal`. Starts from `base`, the members in the
+    /// raft snapshot at `base_index`, and applies the later membership changes. `stored` is etcd's `members` bucket,
+    /// which supplies names and URLs.
+    ///
+    /// The returned flag is true if the member that wrote `wal` is the only voter, both at index `commit` and at the
+    /// end of the log.
     pub(super) fn read(
         wal: &Wal,
         (base_index, base): (u64, &ConfState),
@@ -91,7 +99,7 @@ impl EtcdMembership {
         let kind = if is_sole_voter && members.len() == 1 {
             EtcdClusterKind::Single
         } else if wal.hard_state.term == 1 && base_index > 0 && base_index == wal.last_index {
-            // The first election raises the term to 2, and only a restore writes a snapshot before it.
+            // The first election raises the term to 2. Only a restore writes a snapshot while the term is still 1.
             EtcdClusterKind::Restored
         } else {
             EtcdClusterKind::Replicated
@@ -122,7 +130,7 @@ fn apply(members: &mut Members, change: &ConfChange) {
             .iter()
             .any(|url| given.peer_urls.contains(url))
     };
-    // etcd logs a change before it validates it.
+    // etcd logs a change before it validates it, so the log can hold a change that etcd rejected.
     let is_url_taken = members
         .iter()
         .any(|(other_id, other)| *other_id != id && shares_url(other));

@@ -5,7 +5,7 @@ use crate::pb::etcdserverpb as pb;
 use bytes::Bytes;
 use prost::{Message, Oneof};
 
-/// One record of a segment file.
+/// One record in a segment file of etcd's write-ahead log.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct WalRecord {
     #[prost(int64, tag = "1")]
@@ -21,12 +21,13 @@ impl WalRecord {
     pub(super) const METADATA: i64 = 1;
     pub(super) const ENTRY: i64 = 2;
     pub(super) const HARD_STATE: i64 = 3;
-    /// Kind of the first record of a segment, which repeats the last CRC of the previous segment.
+    /// Record type of the first record in each segment file. That record holds the last CRC of the previous segment, so
+    /// that the running CRC continues across files.
     pub(super) const CRC: i64 = 4;
     pub(super) const SNAPSHOT: i64 = 5;
 }
 
-/// Owner of a write-ahead log.
+/// The ids of the member that wrote an etcd write-ahead log, and of its cluster.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(super) struct WalOwnerIds {
     #[prost(uint64, tag = "1")]
@@ -62,14 +63,15 @@ pub(super) struct HardState {
     pub(super) commit: u64,
 }
 
-/// Record of a raft snapshot in the write-ahead log.
+/// A record in etcd's write-ahead log which says that a raft snapshot exists at this index and term. The snapshot's
+/// data is in a separate file.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapshotMarker {
     #[prost(uint64, tag = "1")]
     pub(super) index: u64,
     #[prost(uint64, tag = "2")]
     pub(super) term: u64,
-    /// The members; written since etcd 3.5.
+    /// The cluster's voters and learners at the time of the snapshot. Releases before etcd 3.5 do not write this field.
     #[prost(message, optional, tag = "3")]
     pub(super) conf_state: Option<ConfState>,
 }
@@ -90,7 +92,7 @@ pub(super) struct ConfChange {
     pub(super) kind: i32,
     #[prost(uint64, tag = "3")]
     pub(super) member_id: u64,
-    /// The member as JSON.
+    /// JSON description of the member that the change concerns, with its name and peer URLs.
     #[prost(bytes = "bytes", tag = "4")]
     pub(super) context: Bytes,
 }
@@ -101,7 +103,7 @@ impl ConfChange {
     pub(super) const ADD_LEARNER: i32 = 3;
 }
 
-/// Contents of a `.snap` file.
+/// The outer protobuf message of an etcd `.snap` file: an encoded raft snapshot and its CRC.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SnapEnvelope {
     #[prost(uint32, tag = "1")]
@@ -114,7 +116,7 @@ pub(super) struct SnapEnvelope {
 /// A raft snapshot.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct RaftSnapshot {
-    /// The store of the v2 API as JSON.
+    /// The contents of etcd's v2 store (the data of the v2 API), encoded as JSON.
     #[prost(bytes = "bytes", tag = "1")]
     pub(super) v2_store: Bytes,
     #[prost(message, optional, tag = "2")]
@@ -128,10 +130,12 @@ pub(super) struct RaftSnapshotMetadata {
     pub(super) conf_state: Option<ConfState>,
 }
 
-/// Shallow view of a normal entry's data, which is a request of either the v2 or the v3 API.
+/// A partial decoding of the request in an etcd log entry. It has only the fields that are needed to recognise a v2
+/// request or a change of the cluster version.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct EtcdRequestEnvelope {
-    /// HTTP method of a v2 request; empty for a v3 request, and the next two fields then have no meaning.
+    /// HTTP method of a v2 request. It is empty for a v3 request, in which case `v2_path` and `v2_value` have no
+    /// meaning.
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) v2_method: Bytes,
     #[prost(bytes = "bytes", tag = "3")]
@@ -144,7 +148,7 @@ pub(super) struct EtcdRequestEnvelope {
 }
 
 impl EtcdRequestEnvelope {
-    /// Decodes the data of a normal entry.
+    /// Decodes `data`, the payload of a raft log entry of the type `EntryNormal`. Returns `None` if it is malformed.
     pub(super) fn of(data: &Bytes) -> Option<EtcdRequestEnvelope> {
         EtcdRequestEnvelope::decode(data.clone()).ok()
     }
@@ -157,12 +161,13 @@ pub(super) struct ClusterVersion {
     pub(super) version: Bytes,
 }
 
-/// A request of the v3 API with its caller.
+/// A v3 request as etcd stores it in a log entry (`InternalRaftRequest`), together with the identity of its caller.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Request {
     #[prost(message, optional, tag = "100")]
     pub(super) caller: Option<Caller>,
-    /// The change, or `None` for a request that changes no restored data, such as a login.
+    /// The operation that the request asks for. It is `None` if the operation does not affect the restored data, as is
+    /// the case for a login.
     #[prost(
         oneof = "Change",
         tags = "4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
@@ -170,14 +175,14 @@ pub(super) struct Request {
     pub(super) change: Option<Change>,
 }
 
-/// The caller of a request.
+/// The identity of the client that made a request, as etcd records it in the log entry (`RequestHeader`).
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Caller {
     #[prost(uint64, tag = "1")]
     pub(super) request_id: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) user: Bytes,
-    /// Auth revision of the caller's credential, or 0 without a credential.
+    /// etcd's auth revision at the time when the caller was authenticated, or 0 for an anonymous caller.
     #[prost(uint64, tag = "3")]
     pub(super) auth_revision: u64,
 }
@@ -242,7 +247,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    /// Returns the name of the RPC.
+    /// Returns the name of the RPC that makes this kind of request, such as `Put`.
     pub(super) fn name(&self) -> &'static str {
         match self {
             Change::Put(_) => "Put",

@@ -12,7 +12,8 @@ use prost::Message as _;
 use std::io::{self, BufRead as _, BufReader, Read};
 use std::path::Path;
 
-/// Size in bytes of the length field, and the alignment of records.
+/// Size in bytes of the length field that precedes each record in etcd's write-ahead log. Records are also padded to a
+/// multiple of this size.
 const FRAME_BYTES: u64 = 8;
 
 /// Size in bytes of the smallest unit that a disk writes completely or not at all.
@@ -23,24 +24,25 @@ const RECORD_HEAD_BYTES_MAX: usize = 16;
 
 static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
 
-/// The next item of a segment.
+/// The result of reading the next record from a segment file of etcd's write-ahead log.
 pub(super) enum WalSegmentItem {
     /// An intact record.
     Record(WalRecord),
-    /// A record whose write was interrupted. It was never synced, and nothing follows it.
+    /// A torn record: a crash interrupted its write. It was never synced, and no record follows it.
     Torn,
-    /// The end of the records.
+    /// The segment file has no more records.
     End,
 }
 
-/// Reader for one segment file.
+/// Reader for one segment file of etcd's write-ahead log.
 pub(super) struct SegmentReader<'a, F> {
     path: &'a Path,
     file: BufReader<F>,
-    /// Offset of the item that was returned last.
+    /// File offset at which the latest call of `next` started to read.
     pub(super) offset: u64,
     next_offset: u64,
-    /// CRC of all data so far, or `None` before the first record of the oldest segment.
+    /// Running CRC of the data of all records so far, including those in earlier segment files. It is `None` until the
+    /// first record of the oldest segment has been read.
     pub(super) crc: Option<u32>,
 }
 
@@ -56,7 +58,8 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         }
     }
 
-    /// Returns the error for damage in the item that was returned last.
+    /// Builds an [`EtcdDirError::Damaged`] with the given `reason`. The error names this file and the offset of the
+    /// record that was read last.
     pub(super) fn damaged(&self, reason: &'static str) -> EtcdDirError {
         EtcdDirError::Damaged {
             path: self.path.to_owned(),
@@ -65,10 +68,10 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         }
     }
 
-    /// Reads the next item.
+    /// Reads the next record of the segment file.
     ///
     /// # Errors
-    /// Returns [`EtcdDirError::Damaged`] for an invalid record that an interrupted write does not explain.
+    /// Returns [`EtcdDirError::Damaged`] if the record is invalid, unless it is a torn write at the end of the file.
     pub(super) fn next(&mut self) -> Result<WalSegmentItem, EtcdDirError> {
         self.offset = self.next_offset;
         let frame = self.read_up_to(FRAME_BYTES)?;
@@ -97,8 +100,9 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         {
             return Ok(WalSegmentItem::Record(record));
         }
-        // etcd drops everything from the first record with a blank sector on. That would lose acknowledged writes
-        // without notice if the record is in the middle of the log, so only the very last record counts as torn.
+        // etcd treats the first record with a sector of zeros as torn, and drops it and all later records. In the
+        // middle of the log, that would silently lose acknowledged writes. Here, only the very last record can count as
+        // torn.
         let is_unfinished = !is_complete || self.has_blank_sector(&body);
         if self.offset > 0
             && is_unfinished
@@ -110,7 +114,8 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         Err(self.damaged("a record does not match its length or checksum"))
     }
 
-    /// Adds `record` to the running CRC if the record's own CRC agrees, and returns whether it does.
+    /// Checks the CRC in `record` against the running CRC of the log, and returns whether they match. If they do, the
+    /// running CRC advances past the record.
     fn extend_crc(&mut self, record: &WalRecord) -> Result<bool, EtcdDirError> {
         let expected = match (self.offset, record.kind) {
             (0, WalRecord::CRC) if self.crc.is_none_or(|crc| crc == record.crc) => record.crc,
@@ -122,12 +127,13 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         Ok(expected == record.crc)
     }
 
-    /// Whether the part of the current record's `body` in some sector of the file holds only zeros.
+    /// Returns whether `body`, the current record, has only zeros in one of the disk sectors that it occupies. That is
+    /// a sign of a torn write, because etcd preallocates the file with zeros.
     fn has_blank_sector(&self, body: &[u8]) -> bool {
         let to_boundary = (self.offset + FRAME_BYTES).wrapping_neg() % SECTOR_BYTES as u64;
         let to_boundary =
             usize::try_from(to_boundary).expect("a remainder of the sector size fits in usize");
-        // The first part shares its sector with the length, which has been written.
+        // Skip the bytes that share a sector with the length field, because that sector has been written.
         let rest = body.get(to_boundary..).unwrap_or_default();
         rest.chunks(SECTOR_BYTES).any(is_zero)
     }
@@ -160,8 +166,10 @@ fn is_zero(bytes: &[u8]) -> bool {
         .all(|chunk| *chunk == ZEROS[..chunk.len()])
 }
 
-/// Whether the start of a record's `body` agrees with its `length`. Without this check, a damaged length that reaches
-/// past all later records would look like a torn write.
+/// Returns whether a record's length field, `length`, agrees with the length that the protobuf fields at the start of
+/// `body` imply. Also returns true if too little of `body` was written to tell.
+///
+/// Without this check, a corrupt length field that points past the end of the log would be mistaken for a torn write.
 fn confirms_length(body: &[u8], length: u64) -> bool {
     if is_zero(body.get(RECORD_HEAD_BYTES_MAX..).unwrap_or_default()) {
         return true;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The contents of a `.snap` file.
+/// The information that a restore needs from one of etcd's `.snap` files, which hold raft snapshots.
 pub(super) struct SnapFile {
     pub(super) conf_state: ConfState,
     /// Whether the v2 store has keys or users.
@@ -15,8 +15,9 @@ pub(super) struct SnapFile {
 }
 
 impl SnapFile {
-    /// Reads the file of `marker` in `snap_dir`. Returns `None` if it is missing or damaged, because an older snapshot
-    /// may serve as well.
+    /// Reads the `.snap` file of the raft snapshot that `marker` identifies, from the directory `snap_dir`. Returns
+    /// `None` if the file is missing or damaged. That is not an error, because the caller can fall back to an older
+    /// snapshot.
     pub(super) fn read<F: Read>(
         snap_dir: &Path,
         marker: &SnapshotMarker,
@@ -33,7 +34,7 @@ impl SnapFile {
             return None;
         }
         let snapshot = RaftSnapshot::decode(envelope.data).ok()?;
-        // A store that is nested too deeply for the parser has keys.
+        // If the JSON is nested too deeply for the parser, the v2 store must contain keys.
         let has_v2_data = serde_json::from_slice(&snapshot.v2_store)
             .map_or(!snapshot.v2_store.is_empty(), has_data);
         Some(SnapFile {

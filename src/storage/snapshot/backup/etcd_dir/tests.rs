@@ -23,7 +23,7 @@ const OWNER: WalOwnerIds = WalOwnerIds {
     cluster_id: 9,
 };
 
-/// The files of an etcd member.
+/// An in-memory etcd data directory that a test builds record by record.
 #[derive(Clone)]
 struct EtcdTestDirectory {
     files: BTreeMap<PathBuf, Vec<u8>>,
@@ -35,7 +35,7 @@ struct EtcdTestDirectory {
     offsets: Vec<usize>,
 }
 
-/// Returns a database without keys that has applied the entries up to `applied`.
+/// Builds an etcd database file that has no keys and whose consistent index (applied index) is `applied`.
 fn database(applied: u64) -> Vec<u8> {
     let mut pages = PageWriter::new(4096);
     let keys = TreeBuilder::default().finish(&mut pages);
@@ -204,7 +204,8 @@ impl EtcdTestDirectory {
         )
     }
 
-    /// Returns the keys of all restored versions, and the warnings.
+    /// Reads this directory as a backup. Returns two strings: the key of each restored key version, separated by
+    /// spaces, and the warnings, one per line.
     fn outcome(&self, apply_uncommitted: bool) -> Result<(String, String), EtcdDirError> {
         let mut member = self.read(apply_uncommitted)?;
         let mut keys = Vec::new();
@@ -335,7 +336,8 @@ fn membership_changes_decide_whether_the_member_is_alone() {
     assert_eq!(uncommitted.read(false).unwrap().membership.kind, replicated);
 }
 
-/// Returns a log whose second put and last put have values that fill several sectors with `filler`.
+/// Builds an etcd data directory whose write-ahead log holds four puts. The values of the second and the fourth put
+/// consist of `filler` bytes, and span several disk sectors.
 fn log_with_large_values(filler: u8) -> EtcdTestDirectory {
     let mut directory = EtcdTestDirectory::new(1);
     for (key, length) in [("a", 0), ("b", 1100), ("c", 0), ("d", 1100)] {
@@ -373,7 +375,8 @@ fn interrupted_last_write_is_ignored_with_a_warning() {
     }
 }
 
-/// A value of zeros looks like the sectors of an interrupted write, and etcd itself drops the log from there on.
+/// The log in this test holds values that consist of zeros. A damaged record with such a value looks like a torn write,
+/// and etcd itself would silently drop that record and all later ones.
 #[test]
 fn changed_bit_before_the_last_record_never_loses_an_entry_unnoticed() {
     let mut intact = log_with_large_values(0);

@@ -11,7 +11,7 @@ use prost::Message;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// The contents of a write-ahead log.
+/// The contents of an etcd member's write-ahead log, read from all its segment files.
 #[derive(Default)]
 pub(super) struct Wal {
     pub(super) owner: WalOwnerIds,
@@ -20,22 +20,25 @@ pub(super) struct Wal {
     pub(super) last_index: u64,
     /// Term of the last entry or snapshot.
     pub(super) last_term: u64,
-    /// The last consecutive entries, without those that the database has.
+    /// The log entries that etcd's database does not contain yet. If the log has a gap, only the entries after the last
+    /// gap are kept.
     pub(super) entries: Vec<Entry>,
     /// All membership changes with their indexes.
     pub(super) conf_changes: Vec<(u64, ConfChange)>,
-    /// The committed snapshots, oldest first. A log that starts at entry 1 has one with index 0.
+    /// The raft snapshots that the log records, oldest first. Snapshots beyond the commit index are left out. If the
+    /// log starts at entry 1, the list begins with an empty snapshot at index 0.
     pub(super) snapshots: Vec<SnapshotMarker>,
-    /// Index of the last entry that writes a key, user or role of the v2 API, or 0.
+    /// Index of the last log entry that writes a key, user or role of the v2 API. It is 0 if there is no such entry.
     pub(super) last_v2_write: u64,
-    /// The cluster version that was set last.
+    /// The cluster version from the last log entry that sets it, or `None` if no entry does.
     pub(super) cluster_version: Option<Bytes>,
-    /// File and offset of an interrupted last write.
+    /// File and offset of the log's last record if a crash left that record partly written, and `None` otherwise.
     pub(super) torn: Option<(PathBuf, u64)>,
 }
 
 impl Wal {
-    /// Reads the segments among `files`, and keeps the entries after index `applied`.
+    /// Reads etcd's write-ahead log from the segment files in `files`. Other files in that list are ignored. Only the
+    /// log entries after index `applied` are kept in memory.
     ///
     /// # Errors
     /// Returns an error if a segment is unreadable, damaged or missing.
@@ -125,8 +128,10 @@ impl Wal {
         Ok(())
     }
 
-    /// Notes the cluster version and writes of the v2 API. In the v2 store, `/0` holds the cluster's own data, `/1` the
-    /// keys, and `/2` the users and roles.
+    /// Inspects the request in the log entry at `index`. Updates `cluster_version` if the request sets that version,
+    /// and `last_v2_write` if it writes a key, user or role of the v2 API.
+    ///
+    /// In etcd's v2 store, `/0` holds the cluster's own data, `/1` the keys, and `/2` the users and roles.
     fn inspect(&mut self, index: u64, request: EtcdRequestEnvelope) {
         if let Some(set) = request.cluster_version {
             self.cluster_version = Some(set.version);
@@ -139,7 +144,9 @@ impl Wal {
         }
     }
 
-    /// Drops the snapshots that etcd did not finish installing, and the entries that the newest snapshot has replaced.
+    /// Reconciles the log with the raft snapshots that it records. Discards the snapshots beyond the commit index,
+    /// because etcd did not finish installing them. If the newest remaining snapshot is ahead of the log's last entry,
+    /// it replaces the log, and the entries are discarded.
     fn apply_snapshots(&mut self) {
         let commit = self.hard_state.commit;
         self.snapshots.retain(|snapshot| snapshot.index <= commit);
@@ -159,7 +166,8 @@ fn decode<M: Message + Default>(data: Bytes) -> Result<M, &'static str> {
     M::decode(data).map_err(|_| "a record cannot be decoded")
 }
 
-/// Returns the segments among `files` in their order. Their names are `SEQUENCE-INDEX.wal`, in hexadecimal digits.
+/// Selects the segment files of etcd's write-ahead log from `files`, and returns them oldest first. A segment file is
+/// named `SEQUENCE-INDEX.wal`, with both numbers in hexadecimal. Fails if a sequence number is skipped.
 fn segments(files: &[PathBuf]) -> Result<Vec<&Path>, EtcdDirError> {
     let sequence = |path: &Path| {
         let name = path.file_name()?.to_str()?.strip_suffix(".wal")?;

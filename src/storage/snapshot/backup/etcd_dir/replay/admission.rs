@@ -1,5 +1,5 @@
-//! The checks that etcd makes before it executes a logged request: alarms and permissions. Some of them have changed
-//! within a minor version, and etcd's files do not record the patch release.
+//! The checks that etcd makes before it executes a logged request: alarms and permissions. Some of these checks differ
+//! between the patch releases of one minor version, and etcd's files do not record which patch release wrote them.
 
 use super::super::messages::{Caller, Change};
 use super::auth::AuthTables;
@@ -10,19 +10,20 @@ use crate::pb::etcdserverpb as pb;
 use bytes::Bytes;
 use pb::request_op::Request as TxnOp;
 
-/// The checks for one request.
+/// Reproduces the alarm and permission checks that etcd makes before it executes one request from its log.
 #[derive(Clone, Copy)]
 pub(super) struct EtcdPermissionChecks<'a> {
     pub(super) auth: &'a AuthTables,
     pub(super) keys: &'a KeySpace,
     pub(super) alarms: &'a [pb::AlarmMember],
     pub(super) caller: &'a Caller,
-    /// Whether to check as the early patch releases of etcd 3.4 to 3.6 do, instead of the current ones.
+    /// Selects which etcd releases to imitate. If true, the checks are those of the early patch releases of etcd 3.4,
+    /// 3.5 and 3.6. If false, they are those of the current patch releases.
     pub(super) early_release: bool,
 }
 
 impl EtcdPermissionChecks<'_> {
-    /// Whether etcd goes on to execute `change`.
+    /// Returns whether `change` passes etcd's alarm and permission checks, so that etcd would execute it.
     pub(super) fn admits(&self, change: &Change) -> bool {
         let has_alarm =
             |kind: pb::AlarmType| self.alarms.iter().any(|alarm| alarm.alarm == kind as i32);
@@ -58,7 +59,8 @@ impl EtcdPermissionChecks<'_> {
         })
     }
 
-    /// Whether the release checks no permission while an alarm is active (etcd pull request 22386).
+    /// Returns whether etcd would skip all permission checks. Early patch releases do so while an alarm is active (see
+    /// etcd pull request 22386).
     fn is_unchecked(&self) -> bool {
         self.early_release && !self.alarms.is_empty()
     }
@@ -85,7 +87,7 @@ impl EtcdPermissionChecks<'_> {
             && (!delete.prev_kv || self.permits(Access::Read, &delete.key, &delete.range_end))
     }
 
-    /// Whether the caller may write all keys of `lease`.
+    /// Returns whether the caller has write permission for every key that is attached to `lease`.
     fn permits_lease(&self, lease: i64) -> bool {
         (!self.early_release && self.auth.is_admin(self.caller))
             || self

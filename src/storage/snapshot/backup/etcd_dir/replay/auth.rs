@@ -1,5 +1,5 @@
-//! etcd's users and roles during a replay. The auth revision must advance exactly as in etcd, because etcd rejects a
-//! write whose caller was looked up at an earlier one.
+//! etcd's users and roles during the replay of its write-ahead log. The auth revision must advance exactly as in etcd,
+//! because etcd rejects a write if its caller was authenticated at an earlier auth revision.
 
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdBuckets, EtcdRelease, InMemoryBoltBucket, decode_row};
@@ -21,7 +21,8 @@ pub(super) struct AuthTables {
     revision: u64,
     users: BTreeMap<Bytes, authpb::User>,
     roles: BTreeMap<Bytes, authpb::Role>,
-    /// Whether the cluster runs etcd 3.4, which hashes a password only when it applies the request.
+    /// Whether the cluster runs etcd 3.4. That release writes passwords to its log in plaintext, and hashes them only
+    /// when it applies the log entry.
     logs_plain_passwords: bool,
     bcrypt_cost: u32,
 }
@@ -47,7 +48,8 @@ impl AuthTables {
         buckets.roles.0 = encode_rows(self.roles);
     }
 
-    /// Whether `caller` may change users and roles. The age of the credential does not matter for that.
+    /// Returns whether `caller` may change users and roles. That is the case if auth is disabled or the caller has the
+    /// role `root`. As in etcd, this check accepts a caller with an outdated auth revision.
     pub(super) fn is_admin(&self, caller: &Caller) -> bool {
         !self.enabled || self.users.get(&caller.user).is_some_and(has_root_role)
     }
@@ -74,7 +76,8 @@ impl AuthTables {
                 .is_covered_by(grants.map(|grant| KeyInterval::new(&grant.key, &grant.range_end)))
     }
 
-    /// Executes an administrator's request, unless etcd rejects it.
+    /// Applies a change to the users, the roles or the auth setting. The permissions of `caller` must already have been
+    /// checked. Does nothing if etcd would reject the change as invalid.
     pub(super) fn apply(&mut self, caller: &Caller, change: Change) {
         let changed = match change {
             // Enabling does not advance the auth revision.
@@ -190,7 +193,9 @@ impl AuthTables {
         Some(())
     }
 
-    /// Returns the hash that a request gives `user`, or `None` if the request is invalid.
+    /// Returns the password hash to store for `user` when a request adds the user or changes the password. `plain` is
+    /// the request's plaintext password, and `hashed` is its base64-encoded hash. Returns `None` if `hashed` is needed
+    /// but is not valid base64.
     fn password_hash(
         &self,
         caller: &Caller,

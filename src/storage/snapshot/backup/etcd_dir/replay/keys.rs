@@ -13,7 +13,8 @@ use pb::request_op::Request as TxnOp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek};
 
-/// The keys whose stored values some request reads. Other values are not loaded, because they may not fit in memory.
+/// The keys whose current values are needed to replay etcd's write-ahead log. Only these values are loaded from etcd's
+/// database, because the values of all keys may not fit in memory.
 #[derive(Default)]
 pub(super) struct KeysReadByReplay {
     keys: BTreeSet<Bytes>,
@@ -21,7 +22,8 @@ pub(super) struct KeysReadByReplay {
 }
 
 impl KeysReadByReplay {
-    /// Adds the keys whose values `change` compares or keeps.
+    /// Adds the keys whose current values are needed to replay `change`. These are the keys in value comparisons of a
+    /// transaction, and the keys of puts with `ignore_value`.
     pub(super) fn add(&mut self, change: &Change) {
         match change {
             Change::Put(put) => self.add_put(put),
@@ -73,21 +75,23 @@ struct CurrentKeyVersion {
     value: Bytes,
 }
 
-/// The current keys of an etcd member.
+/// The current version of every key of an etcd member, held in memory while its write-ahead log is replayed.
 pub(super) struct KeySpace {
     live: BTreeMap<Bytes, CurrentKeyVersion>,
     by_lease: BTreeMap<i64, BTreeSet<Bytes>>,
     revision: i64,
-    /// Number of changes that the current request has made.
+    /// Number of key changes that the request being replayed has made so far. It is the sub-revision of the next
+    /// change.
     changes: i64,
-    /// Revision of the latest compaction, or -1.
+    /// Revision of the latest compaction, or -1 if there has been none.
     pub(super) compacted: i64,
-    /// The rows that the replay has added to the `key` bucket.
+    /// The new rows for etcd's `key` bucket: one for each key change that replaying the write-ahead log has made.
     pub(super) rows: Vec<BoltRow>,
 }
 
 impl KeySpace {
-    /// Reads the current keys from `bucket`.
+    /// Loads the current version of every key from etcd's `key` bucket. Values are loaded only for the keys in
+    /// `needed`. `compacted` is the revision of the latest compaction.
     pub(super) fn load<F: Read + Seek>(
         database: &mut BoltDatabase<F>,
         bucket: &KeyBucket,
@@ -156,15 +160,17 @@ impl KeySpace {
         self.end_request();
     }
 
-    /// Executes a transaction, unless one of the operations that its comparisons select is invalid.
+    /// Executes a transaction. Does nothing if etcd would reject an operation in the chosen branch, such as a put with
+    /// an unknown lease or a read at a compacted revision.
     pub(super) fn txn(&mut self, txn: &pb::TxnRequest, has_lease: &dyn Fn(i64) -> bool) {
         let mut selected = Vec::new();
         self.select(txn, &mut selected);
         let readable = self.compacted..=self.revision;
         let is_valid = selected.iter().all(|op| match op {
             TxnOp::RequestPut(put) => self.accepts_put(put, has_lease),
-            // A restarted etcd before 3.7 skips this check, and so applies a transaction that it had rejected (etcd's
-            // issue 18667). The answer that the client got is what counts here.
+            // Before release 3.7, etcd skips this check when it replays its log after a restart. It then applies a
+            // transaction that it had rejected (etcd issue 18667). This replay follows the response that the client
+            // received.
             TxnOp::RequestRange(range) => range.revision == 0 || readable.contains(&range.revision),
             TxnOp::RequestDeleteRange(_) | TxnOp::RequestTxn(_) => true,
         });
@@ -181,14 +187,17 @@ impl KeySpace {
         self.end_request();
     }
 
-    /// Executes a compaction, unless its revision is compacted or in the future.
+    /// Executes a compaction at `revision`. Does nothing if that revision has already been compacted or does not exist
+    /// yet.
     pub(super) fn compact(&mut self, revision: i64) {
         if revision <= self.revision {
             self.compacted = self.compacted.max(revision);
         }
     }
 
-    /// Collects the operations that `txn` runs. Nested comparisons also see the keys as they were before it.
+    /// Evaluates the comparisons of `txn`, and appends the operations of the chosen branch to `selected`. Nested
+    /// transactions are expanded in the same way. Their comparisons see the keys as they were before the outermost
+    /// transaction.
     fn select<'a>(&self, txn: &'a pb::TxnRequest, selected: &mut Vec<&'a TxnOp>) {
         let succeeds = txn.compare.iter().all(|compare| self.holds(compare));
         let branch = if succeeds { &txn.success } else { &txn.failure };
@@ -310,8 +319,11 @@ impl KeySpace {
     }
 }
 
-/// Evaluates a comparison for one key. As in etcd, an operand of another type than the target counts as zero, an
-/// unknown target as equal, and an unknown relation as true.
+/// Returns whether `key` satisfies the transaction comparison `compare`. Malformed comparisons are handled as in etcd:
+///
+/// - If the operand's type does not match the `target` field, the operand is taken to be zero or empty.
+/// - If the `target` field has an unknown value, the two sides are taken to be equal.
+/// - If the operator (the `result` field) has an unknown value, the comparison is true.
 fn satisfies(key: &CurrentKeyVersion, compare: &pb::Compare) -> bool {
     let ordering = match (
         CompareTarget::try_from(compare.target),

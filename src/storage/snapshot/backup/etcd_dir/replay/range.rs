@@ -5,16 +5,17 @@ use bytes::Bytes;
 use pb::request_op::Request as TxnOp;
 use std::ops::Bound;
 
-/// The keys from `start` up to, but without, `end`.
+/// A range of keys from `start` (inclusive) to `end` (exclusive).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct KeyInterval {
     pub(super) start: Bytes,
-    /// The end, or `None` if the interval has no upper limit. It is never below `start`.
+    /// The exclusive end of the key range, or `None` if the range has no upper limit. It is never below `start`.
     pub(super) end: Option<Bytes>,
 }
 
 impl KeyInterval {
-    /// Returns the interval for the fields of a request or a permission.
+    /// Creates the interval that etcd's `key` and `range_end` fields describe. An empty `range_end` means only `key`
+    /// itself. A `range_end` of one zero byte means all keys from `key` on.
     pub(super) fn new(key: &Bytes, range_end: &[u8]) -> KeyInterval {
         let end = match range_end {
             [] => Some([key, &b"\0"[..]].concat().into()),
@@ -37,7 +38,8 @@ impl KeyInterval {
         (Bound::Included(&self.start), end)
     }
 
-    /// Whether `parts` together contain all keys of this interval, and at least its start.
+    /// Returns whether every key of this interval lies in at least one of `parts`. If this interval is empty, returns
+    /// whether one of `parts` contains its `start`.
     pub(super) fn is_covered_by(&self, parts: impl Iterator<Item = KeyInterval>) -> bool {
         let mut parts: Vec<_> = parts
             .filter(|part| part.contains(&self.start) || self.contains(&part.start))

@@ -15,14 +15,18 @@ use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{Read, Seek};
 
-/// Shortest time to live of a lease with etcd's default election timeout, in seconds. etcd extends shorter ones.
+/// Minimum TTL of a lease in seconds, if etcd runs with its default election timeout. etcd raises a shorter TTL to this
+/// value.
 const LEASE_TTL_MIN: i64 = 2;
 
 /// Longest time to live of a lease that etcd accepts, in seconds.
 const LEASE_TTL_MAX: i64 = 9_000_000_000;
 
-/// Applies `requests`, each paired with its log index, to `buckets`. Returns the indexes of the requests that early
-/// patch releases of etcd decide differently.
+/// Replays requests from etcd's write-ahead log by applying them to the in-memory `buckets`. Each of the `requests` is
+/// paired with its log index.
+///
+/// Returns the log indexes of the requests that some patch releases of etcd accept and others reject. The replay treats
+/// those requests as the current patch releases do.
 ///
 /// # Errors
 /// Returns a [`BackupError`] if the database is unreadable or damaged.
@@ -73,7 +77,7 @@ pub(in super::super) fn replay<F: Read + Seek>(
     Ok(ambiguous)
 }
 
-/// The state of an etcd member.
+/// The keys, users, roles, leases and alarms of an etcd member, held in memory while its write-ahead log is replayed.
 struct EtcdStore {
     keys: KeySpace,
     auth: AuthTables,
@@ -96,7 +100,8 @@ impl EtcdStore {
         .admits(change)
     }
 
-    /// Executes `change`. The quota plays no part: etcd applies the write that exceeds it, and then logs an alarm.
+    /// Executes `change` as etcd would. The storage quota is not checked, because etcd also applies a write that
+    /// exceeds the quota. The resulting alarm has a later log entry of its own.
     fn execute(&mut self, caller: &Caller, change: Change) {
         let leases = &mut self.leases;
         match change {
