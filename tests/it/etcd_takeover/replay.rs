@@ -214,6 +214,9 @@ fn replaying_etcd_wal_produces_the_same_data_as_in_etcd() {
 
         start_gatehouse(member);
         ServerDataDump::read(&member.address()).assert_same_as(&etcd);
-        assert!(!member.log().contains("the fate of"), "seed {seed}");
+        assert!(
+            !member.log().contains("it is unknown whether"),
+            "seed {seed}"
+        );
     }
 }

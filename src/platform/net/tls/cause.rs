@@ -123,7 +123,7 @@ fn explain_certificate(error: &CertificateError) -> String {
              and that intermediate certificates are sent"
         }
         CertificateError::BadSignature => {
-            "the certificate is not signed by a trusted CA, only by one of the same name, \
+            "the certificate is not signed by a trusted CA but by another CA with the same name, \
              or its sender lacks the private key"
         }
         CertificateError::Revoked => "the certificate or its issuer is revoked",

@@ -180,7 +180,7 @@ impl CertificateVerifier {
             {
                 let (name, allowed) = (quoted(&[name.unwrap_or_default()]), quoted(common_names));
                 return Err(rejection(format!(
-                    "the certificate's common name {name} is not allowed; allowed are {allowed}"
+                    "the certificate's common name {name} is not allowed; the allowed names are {allowed}"
                 )));
             }
         }

@@ -59,7 +59,7 @@ impl<F: Read + Seek> BackupFile<F> {
     pub fn bump_revision(&mut self, amount: u64) -> Result<(), BackupError> {
         match &mut self.0 {
             BackupReaderByFormat::Legacy(_) => Err(BackupError::RevisionBump(
-                "it has the legacy format; restore it without the flag, and save a new backup from the result",
+                "the backup has the legacy format; restore it without this flag, then take a new backup of that cluster",
             )),
             BackupReaderByFormat::Etcd(file) => {
                 file.revision_bump = amount;

@@ -180,8 +180,8 @@ impl<F: Read + Seek> EtcdMember<F> {
                 )),
                 (false, true) => warnings.push(format!("{entries} are applied, but may never have been committed")),
                 (false, false) => warnings.push(format!(
-                    "the fate of {entries} is unknown: this member has not seen them committed, but they may have \
-                     been acknowledged. They are not applied; --apply-uncommitted applies them"
+                    "it is unknown whether {entries} were committed. This member has not marked them as committed, \
+                     but they may have been acknowledged. They are not applied; --apply-uncommitted applies them"
                 )),
             }
         }
@@ -189,8 +189,8 @@ impl<F: Read + Seek> EtcdMember<F> {
         let (backup, ambiguous) = database.into_backup(&wal, requests, end, options.bcrypt_cost)?;
         warnings.extend(ambiguous.into_iter().map(|index| {
             format!(
-                "the fate of entry {index} is unknown: early patch releases of etcd check that request differently. \
-                 It is treated as the current ones treat it"
+                "it is unknown whether etcd accepted the request in entry {index}, because early and current patch \
+                 releases of etcd check it differently. The request is treated as in the current patch releases"
             )
         }));
         let has_v2_data = base.has_v2_data || wal.last_v2_write > base_index;
@@ -219,7 +219,7 @@ fn pending_entries(wal: &Wal, applied: u64) -> Result<&[Entry], EtcdDirError> {
         .map_or(wal.last_index, |entry| entry.index - 1);
     if last_missing > applied {
         return Err(EtcdDirError::Incomplete(format!(
-            "the database ends at entry {applied}, and the log lacks the entries from there to {last_missing}"
+            "the database ends at entry {applied}, and the log lacks the later entries up to entry {last_missing}"
         )));
     }
     Ok(pending)

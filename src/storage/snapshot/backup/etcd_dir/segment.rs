@@ -79,11 +79,13 @@ impl<'a, F: Read> SegmentReader<'a, F> {
             return match (self.offset, self.rest_is_zero()?) {
                 (0, true) => Err(self.damaged("the file is empty")),
                 (_, true) => Ok(WalSegmentItem::End),
-                (_, false) => Err(self.damaged("a record is blank, but more data follows")),
+                (_, false) => {
+                    Err(self.damaged("a record's length field is zero, but more data follows"))
+                }
             };
         }
         let Some(frame) = frame.first_chunk::<8>() else {
-            return Err(self.damaged("the file ends within the length of a record"));
+            return Err(self.damaged("the file ends in the middle of a record's length field"));
         };
         let length = u64::from_le_bytes(*frame) & (u64::MAX >> 8);
         let padding = length.wrapping_neg() % FRAME_BYTES;
@@ -119,7 +121,11 @@ impl<'a, F: Read> SegmentReader<'a, F> {
     fn extend_crc(&mut self, record: &WalRecord) -> Result<bool, EtcdDirError> {
         let expected = match (self.offset, record.kind) {
             (0, WalRecord::CRC) if self.crc.is_none_or(|crc| crc == record.crc) => record.crc,
-            (0, _) => return Err(self.damaged("the file does not continue the previous segment")),
+            (0, _) => {
+                return Err(
+                    self.damaged("the file does not start with the previous segment's last CRC")
+                );
+            }
             (_, 0) => return Ok(false),
             _ => crc32c_append(self.crc.unwrap_or(0), &record.data),
         };

@@ -239,7 +239,7 @@ fn uncommitted_entries_are_applied_only_for_a_sole_voter_and_otherwise_reported(
         let (keys, warnings) = directory.outcome(false).unwrap();
         assert_eq!(keys, expected);
         assert_eq!(
-            warnings.contains("the fate of entries 5 to 6 (2 Put) is unknown"),
+            warnings.contains("it is unknown whether entries 5 to 6 (2 Put) were committed"),
             size == 3,
             "{warnings}"
         );
@@ -296,11 +296,9 @@ fn database_from_the_leader_is_used_if_etcd_had_not_installed_it() {
     (directory.term, directory.last_index) = (3, 50);
     directory.put("a");
     directory.commit();
-    assert!(
-        directory.error().contains(
-            "the database ends at entry 0, and the log lacks the entries from there to 50"
-        )
-    );
+    assert!(directory.error().contains(
+        "the database ends at entry 0, and the log lacks the later entries up to entry 50"
+    ));
     directory
         .files
         .insert("snap/0000000000000032.snap.db".into(), database(50));
@@ -413,11 +411,9 @@ fn blank_sector_in_the_middle_of_the_log_is_damage() {
     );
     let start = blank_record.offsets[6];
     blank_record.tail()[start..start + 512].fill(0);
-    assert!(
-        blank_record
-            .error()
-            .contains(&format!("at offset {start}: a record is blank"))
-    );
+    assert!(blank_record.error().contains(&format!(
+        "at offset {start}: a record's length field is zero"
+    )));
 }
 
 #[test]
@@ -440,13 +436,13 @@ fn missing_or_shortened_segment_is_rejected() {
     assert!(
         shortened
             .error()
-            .contains("4-0000000000000000.wal at offset 0: the file does not continue")
+            .contains("4-0000000000000000.wal at offset 0: the file does not start with")
     );
     intact.files.remove(&segment_path(1));
     assert!(
         intact
             .error()
-            .contains("the log lacks the entries from there to 1")
+            .contains("the log lacks the later entries up to entry 1")
     );
 }
 
@@ -517,7 +513,7 @@ fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() 
     let (keys, warnings) = directory.outcome(false).unwrap();
     assert_eq!(keys, "b");
     assert!(
-        warnings.starts_with("the fate of entry 13 is unknown: early patch releases"),
+        warnings.starts_with("it is unknown whether etcd accepted the request in entry 13,"),
         "{warnings}"
     );
 }
