@@ -38,7 +38,7 @@ struct CommitCounterRecord {
 
 /// The result of reading the commit counter file, which records the number of the store's latest durable transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CommitCounterFileState {
+enum CommitCounterReadResult {
     /// The counter file does not exist.
     Missing,
     Intact(CommitCounterRecord),
@@ -106,7 +106,7 @@ impl CommitCounterRecord {
     }
 }
 
-fn decode(slot: &CommitRegisterSlot) -> CommitCounterFileState {
+fn decode(slot: &CommitRegisterSlot) -> CommitCounterReadResult {
     let number = |at: usize| {
         let bytes = slot[at..]
             .first_chunk()
@@ -114,7 +114,7 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterFileState {
         u64::from_be_bytes(*bytes)
     };
     if slot[..8] != MAGIC || number(CHECKSUM_OFFSET) != xxh3_64(&slot[..CHECKSUM_OFFSET]) {
-        return CommitCounterFileState::Damaged;
+        return CommitCounterReadResult::Damaged;
     }
     let format = u32::from_be_bytes(
         *slot[8..]
@@ -122,9 +122,9 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterFileState {
             .expect("the field lies within the commit counter record"),
     );
     if format > FORMAT {
-        return CommitCounterFileState::NewerFormat(format);
+        return CommitCounterReadResult::NewerFormat(format);
     }
-    CommitCounterFileState::Intact(CommitCounterRecord {
+    CommitCounterReadResult::Intact(CommitCounterRecord {
         store_id: number(12),
         number: number(20),
     })
@@ -132,47 +132,47 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterFileState {
 
 /// Decodes the commit counter file, which has two slots with one record each. Returns the record with the higher commit
 /// number. A partly written or corrupt record is ignored.
-fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CommitCounterFileState {
+fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CommitCounterReadResult {
     let Some([first, second]) = slots else {
-        return CommitCounterFileState::Missing;
+        return CommitCounterReadResult::Missing;
     };
     match (decode(&first), decode(&second)) {
-        (CommitCounterFileState::Intact(one), CommitCounterFileState::Intact(other)) => {
-            CommitCounterFileState::Intact(if one.number > other.number {
+        (CommitCounterReadResult::Intact(one), CommitCounterReadResult::Intact(other)) => {
+            CommitCounterReadResult::Intact(if one.number > other.number {
                 one
             } else {
                 other
             })
         }
-        (newer @ CommitCounterFileState::NewerFormat(_), _)
-        | (_, newer @ CommitCounterFileState::NewerFormat(_)) => newer,
-        (CommitCounterFileState::Damaged, other) => other,
+        (newer @ CommitCounterReadResult::NewerFormat(_), _)
+        | (_, newer @ CommitCounterReadResult::NewerFormat(_)) => newer,
+        (CommitCounterReadResult::Damaged, other) => other,
         (one, _) => one,
     }
 }
 
-fn check(state: CommitCounterFileState, loaded: &LoadedStore) -> Result<(), StorageError> {
+fn check(state: CommitCounterReadResult, loaded: &LoadedStore) -> Result<(), StorageError> {
     match state {
-        CommitCounterFileState::NewerFormat(found) => Err(StorageError::NewerFormat {
+        CommitCounterReadResult::NewerFormat(found) => Err(StorageError::NewerFormat {
             found,
             known: FORMAT,
         }),
-        CommitCounterFileState::Missing if loaded.has_orphaned_journal => Err(
+        CommitCounterReadResult::Missing if loaded.has_orphaned_journal => Err(
             StorageError::corrupt("a journal exists but its store is missing"),
         ),
         // An interrupted creation may already have recorded commit 1. Nothing had been acknowledged at that point.
-        CommitCounterFileState::Missing
-        | CommitCounterFileState::Intact(CommitCounterRecord { number: 1, .. })
+        CommitCounterReadResult::Missing
+        | CommitCounterReadResult::Intact(CommitCounterRecord { number: 1, .. })
             if loaded.created =>
         {
             Ok(())
         }
-        CommitCounterFileState::Intact(CommitCounterRecord { number, .. }) if loaded.created => {
+        CommitCounterReadResult::Intact(CommitCounterRecord { number, .. }) if loaded.created => {
             Err(StorageError::LostStore { commits: number })
         }
-        CommitCounterFileState::Missing => Err(StorageError::Uncounted { what: "missing" }),
-        CommitCounterFileState::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
-        CommitCounterFileState::Intact(CommitCounterRecord { store_id, .. })
+        CommitCounterReadResult::Missing => Err(StorageError::Uncounted { what: "missing" }),
+        CommitCounterReadResult::Damaged => Err(StorageError::Uncounted { what: "damaged" }),
+        CommitCounterReadResult::Intact(CommitCounterRecord { store_id, .. })
             if store_id != loaded.store_id =>
         {
             Err(StorageError::ForeignCounter {
@@ -180,7 +180,7 @@ fn check(state: CommitCounterFileState, loaded: &LoadedStore) -> Result<(), Stor
                 expected: loaded.store_id,
             })
         }
-        CommitCounterFileState::Intact(CommitCounterRecord { number, .. })
+        CommitCounterReadResult::Intact(CommitCounterRecord { number, .. })
             if number > loaded.recovered_commit =>
         {
             Err(StorageError::LostCommits {
@@ -189,7 +189,7 @@ fn check(state: CommitCounterFileState, loaded: &LoadedStore) -> Result<(), Stor
                 missing: number - loaded.recovered_commit,
             })
         }
-        CommitCounterFileState::Intact(_) => Ok(()),
+        CommitCounterReadResult::Intact(_) => Ok(()),
     }
 }
 
@@ -210,7 +210,7 @@ mod tests {
         for slots in [[old, new], [new, old], [new, new]] {
             assert_eq!(
                 decode_slots(Some(slots)),
-                CommitCounterFileState::Intact(counter_record(5))
+                CommitCounterReadResult::Intact(counter_record(5))
             );
         }
     }
@@ -223,11 +223,11 @@ mod tests {
             corrupt[bit / 8] ^= 1 << (bit % 8);
             assert_eq!(
                 decode_slots(Some([corrupt, old])),
-                CommitCounterFileState::Intact(counter_record(4))
+                CommitCounterReadResult::Intact(counter_record(4))
             );
             assert_eq!(
                 decode_slots(Some([corrupt, corrupt])),
-                CommitCounterFileState::Damaged
+                CommitCounterReadResult::Damaged
             );
         }
     }
@@ -240,7 +240,7 @@ mod tests {
         slot[CHECKSUM_OFFSET..CHECKSUM_OFFSET + 8].copy_from_slice(&checksum.to_be_bytes());
         assert_eq!(
             decode_slots(Some([slot, slot])),
-            CommitCounterFileState::NewerFormat(FORMAT + 1)
+            CommitCounterReadResult::NewerFormat(FORMAT + 1)
         );
     }
 }

@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn socket_path_in_an_authority_with_a_literal_name_is_overwritten() {
+    fn socket_path_in_authority_header_is_overwritten_when_the_header_name_is_an_hpack_literal() {
         let mut block = *b"\x83\x40\x0a:authority\x05a%2Fb\x86";
         overwrite_authority(&mut block);
         assert_eq!(&block, b"\x83\x40\x0a:authority\x05xxxxx\x86");

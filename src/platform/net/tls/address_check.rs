@@ -13,17 +13,17 @@ static LOOKUPS: Semaphore = Semaphore::const_new(8);
 
 /// The IP address from which a peer connects, in the case that the peer's certificate does not list that address. The
 /// address can still be accepted if DNS shows that it belongs to one of the certificate's host names.
-pub(super) struct UnlistedAddress {
+pub(super) struct PeerAddressNotInCertificate {
     address: IpAddr,
     addresses: Vec<IpAddr>,
     names: Vec<String>,
 }
 
-impl UnlistedAddress {
+impl PeerAddressNotInCertificate {
     /// Checks a peer's IP `address` against its `certificate`, without using DNS. Returns `None` if the certificate
     /// lists the address, or if it lists no addresses and no host names at all. Otherwise returns the address as
     /// unlisted.
-    pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<UnlistedAddress> {
+    pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<PeerAddressNotInCertificate> {
         let address = address.to_canonical();
         let fields = CertificateFields::parse(certificate);
         let lists = fields.map(|fields| (fields.ip_addresses(), fields.dns_names()));
@@ -34,7 +34,7 @@ impl UnlistedAddress {
             return None;
         }
         let (addresses, names) = lists.unwrap_or_default();
-        Some(UnlistedAddress {
+        Some(PeerAddressNotInCertificate {
             address,
             addresses,
             names,
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn address_matches_by_forward_lookup_or_by_reverse_lookup() {
+    fn peer_address_matches_a_certificate_host_name_through_forward_or_reverse_dns() {
         let address = IpAddr::from([10, 0, 0, 1]);
         let forward = |name: &str| match name {
             "m1.example" => vec![address],

@@ -86,8 +86,8 @@ impl<'a> LeafCertificate<'a> {
     pub(super) fn wrap(
         &self,
         algorithm: &'static dyn SignatureVerificationAlgorithm,
-    ) -> OriginalSignatureVerifier<'_> {
-        OriginalSignatureVerifier {
+    ) -> OriginalCertificateSignatureVerifier<'_> {
+        OriginalCertificateSignatureVerifier {
             algorithm,
             signed: self.signed.as_ref(),
         }
@@ -98,12 +98,12 @@ impl<'a> LeafCertificate<'a> {
 /// signature is valid only for the original certificate. When webpki asks to verify the modified bytes, the wrapper
 /// therefore verifies the original bytes instead.
 #[derive(Debug)]
-pub(super) struct OriginalSignatureVerifier<'a> {
+pub(super) struct OriginalCertificateSignatureVerifier<'a> {
     algorithm: &'static dyn SignatureVerificationAlgorithm,
     signed: Option<&'a TbsCertificatePair>,
 }
 
-impl SignatureVerificationAlgorithm for OriginalSignatureVerifier<'_> {
+impl SignatureVerificationAlgorithm for OriginalCertificateSignatureVerifier<'_> {
     fn verify_signature(
         &self,
         public_key: &[u8],

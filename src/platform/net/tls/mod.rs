@@ -19,7 +19,7 @@ pub use policy::{AddressCheck, CertificatePolicy};
 pub use rules::TlsRules;
 pub use verifier::CertificateRole;
 
-use address_check::UnlistedAddress;
+use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
 use certificate::CertificateFields;
 use log_limit::WarningRateLimiter;
@@ -189,9 +189,9 @@ impl ServerTls {
         &self,
         certificate: Option<&CertificateDer<'_>>,
         peer: Option<SocketAddr>,
-    ) -> Option<UnlistedAddress> {
+    ) -> Option<PeerAddressNotInCertificate> {
         let peer = peer.filter(|_| self.address_check != AddressCheck::Skip)?;
-        UnlistedAddress::find(certificate?, peer.ip())
+        PeerAddressNotInCertificate::find(certificate?, peer.ip())
     }
 
     /// Handles a client whose certificate does not list the client's IP address. Does nothing if `unlisted` is `None`.
@@ -200,7 +200,7 @@ impl ServerTls {
     /// returns an error with [`AddressCheck::Enforce`], and only logs a warning with [`AddressCheck::Warn`].
     async fn check_address(
         &self,
-        unlisted: Option<UnlistedAddress>,
+        unlisted: Option<PeerAddressNotInCertificate>,
         timeout: Duration,
     ) -> Result<(), String> {
         let Some(unlisted) = unlisted else {

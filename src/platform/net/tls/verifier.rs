@@ -36,9 +36,9 @@ pub enum CertificateRole {
 
 /// Validator for a certificate's extended key usage. As in Go, it accepts a certificate that lists either the required
 /// usage or `anyExtendedKeyUsage`.
-struct RequiredOrAnyKeyUsage(KeyUsage);
+struct KeyUsageValidator(KeyUsage);
 
-impl ExtendedKeyUsageValidator for RequiredOrAnyKeyUsage {
+impl ExtendedKeyUsageValidator for KeyUsageValidator {
     fn validate(&self, listed: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
         match self.0.validate(listed) {
             Err(webpki::Error::RequiredEkuNotFoundContext(context))
@@ -117,7 +117,7 @@ impl CertificateVerifier {
             .iter()
             .map(|it| it as &dyn SignatureVerificationAlgorithm);
         let algorithms: Vec<_> = algorithms.collect();
-        let usage = RequiredOrAnyKeyUsage(match role {
+        let usage = KeyUsageValidator(match role {
             CertificateRole::Server => KeyUsage::server_auth(),
             CertificateRole::Client => KeyUsage::client_auth(),
         });

@@ -216,7 +216,7 @@ mod tests {
     use crate::state::RawRange;
 
     #[test]
-    fn range_that_etcd_lists_twice_keeps_the_access_of_both_entries() {
+    fn read_and_write_permissions_for_the_same_range_are_merged_into_read_write() {
         use PermissionKind::{Read, ReadWrite, Write};
         let listed = [(Read, "a"), (Write, "b"), (Read, "b")].map(|(kind, key)| Permission {
             kind,

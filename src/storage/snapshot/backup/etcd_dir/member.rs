@@ -6,7 +6,7 @@ use super::super::etcd::{EtcdBuckets, EtcdRelease, EtcdSnapshotFile};
 use super::super::file::BackupFile;
 use super::error::EtcdDirError;
 use super::membership::{EtcdClusterKind, EtcdMembership};
-use super::messages::{ConfState, Entry, EtcdRequestEnvelope, Request};
+use super::messages::{ConfState, Entry, PartlyDecodedRequest, Request};
 use super::replay::replay;
 use super::snap_file::SnapFile;
 use super::wal::Wal;
@@ -259,7 +259,8 @@ fn newest_snapshot<F: Read>(
 fn decode_requests(entries: &[Entry]) -> Result<Vec<(u64, Request)>, EtcdDirError> {
     let mut requests = Vec::new();
     for entry in entries.iter().filter(|entry| entry.kind == Entry::NORMAL) {
-        if EtcdRequestEnvelope::of(&entry.data).is_some_and(|outline| !outline.v2_method.is_empty())
+        if PartlyDecodedRequest::of(&entry.data)
+            .is_some_and(|outline| !outline.v2_method.is_empty())
         {
             continue;
         }

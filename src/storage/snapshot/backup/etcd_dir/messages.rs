@@ -66,7 +66,7 @@ pub(super) struct HardState {
 /// A record in etcd's write-ahead log which says that a raft snapshot exists at this index and term. The snapshot's
 /// data is in a separate file.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct SnapshotMarker {
+pub(super) struct WalSnapshotRecord {
     #[prost(uint64, tag = "1")]
     pub(super) index: u64,
     #[prost(uint64, tag = "2")]
@@ -105,7 +105,7 @@ impl ConfChange {
 
 /// The outer protobuf message of an etcd `.snap` file: an encoded raft snapshot and its CRC.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct SnapEnvelope {
+pub(super) struct ChecksummedSnapFile {
     #[prost(uint32, tag = "1")]
     pub(super) crc: u32,
     /// An encoded [`RaftSnapshot`].
@@ -133,7 +133,7 @@ pub(super) struct RaftSnapshotMetadata {
 /// A partial decoding of the request in an etcd log entry. It has only the fields that are needed to recognise a v2
 /// request or a change of the cluster version.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct EtcdRequestEnvelope {
+pub(super) struct PartlyDecodedRequest {
     /// HTTP method of a v2 request. It is empty for a v3 request, in which case `v2_path` and `v2_value` have no
     /// meaning.
     #[prost(bytes = "bytes", tag = "2")]
@@ -144,19 +144,19 @@ pub(super) struct EtcdRequestEnvelope {
     pub(super) v2_value: Bytes,
     /// The new cluster version, if a v3 request sets it.
     #[prost(message, optional, tag = "1300")]
-    pub(super) cluster_version: Option<ClusterVersion>,
+    pub(super) cluster_version: Option<SetClusterVersionRequest>,
 }
 
-impl EtcdRequestEnvelope {
+impl PartlyDecodedRequest {
     /// Decodes `data`, the payload of a raft log entry of the type `EntryNormal`. Returns `None` if it is malformed.
-    pub(super) fn of(data: &Bytes) -> Option<EtcdRequestEnvelope> {
-        EtcdRequestEnvelope::decode(data.clone()).ok()
+    pub(super) fn of(data: &Bytes) -> Option<PartlyDecodedRequest> {
+        PartlyDecodedRequest::decode(data.clone()).ok()
     }
 }
 
 /// Request to set the cluster version.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct ClusterVersion {
+pub(super) struct SetClusterVersionRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub(super) version: Bytes,
 }
@@ -169,10 +169,10 @@ pub(super) struct Request {
     /// The operation that the request asks for. It is `None` if the operation does not affect the restored data, as is
     /// the case for a login.
     #[prost(
-        oneof = "Change",
+        oneof = "EtcdMutation",
         tags = "4, 5, 6, 7, 8, 9, 10, 11, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
     )]
-    pub(super) change: Option<Change>,
+    pub(super) change: Option<EtcdMutation>,
 }
 
 /// The identity of the client that made a request, as etcd records it in the log entry (`RequestHeader`).
@@ -189,7 +189,7 @@ pub(super) struct Caller {
 
 /// Request to record the remaining time of leases.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct LeaseCheckpoints {
+pub(super) struct LeaseCheckpointBatch {
     #[prost(message, repeated, tag = "1")]
     pub(super) checkpoints: Vec<LeaseCheckpoint>,
 }
@@ -205,7 +205,7 @@ pub(super) struct LeaseCheckpoint {
 
 /// A request that can change keys, leases, alarms, users or roles.
 #[derive(Clone, PartialEq, Oneof)]
-pub(super) enum Change {
+pub(super) enum EtcdMutation {
     #[prost(message, tag = "4")]
     Put(pb::PutRequest),
     #[prost(message, tag = "5")]
@@ -221,7 +221,7 @@ pub(super) enum Change {
     #[prost(message, tag = "10")]
     Alarm(pb::AlarmRequest),
     #[prost(message, tag = "11")]
-    LeaseCheckpoint(LeaseCheckpoints),
+    LeaseCheckpoint(LeaseCheckpointBatch),
     #[prost(message, tag = "1000")]
     AuthEnable(pb::AuthEnableRequest),
     #[prost(message, tag = "1011")]
@@ -246,29 +246,29 @@ pub(super) enum Change {
     RoleRevokePermission(pb::AuthRoleRevokePermissionRequest),
 }
 
-impl Change {
+impl EtcdMutation {
     /// Returns the name of the RPC that makes this kind of request, such as `Put`.
     pub(super) fn name(&self) -> &'static str {
         match self {
-            Change::Put(_) => "Put",
-            Change::DeleteRange(_) => "DeleteRange",
-            Change::Txn(_) => "Txn",
-            Change::Compact(_) => "Compact",
-            Change::LeaseGrant(_) => "LeaseGrant",
-            Change::LeaseRevoke(_) => "LeaseRevoke",
-            Change::Alarm(_) => "Alarm",
-            Change::LeaseCheckpoint(_) => "LeaseCheckpoint",
-            Change::AuthEnable(_) => "AuthEnable",
-            Change::AuthDisable(_) => "AuthDisable",
-            Change::UserAdd(_) => "UserAdd",
-            Change::UserDelete(_) => "UserDelete",
-            Change::UserChangePassword(_) => "UserChangePassword",
-            Change::UserGrantRole(_) => "UserGrantRole",
-            Change::UserRevokeRole(_) => "UserRevokeRole",
-            Change::RoleAdd(_) => "RoleAdd",
-            Change::RoleDelete(_) => "RoleDelete",
-            Change::RoleGrantPermission(_) => "RoleGrantPermission",
-            Change::RoleRevokePermission(_) => "RoleRevokePermission",
+            EtcdMutation::Put(_) => "Put",
+            EtcdMutation::DeleteRange(_) => "DeleteRange",
+            EtcdMutation::Txn(_) => "Txn",
+            EtcdMutation::Compact(_) => "Compact",
+            EtcdMutation::LeaseGrant(_) => "LeaseGrant",
+            EtcdMutation::LeaseRevoke(_) => "LeaseRevoke",
+            EtcdMutation::Alarm(_) => "Alarm",
+            EtcdMutation::LeaseCheckpoint(_) => "LeaseCheckpoint",
+            EtcdMutation::AuthEnable(_) => "AuthEnable",
+            EtcdMutation::AuthDisable(_) => "AuthDisable",
+            EtcdMutation::UserAdd(_) => "UserAdd",
+            EtcdMutation::UserDelete(_) => "UserDelete",
+            EtcdMutation::UserChangePassword(_) => "UserChangePassword",
+            EtcdMutation::UserGrantRole(_) => "UserGrantRole",
+            EtcdMutation::UserRevokeRole(_) => "UserRevokeRole",
+            EtcdMutation::RoleAdd(_) => "RoleAdd",
+            EtcdMutation::RoleDelete(_) => "RoleDelete",
+            EtcdMutation::RoleGrantPermission(_) => "RoleGrantPermission",
+            EtcdMutation::RoleRevokePermission(_) => "RoleRevokePermission",
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads etcd's `.snap` files. Such a file holds the members and the store of the v2 API at one log index.
 
-use super::messages::{ConfState, RaftSnapshot, SnapEnvelope, SnapshotMarker};
+use super::messages::{ChecksummedSnapFile, ConfState, RaftSnapshot, WalSnapshotRecord};
 use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
@@ -20,7 +20,7 @@ impl SnapFile {
     /// snapshot.
     pub(super) fn read<F: Read>(
         snap_dir: &Path,
-        marker: &SnapshotMarker,
+        marker: &WalSnapshotRecord,
         open: &impl Fn(&Path) -> io::Result<F>,
     ) -> Option<SnapFile> {
         let name = format!("{:016x}-{:016x}.snap", marker.term, marker.index);
@@ -29,7 +29,7 @@ impl SnapFile {
             .ok()?
             .read_to_end(&mut bytes)
             .ok()?;
-        let envelope = SnapEnvelope::decode(Bytes::from(bytes)).ok()?;
+        let envelope = ChecksummedSnapFile::decode(Bytes::from(bytes)).ok()?;
         if crc32c::crc32c(&envelope.data) != envelope.crc {
             return None;
         }

@@ -2,8 +2,8 @@
 //! `tests/it/etcd_takeover/` compares the replay with real etcd.
 
 use super::messages::{
-    Caller, Change, ConfChange, ConfState, Entry, EtcdRequestEnvelope, HardState, Request,
-    SnapshotMarker, WalOwnerIds, WalRecord,
+    Caller, ConfChange, ConfState, Entry, EtcdMutation, HardState, PartlyDecodedRequest, Request,
+    WalOwnerIds, WalRecord, WalSnapshotRecord,
 };
 use super::{EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, WalReplayOptions};
 use crate::bolt::{PageWriter, TreeBuilder};
@@ -87,7 +87,7 @@ impl EtcdTestDirectory {
             offsets: Vec::new(),
         };
         directory.start_segment();
-        directory.record(WalRecord::SNAPSHOT, &SnapshotMarker::default());
+        directory.record(WalRecord::SNAPSHOT, &WalSnapshotRecord::default());
         for id in 1..=size {
             directory.change_member(0, id, id);
         }
@@ -156,7 +156,7 @@ impl EtcdTestDirectory {
         );
     }
 
-    fn request(&mut self, (user, auth_revision): (&'static str, u64), change: Change) {
+    fn request(&mut self, (user, auth_revision): (&'static str, u64), change: EtcdMutation) {
         let caller = Some(Caller {
             request_id: 1,
             user: user.into(),
@@ -172,7 +172,7 @@ impl EtcdTestDirectory {
     }
 
     fn put(&mut self, key: &str) {
-        self.request(("", 0), Change::Put(put_request(key)));
+        self.request(("", 0), EtcdMutation::Put(put_request(key)));
     }
 
     fn commit(&mut self) {
@@ -229,7 +229,7 @@ impl EtcdTestDirectory {
 }
 
 #[test]
-fn uncommitted_entries_are_applied_only_for_a_sole_voter_and_otherwise_reported() {
+fn uncommitted_entries_are_applied_on_a_sole_voter_but_cause_a_warning_in_a_larger_cluster() {
     for (size, expected) in [(1, "a b c"), (3, "a")] {
         let mut directory = EtcdTestDirectory::new(size);
         directory.put("a");
@@ -261,7 +261,7 @@ fn entries_that_a_new_leader_overwrote_are_not_applied() {
 }
 
 #[test]
-fn entries_that_the_database_has_are_not_applied_again() {
+fn wal_entries_already_in_the_database_are_not_applied_again() {
     let mut directory = EtcdTestDirectory::new(1);
     directory.put("a");
     directory.put("b");
@@ -278,7 +278,7 @@ fn entries_that_the_database_has_are_not_applied_again() {
 }
 
 #[test]
-fn database_from_the_leader_is_used_if_etcd_had_not_installed_it() {
+fn snapshot_received_from_the_leader_is_restored_even_if_etcd_stopped_before_installing_it() {
     let mut directory = EtcdTestDirectory::new(3);
     directory.put("replaced");
     let conf_state = Some(ConfState {
@@ -287,7 +287,7 @@ fn database_from_the_leader_is_used_if_etcd_had_not_installed_it() {
     });
     directory.record(
         WalRecord::SNAPSHOT,
-        &SnapshotMarker {
+        &WalSnapshotRecord {
             index: 50,
             term: 3,
             conf_state,
@@ -306,7 +306,7 @@ fn database_from_the_leader_is_used_if_etcd_had_not_installed_it() {
 }
 
 #[test]
-fn membership_changes_decide_whether_the_member_is_alone() {
+fn cluster_counts_as_single_member_only_if_committed_changes_leave_no_other_member() {
     let (add, remove, add_learner) = (0, ConfChange::REMOVE, ConfChange::ADD_LEARNER);
     let (single, replicated) = (EtcdClusterKind::Single, EtcdClusterKind::Replicated);
     for (size, changes, expected) in [
@@ -343,7 +343,7 @@ fn log_with_large_values(filler: u8) -> EtcdTestDirectory {
         let value = vec![filler; length].into();
         directory.request(
             ("", 0),
-            Change::Put(pb::PutRequest {
+            EtcdMutation::Put(pb::PutRequest {
                 value,
                 ..put_request(key)
             }),
@@ -353,7 +353,7 @@ fn log_with_large_values(filler: u8) -> EtcdTestDirectory {
 }
 
 #[test]
-fn interrupted_last_write_is_ignored_with_a_warning() {
+fn torn_last_wal_record_is_ignored_with_a_warning() {
     let mut intact = log_with_large_values(b'v');
     let (start, end) = (*intact.offsets.last().unwrap(), intact.tail().len());
     for written in (start + 8..end).filter(|offset| offset % 512 == 0) {
@@ -376,7 +376,7 @@ fn interrupted_last_write_is_ignored_with_a_warning() {
 /// The log in this test holds values that consist of zeros. A damaged record with such a value looks like a torn write,
 /// and etcd itself would silently drop that record and all later ones.
 #[test]
-fn changed_bit_before_the_last_record_never_loses_an_entry_unnoticed() {
+fn bit_flip_before_the_last_wal_record_is_either_harmless_or_reported_as_damage() {
     let mut intact = log_with_large_values(0);
     intact.tail().resize(5000, 0);
     let mut rejected = 0;
@@ -400,7 +400,7 @@ fn changed_bit_before_the_last_record_never_loses_an_entry_unnoticed() {
 }
 
 #[test]
-fn blank_sector_in_the_middle_of_the_log_is_damage() {
+fn zeroed_sector_in_the_middle_of_the_wal_is_reported_as_damage() {
     let mut directory = log_with_large_values(b'v');
     let mut blank_record = directory.clone();
     directory.tail()[512..1024].fill(0);
@@ -447,7 +447,7 @@ fn missing_or_shortened_segment_is_rejected() {
 }
 
 #[test]
-fn transaction_that_reads_a_future_revision_stays_rejected() {
+fn wal_replay_skips_a_transaction_that_reads_a_future_revision() {
     let mut directory = EtcdTestDirectory::new(1);
     for (key, revision) in [("rejected", 9), ("accepted", 1)] {
         let read = pb::RangeRequest {
@@ -458,13 +458,13 @@ fn transaction_that_reads_a_future_revision_stays_rejected() {
             TxnOp::RequestPut(put_request(key)),
             TxnOp::RequestRange(read),
         ];
-        directory.request(("", 0), Change::Txn(txn(ops)));
+        directory.request(("", 0), EtcdMutation::Txn(txn(ops)));
     }
     assert_eq!(directory.keys(), "accepted");
 }
 
 #[test]
-fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() {
+fn wal_replay_skips_unauthorised_writes_and_warns_if_etcd_releases_disagree_about_one() {
     let mut directory = EtcdTestDirectory::new(1);
     let perm = Some(authpb::Permission {
         perm_type: 1,
@@ -473,13 +473,13 @@ fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() 
     });
     directory.request(
         ("", 0),
-        Change::RoleAdd(pb::AuthRoleAddRequest {
+        EtcdMutation::RoleAdd(pb::AuthRoleAddRequest {
             name: "writer".into(),
         }),
     );
     directory.request(
         ("", 0),
-        Change::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest {
+        EtcdMutation::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest {
             name: "writer".into(),
             perm,
         }),
@@ -489,26 +489,26 @@ fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() 
             name: name.into(),
             ..pb::AuthUserAddRequest::default()
         };
-        directory.request(("", 0), Change::UserAdd(add));
+        directory.request(("", 0), EtcdMutation::UserAdd(add));
         let grant = pb::AuthUserGrantRoleRequest {
             user: name.into(),
             role: role.into(),
         };
-        directory.request(("", 0), Change::UserGrantRole(grant));
+        directory.request(("", 0), EtcdMutation::UserGrantRole(grant));
     }
-    directory.request(("", 0), Change::AuthEnable(pb::AuthEnableRequest {}));
+    directory.request(("", 0), EtcdMutation::AuthEnable(pb::AuthEnableRequest {}));
     for (caller, key) in [
         (("", 0), "anonymous"),
         (("root", 6), "old"),
         (("alice", 7), "b"),
         (("alice", 7), "c"),
     ] {
-        directory.request(caller, Change::Put(put_request(key)));
+        directory.request(caller, EtcdMutation::Put(put_request(key)));
     }
     let nested = txn(vec![TxnOp::RequestPut(put_request("nested"))]);
     directory.request(
         ("alice", 7),
-        Change::Txn(txn(vec![TxnOp::RequestTxn(nested)])),
+        EtcdMutation::Txn(txn(vec![TxnOp::RequestTxn(nested)])),
     );
     let (keys, warnings) = directory.outcome(false).unwrap();
     assert_eq!(keys, "b");
@@ -519,13 +519,13 @@ fn old_auth_revision_is_rejected_and_release_dependent_permission_is_reported() 
 }
 
 #[test]
-fn only_clients_writes_count_as_v2_data() {
+fn v2_key_writes_count_as_v2_data_but_internal_cluster_metadata_does_not() {
     let mut directory = EtcdTestDirectory::new(1);
     for (path, expected) in [("/0/members/1/attributes", false), ("/1/key", true)] {
-        let request = EtcdRequestEnvelope {
+        let request = PartlyDecodedRequest {
             v2_method: "PUT".into(),
             v2_path: path.into(),
-            ..EtcdRequestEnvelope::default()
+            ..PartlyDecodedRequest::default()
         };
         directory.entry(Entry::NORMAL, &request);
         assert_eq!(directory.read(false).unwrap().has_v2_data, expected);

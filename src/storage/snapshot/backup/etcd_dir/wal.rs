@@ -3,7 +3,7 @@
 
 use super::error::EtcdDirError;
 use super::messages::{
-    ConfChange, Entry, EtcdRequestEnvelope, HardState, SnapshotMarker, WalOwnerIds, WalRecord,
+    ConfChange, Entry, HardState, PartlyDecodedRequest, WalOwnerIds, WalRecord, WalSnapshotRecord,
 };
 use super::segment::{SegmentReader, WalSegmentItem};
 use bytes::Bytes;
@@ -27,7 +27,7 @@ pub(super) struct Wal {
     pub(super) conf_changes: Vec<(u64, ConfChange)>,
     /// The raft snapshots that the log records, oldest first. Snapshots beyond the commit index are left out. If the
     /// log starts at entry 1, the list begins with an empty snapshot at index 0.
-    pub(super) snapshots: Vec<SnapshotMarker>,
+    pub(super) snapshots: Vec<WalSnapshotRecord>,
     /// Index of the last log entry that writes a key, user or role of the v2 API. It is 0 if there is no such entry.
     pub(super) last_v2_write: u64,
     /// The cluster version from the last log entry that sets it, or `None` if no entry does.
@@ -116,7 +116,7 @@ impl Wal {
         match entry.kind {
             Entry::NORMAL => self.inspect(
                 index,
-                EtcdRequestEnvelope::of(&entry.data).unwrap_or_default(),
+                PartlyDecodedRequest::of(&entry.data).unwrap_or_default(),
             ),
             Entry::CONF_CHANGE => self.conf_changes.push((index, decode(entry.data.clone())?)),
             _ => return Err("an entry has an unknown type"),
@@ -132,7 +132,7 @@ impl Wal {
     /// and `last_v2_write` if it writes a key, user or role of the v2 API.
     ///
     /// In etcd's v2 store, `/0` holds the cluster's own data, `/1` the keys, and `/2` the users and roles.
-    fn inspect(&mut self, index: u64, request: EtcdRequestEnvelope) {
+    fn inspect(&mut self, index: u64, request: PartlyDecodedRequest) {
         if let Some(set) = request.cluster_version {
             self.cluster_version = Some(set.version);
         } else if request.v2_method == "PUT" || request.v2_method == "POST" {

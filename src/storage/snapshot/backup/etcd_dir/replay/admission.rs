@@ -1,7 +1,7 @@
 //! The checks that etcd makes before it executes a logged request: alarms and permissions. Some of these checks differ
 //! between the patch releases of one minor version, and etcd's files do not record which patch release wrote them.
 
-use super::super::messages::{Caller, Change};
+use super::super::messages::{Caller, EtcdMutation};
 use super::auth::AuthTables;
 use super::keys::KeySpace;
 use super::range::{KeyInterval, both_branches};
@@ -24,23 +24,23 @@ pub(super) struct EtcdPermissionChecks<'a> {
 
 impl EtcdPermissionChecks<'_> {
     /// Returns whether `change` passes etcd's alarm and permission checks, so that etcd would execute it.
-    pub(super) fn admits(&self, change: &Change) -> bool {
+    pub(super) fn admits(&self, change: &EtcdMutation) -> bool {
         let has_alarm =
             |kind: pb::AlarmType| self.alarms.iter().any(|alarm| alarm.alarm == kind as i32);
         let is_intact = !has_alarm(pb::AlarmType::Corrupt);
         let may_grow = is_intact && !has_alarm(pb::AlarmType::Nospace);
         match change {
-            Change::Put(put) => may_grow && self.permits_put(put),
-            Change::DeleteRange(delete) => is_intact && self.permits_delete(delete),
-            Change::Txn(txn) => {
+            EtcdMutation::Put(put) => may_grow && self.permits_put(put),
+            EtcdMutation::DeleteRange(delete) => is_intact && self.permits_delete(delete),
+            EtcdMutation::Txn(txn) => {
                 is_intact && (may_grow || !self.needs_space(txn)) && self.permits_txn(txn)
             }
-            Change::LeaseGrant(_) => may_grow,
-            Change::LeaseRevoke(revoke) => is_intact && self.permits_lease(revoke.id),
+            EtcdMutation::LeaseGrant(_) => may_grow,
+            EtcdMutation::LeaseRevoke(revoke) => is_intact && self.permits_lease(revoke.id),
             // etcd checks the callers of these before it logs them.
-            Change::Compact(_) => is_intact,
-            Change::Alarm(_) | Change::LeaseCheckpoint(_) => true,
-            Change::RoleGrantPermission(grant) => {
+            EtcdMutation::Compact(_) => is_intact,
+            EtcdMutation::Alarm(_) | EtcdMutation::LeaseCheckpoint(_) => true,
+            EtcdMutation::RoleGrantPermission(grant) => {
                 let has_keys = grant.perm.as_ref().is_some_and(|grant| {
                     !grant.key.is_empty()
                         && KeyInterval::new(&grant.key, &grant.range_end).contains(&grant.key)

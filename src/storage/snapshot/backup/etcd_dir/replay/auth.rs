@@ -3,7 +3,7 @@
 
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdBuckets, EtcdRelease, InMemoryBoltBucket, decode_row};
-use super::super::messages::{Caller, Change};
+use super::super::messages::{Caller, EtcdMutation};
 use super::range::KeyInterval;
 use crate::pb::authpb::{self, permission::Type as Access};
 use crate::pb::etcdserverpb as pb;
@@ -78,32 +78,32 @@ impl AuthTables {
 
     /// Applies a change to the users, the roles or the auth setting. The permissions of `caller` must already have been
     /// checked. Does nothing if etcd would reject the change as invalid.
-    pub(super) fn apply(&mut self, caller: &Caller, change: Change) {
+    pub(super) fn apply(&mut self, caller: &Caller, change: EtcdMutation) {
         let changed = match change {
             // Enabling does not advance the auth revision.
-            Change::AuthEnable(_) => {
+            EtcdMutation::AuthEnable(_) => {
                 self.enabled |= self.users.get(ROOT.as_bytes()).is_some_and(has_root_role);
                 None
             }
-            Change::AuthDisable(_) => std::mem::take(&mut self.enabled).then_some(()),
-            Change::UserAdd(add) => self.add_user(caller, add),
-            Change::UserDelete(delete) if self.enabled && delete.name == ROOT => None,
-            Change::UserDelete(delete) => self.users.remove(delete.name.as_bytes()).map(drop),
-            Change::UserChangePassword(change) => self.change_password(caller, &change),
-            Change::UserGrantRole(grant) => self.grant_role(grant),
-            Change::UserRevokeRole(revoke)
+            EtcdMutation::AuthDisable(_) => std::mem::take(&mut self.enabled).then_some(()),
+            EtcdMutation::UserAdd(add) => self.add_user(caller, add),
+            EtcdMutation::UserDelete(delete) if self.enabled && delete.name == ROOT => None,
+            EtcdMutation::UserDelete(delete) => self.users.remove(delete.name.as_bytes()).map(drop),
+            EtcdMutation::UserChangePassword(change) => self.change_password(caller, &change),
+            EtcdMutation::UserGrantRole(grant) => self.grant_role(grant),
+            EtcdMutation::UserRevokeRole(revoke)
                 if self.enabled && revoke.name == ROOT && revoke.role == ROOT =>
             {
                 None
             }
-            Change::UserRevokeRole(revoke) => {
+            EtcdMutation::UserRevokeRole(revoke) => {
                 let user = self.users.get_mut(revoke.name.as_bytes());
                 user.and_then(|user| remove_where(&mut user.roles, |role| *role == revoke.role))
             }
-            Change::RoleAdd(add) => self.add_role(add.name.into()),
-            Change::RoleDelete(delete) => self.delete_role(&delete.role),
-            Change::RoleGrantPermission(grant) => self.grant_permission(grant),
-            Change::RoleRevokePermission(revoke) => {
+            EtcdMutation::RoleAdd(add) => self.add_role(add.name.into()),
+            EtcdMutation::RoleDelete(delete) => self.delete_role(&delete.role),
+            EtcdMutation::RoleGrantPermission(grant) => self.grant_permission(grant),
+            EtcdMutation::RoleRevokePermission(revoke) => {
                 let is_revoked = |old: &authpb::Permission| {
                     old.key == revoke.key && old.range_end == revoke.range_end
                 };

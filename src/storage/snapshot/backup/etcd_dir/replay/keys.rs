@@ -2,7 +2,7 @@
 
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdKeyBucketRow, KeyBucket, encode_row};
-use super::super::messages::Change;
+use super::super::messages::EtcdMutation;
 use super::range::{KeyInterval, both_branches};
 use crate::bolt::{BoltDatabase, BoltRow, BoltValue};
 use crate::pb::etcdserverpb as pb;
@@ -24,10 +24,10 @@ pub(super) struct KeysReadByReplay {
 impl KeysReadByReplay {
     /// Adds the keys whose current values are needed to replay `change`. These are the keys in value comparisons of a
     /// transaction, and the keys of puts with `ignore_value`.
-    pub(super) fn add(&mut self, change: &Change) {
+    pub(super) fn add(&mut self, change: &EtcdMutation) {
         match change {
-            Change::Put(put) => self.add_put(put),
-            Change::Txn(txn) => self.add_txn(txn),
+            EtcdMutation::Put(put) => self.add_put(put),
+            EtcdMutation::Txn(txn) => self.add_txn(txn),
             _ => {}
         }
     }

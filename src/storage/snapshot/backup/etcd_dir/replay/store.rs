@@ -2,7 +2,7 @@
 
 use super::super::super::error::BackupError;
 use super::super::super::etcd::{EtcdBuckets, EtcdRelease, decode_row, encode_revision};
-use super::super::messages::{Caller, Change, Request};
+use super::super::messages::{Caller, EtcdMutation, Request};
 use super::admission::EtcdPermissionChecks;
 use super::auth::AuthTables;
 use super::keys::{KeySpace, KeysReadByReplay};
@@ -54,7 +54,7 @@ pub(in super::super) fn replay<F: Read + Seek>(
         .0
         .keys()
         .filter_map(|row| pb::AlarmMember::decode(row.clone()).ok());
-    let mut store = EtcdStore {
+    let mut store = ReplayedEtcdState {
         keys: KeySpace::load(database, &buckets.versions, buckets.compacted()?, &needed)?,
         auth: AuthTables::load(buckets, bcrypt_cost)?,
         leases: leases.collect::<Result<_, _>>()?,
@@ -78,16 +78,16 @@ pub(in super::super) fn replay<F: Read + Seek>(
 }
 
 /// The keys, users, roles, leases and alarms of an etcd member, held in memory while its write-ahead log is replayed.
-struct EtcdStore {
+struct ReplayedEtcdState {
     keys: KeySpace,
     auth: AuthTables,
     leases: BTreeMap<i64, leasepb::Lease>,
     alarms: Vec<pb::AlarmMember>,
 }
 
-impl EtcdStore {
-    fn admits(&self, caller: &Caller, change: &Change, early_release: bool) -> bool {
-        let EtcdStore {
+impl ReplayedEtcdState {
+    fn admits(&self, caller: &Caller, change: &EtcdMutation, early_release: bool) -> bool {
+        let ReplayedEtcdState {
             keys, auth, alarms, ..
         } = self;
         EtcdPermissionChecks {
@@ -102,14 +102,14 @@ impl EtcdStore {
 
     /// Executes `change` as etcd would. The storage quota is not checked, because etcd also applies a write that
     /// exceeds the quota. The resulting alarm has a later log entry of its own.
-    fn execute(&mut self, caller: &Caller, change: Change) {
+    fn execute(&mut self, caller: &Caller, change: EtcdMutation) {
         let leases = &mut self.leases;
         match change {
-            Change::Put(put) => self.keys.put(&put, &|id| leases.contains_key(&id)),
-            Change::DeleteRange(delete) => self.keys.delete_range(&delete),
-            Change::Txn(txn) => self.keys.txn(&txn, &|id| leases.contains_key(&id)),
-            Change::Compact(compact) => self.keys.compact(compact.revision),
-            Change::LeaseGrant(pb::LeaseGrantRequest { id, ttl }) => {
+            EtcdMutation::Put(put) => self.keys.put(&put, &|id| leases.contains_key(&id)),
+            EtcdMutation::DeleteRange(delete) => self.keys.delete_range(&delete),
+            EtcdMutation::Txn(txn) => self.keys.txn(&txn, &|id| leases.contains_key(&id)),
+            EtcdMutation::Compact(compact) => self.keys.compact(compact.revision),
+            EtcdMutation::LeaseGrant(pb::LeaseGrantRequest { id, ttl }) => {
                 if id != 0 && ttl <= LEASE_TTL_MAX {
                     let ttl = ttl.max(LEASE_TTL_MIN);
                     leases.entry(id).or_insert(leasepb::Lease {
@@ -119,19 +119,19 @@ impl EtcdStore {
                     });
                 }
             }
-            Change::LeaseRevoke(revoke) => {
+            EtcdMutation::LeaseRevoke(revoke) => {
                 if leases.remove(&revoke.id).is_some() {
                     self.keys.delete_attached(revoke.id);
                 }
             }
-            Change::LeaseCheckpoint(request) => {
+            EtcdMutation::LeaseCheckpoint(request) => {
                 for checkpoint in request.checkpoints {
                     if let Some(lease) = leases.get_mut(&checkpoint.id) {
                         lease.remaining_ttl = checkpoint.remaining_ttl;
                     }
                 }
             }
-            Change::Alarm(pb::AlarmRequest {
+            EtcdMutation::Alarm(pb::AlarmRequest {
                 action,
                 member_id,
                 alarm,
