@@ -345,6 +345,12 @@ pub enum Bug {
     /// crash, the member therefore has a lower revision than before (etcd #14685). Detected by the linearizability
     /// check, property P9 (member agreement) or P11 (durability and delivery).
     DefragmentStoresIndexOnly,
+    /// Defragmentation switches to the new database file without copying the key versions that were written last.
+    /// Detected by the linearizability check, property P9 (member agreement) or P11 (durability and delivery).
+    DefragmentMissesLastWrites,
+    /// The event loop waits while a defragmentation copies the database, so the member sends no heartbeats. Detected by
+    /// property P23 (maintenance without elections).
+    DefragmentBlocksEventLoop,
     /// A member that restarts after a crash during a compaction ignores its stored revision. It uses the revision of
     /// the newest key version that the compaction keeps, which can be lower (etcd #17780). Detected by property P9
     /// (member agreement), P10 (derived data) or P11 (durability and delivery).
@@ -382,7 +388,7 @@ pub enum Bug {
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 116] = [
+    pub const ALL: [Bug; 118] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -489,6 +495,8 @@ impl Bug {
         Bug::CompactionInOneStep,
         Bug::NewLeaderKeepsLeaseDeadlines,
         Bug::DefragmentStoresIndexOnly,
+        Bug::DefragmentMissesLastWrites,
+        Bug::DefragmentBlocksEventLoop,
         Bug::RevisionFromLiveVersions,
         Bug::SnapshotStagingKept,
         Bug::AuditSyncedAfterStore,
@@ -612,6 +620,8 @@ impl Bug {
             Bug::CompactionInOneStep => "compaction-in-one-step",
             Bug::NewLeaderKeepsLeaseDeadlines => "new-leader-keeps-lease-deadlines",
             Bug::DefragmentStoresIndexOnly => "defragment-stores-index-only",
+            Bug::DefragmentMissesLastWrites => "defragment-misses-last-writes",
+            Bug::DefragmentBlocksEventLoop => "defragment-blocks-event-loop",
             Bug::RevisionFromLiveVersions => "revision-from-live-versions",
             Bug::SnapshotStagingKept => "snapshot-staging-kept",
             Bug::AuditSyncedAfterStore => "audit-log/a",
@@ -722,8 +732,10 @@ impl Bug {
             Bug::CompactedReadInTxn => &["P1"],
             Bug::FixedPeerTimeouts => &["P22"],
             Bug::HeartbeatsBehindAppends => &["P22"],
-            Bug::CompactionInOneStep => &["P23"],
-            Bug::DefragmentStoresIndexOnly => &["LIN", "P9", "P11"],
+            Bug::CompactionInOneStep | Bug::DefragmentBlocksEventLoop => &["P23"],
+            Bug::DefragmentStoresIndexOnly | Bug::DefragmentMissesLastWrites => {
+                &["LIN", "P9", "P11"]
+            }
             Bug::RevisionFromLiveVersions => &["P9", "P10", "P11"],
             Bug::SnapshotStagingKept => &["P9"],
             Bug::AuditSyncedAfterStore

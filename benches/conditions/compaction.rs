@@ -13,11 +13,7 @@ const VERSIONS: usize = 1_000_000;
 const KEYS: usize = 10_000;
 const VALUE_BYTES: usize = 64;
 const PUTS_PER_TXN: usize = 100;
-const WRITERS: usize = 8;
-
-/// Revision of a small compaction that runs before the main one. The small compaction removes about 20,000 obsolete key
-/// versions, which is enough to make the member sync its store to disk.
-const EARLY_REVISION: usize = 3 * KEYS / PUTS_PER_TXN + 2 * WRITERS;
+pub(crate) const WRITERS: usize = 8;
 
 pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     let setup = SlowNetworkClusterConfig {
@@ -26,42 +22,41 @@ pub(crate) async fn measure(program: fn() -> Command) -> Option<String> {
     };
     let cluster = SlowNetworkCluster::start(program, setup);
     let client = cluster.client(cluster.wait_for_leader().await?);
-    join_all((0..WRITERS).map(|writer| fill(&client, writer))).await;
-    // The first sync of the store after the bulk load writes all pages that the load left unsynced, whatever triggers it.
-    // A small compaction triggers it here, so that the two costs are reported separately.
-    let (first, _) = compact(&cluster, i64::try_from(EARLY_REVISION).unwrap()).await;
+    join_all((0..WRITERS).map(|writer| fill(&client, writer, KEYS))).await;
     let revision = client.set("other", "v").await.unwrap().header?.revision;
-    let (longest, duration) = compact(&cluster, revision).await;
-    Some(format!(
-        "longest put {:.1} ms in {:.1} s; {:.1} ms in a small compaction right after the load",
-        longest.as_secs_f64() * 1e3,
-        duration.as_secs_f64(),
-        first.as_secs_f64() * 1e3,
-    ))
+    let mut compactor = KvClient::new(cluster.channel(0));
+    let compaction = async move {
+        let physical = true;
+        let request = pb::CompactionRequest { revision, physical };
+        compactor.compact(request).await.unwrap();
+    };
+    Some(longest_put_during(&client, compaction).await)
 }
 
-/// Runs a physical compaction. Returns the highest put latency during the compaction, and the compaction's duration.
-async fn compact(cluster: &SlowNetworkCluster, revision: i64) -> (Duration, Duration) {
-    let (client, mut compactor) = (cluster.client(0), KvClient::new(cluster.channel(0)));
-    let (start, physical) = (Instant::now(), true);
-    let request = pb::CompactionRequest { revision, physical };
-    let compaction = tokio::spawn(async move { compactor.compact(request).await.unwrap() });
+/// Sends one put after another while `operation` runs. Returns a description of the highest put latency and of the
+/// operation's duration.
+pub(crate) async fn longest_put_during(
+    client: &GrpcTestClient,
+    operation: impl Future<Output = ()> + Send + 'static,
+) -> String {
+    let (start, operation) = (Instant::now(), tokio::spawn(operation));
     let mut longest = Duration::ZERO;
-    while !compaction.is_finished() {
+    while !operation.is_finished() {
         let sent = Instant::now();
         client.set("other", "v").await.unwrap();
         longest = longest.max(sent.elapsed());
     }
-    compaction.await.unwrap();
-    (longest, start.elapsed())
+    operation.await.unwrap();
+    let (ms, seconds) = (longest.as_secs_f64() * 1e3, start.elapsed().as_secs_f64());
+    format!("longest put {ms:.1} ms in {seconds:.1} s")
 }
 
 /// Sends the share of the puts that belongs to writer number `writer`. All writers together create `VERSIONS` key
-/// versions.
-async fn fill(client: &GrpcTestClient, writer: usize) {
+/// versions of `keys` different keys.
+pub(crate) async fn fill(client: &GrpcTestClient, writer: usize, keys: usize) {
     let put = |number: usize| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
-            key: format!("key-{}", number % KEYS).into(),
+            key: format!("key-{}", number % keys).into(),
             value: vec![b'v'; VALUE_BYTES].into(),
             ..Default::default()
         })),

@@ -1,5 +1,6 @@
-//! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during large compactions: `cargo bench-real --bench
-//! conditions -- [leases] [large-put] [forming] [throughput] [compaction]`. The results are in `docs/performance.md`.
+//! Measures Gatehouse and the `etcd` in `PATH` on slow networks and during maintenance: `cargo bench-real --bench
+//! conditions -- [leases] [large-put] [forming] [throughput] [compaction] [defragment]`.
+//! The results are in `docs/performance.md`.
 
 #![cfg_attr(
     not(simulated),
@@ -19,6 +20,8 @@
 mod client;
 #[cfg(not(simulated))]
 mod compaction;
+#[cfg(not(simulated))]
+mod defragmentation;
 #[cfg(not(simulated))]
 #[path = "../../tests/it/harness.rs"]
 #[expect(
@@ -47,7 +50,14 @@ fn main() {
         Ok(_) => servers.push(("etcd", || Command::new("etcd"))),
         Err(_) => println!("no etcd is installed (Debian: etcd-server)"),
     }
-    let rows = ["leases", "large-put", "forming", "throughput", "compaction"];
+    let rows = [
+        "leases",
+        "large-put",
+        "forming",
+        "throughput",
+        "compaction",
+        "defragment",
+    ];
     let args: Vec<String> = std::env::args().skip(1).collect();
     let is_named = |row: &&str| args.iter().any(|arg| arg == row);
     let all = !rows.iter().any(is_named);
@@ -59,7 +69,8 @@ fn main() {
                 "large-put" => runtime.block_on(links::large_put(program)),
                 "forming" => runtime.block_on(links::forming(program)),
                 "throughput" => runtime.block_on(links::throughput(program)),
-                _ => runtime.block_on(compaction::measure(program)),
+                "compaction" => runtime.block_on(compaction::measure(program)),
+                _ => runtime.block_on(defragmentation::measure(program)),
             };
             let result = result.unwrap_or_else(|| "the cluster does not form".to_owned());
             println!("{row:<11} {server:<10} {result}");

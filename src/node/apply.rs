@@ -17,7 +17,7 @@ use crate::platform::{Clock, Disk, blocking};
 use crate::state::{
     Caller, Command, LeaseRecord, Op, State, StateEvent, StateImage, StoreWrite, Version,
 };
-use crate::storage::{CommitCounter, CommitDurability, DefragmentedStore, Storage, StorageError};
+use crate::storage::{CommitCounter, CommitDurability, Storage, StorageError};
 use crate::wire::entry;
 use raft::eraftpb::{ConfChangeV2, Entry, HardState, SnapshotMetadata};
 use std::sync::Arc;
@@ -337,45 +337,6 @@ impl LogEntryApplier {
         }
         let number = self.commit(|| self.storage.begin(CommitDurability::Synced)?.commit())?;
         self.wait_until_durable(number).await
-    }
-
-    /// Defragments the store by copying its data to a new file. Returns true if the copy succeeded. If the copy fails,
-    /// the old file stays in use.
-    ///
-    /// The caller must call [`LogEntryApplier::sync_store`] directly before this method, with no write in between. That ensures
-    /// that the old file and the new file both contain all data.
-    ///
-    /// # Errors
-    /// Every error is fatal: the member must stop.
-    pub(super) async fn defragment(&self) -> Result<bool, MemberError> {
-        let before = self.storage.size_bytes();
-        let rebuilt = match blocking(|| self.copy_to_new_file()) {
-            Ok(rebuilt) => rebuilt,
-            Err(cause) => {
-                tracing::error!(%cause, "defragmentation failed; the store is unchanged");
-                self.disk.discard().map_err(MemberError::Disk)?;
-                return Ok(false);
-            }
-        };
-        self.disk.replace().map_err(MemberError::Disk)?;
-        self.disk.barrier().await.map_err(MemberError::Disk)?;
-        self.storage.switch_to(rebuilt);
-        let after = self.storage.size_bytes();
-        tracing::info!(
-            before,
-            after,
-            "defragmented the store (sizes before and after are in bytes)"
-        );
-        Ok(true)
-    }
-
-    fn copy_to_new_file(&self) -> Result<DefragmentedStore, String> {
-        let second = self
-            .disk
-            .open_replacement()
-            .map_err(|cause| cause.to_string())?;
-        let rebuilt = self.storage.defragment_into(second);
-        rebuilt.map_err(|cause| cause.to_string())
     }
 
     /// Runs `transaction`, a closure that performs a store transaction and may block. The duration of the transaction

@@ -155,7 +155,7 @@ impl Node {
     }
 
     /// Returns a boolean that is true while the store is being defragmented. Callers can wait for the boolean to
-    /// change. The member does no other work while it defragments.
+    /// change.
     pub fn defragments(&self) -> &WatchedValue<bool> {
         &self.inner.common.is_defragmenting
     }
@@ -403,8 +403,7 @@ impl Node {
         Ok(())
     }
 
-    /// Defragments the store in order to shrink its file. The call has no timeout. The member does no other work during
-    /// the defragmentation, so it may lose its leadership if it is the leader.
+    /// Defragments the store in order to shrink its file. The call has no timeout. The member keeps serving meanwhile.
     ///
     /// # Errors
     /// Returns [`NodeError::NotDefragmented`] if defragmentation fails, [`NodeError::TooManyRequests`] on overload, and

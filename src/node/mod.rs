@@ -10,6 +10,8 @@ mod barriers;
 mod compaction;
 mod conf_change;
 mod corruption_check;
+mod defragment_tasks;
+mod defragmentation;
 mod digests;
 mod event;
 mod event_loop;

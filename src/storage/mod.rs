@@ -7,6 +7,7 @@
 //! transaction that must be durable, the caller must await the disk sync (`barrier`) before it acknowledges anything.
 
 mod blobs;
+mod changed_rows;
 mod commit_counter;
 mod defragment;
 mod error;
@@ -38,7 +39,7 @@ pub use snapshot::backup::{
 pub use snapshot::restore::RestoreError;
 
 pub(crate) use commit_counter::CommitCounter;
-pub(crate) use defragment::DefragmentedStore;
+pub(crate) use defragment::{BlobMover, DefragmentedStore, ReplacedStoreFile, StoreCopy};
 pub(crate) use load::{ExpectedStoreIdentity, LoadedStore};
 pub(crate) use log_size::RaftLogSizeTracker;
 pub(crate) use record::conf_state;
@@ -48,6 +49,7 @@ pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTabl
 
 use crate::state::StateImage;
 use blobs::{BlobFile, BlobFileSyncGuard};
+use changed_rows::RowChangeTracker;
 use journal::Journal;
 use panic_guard::StoreHealth;
 use protobuf::Message as _;
@@ -137,6 +139,7 @@ impl Storage {
                 kv_bytes: Arc::default(),
                 journal: Arc::new(Mutex::new(journal)),
                 write_buffer: Arc::default(),
+                row_changes: RowChangeTracker::default(),
                 blobs,
             },
             health: health.clone(),
@@ -161,6 +164,11 @@ impl Storage {
             .store(loaded.kv_bytes, Ordering::Relaxed);
         storage.clear_staging()?;
         Ok((storage, loaded))
+    }
+
+    /// Returns the sequence number of the latest store transaction or journal record.
+    fn last_commit(&self) -> u64 {
+        self.shared.last_commit.load(Ordering::Relaxed)
     }
 
     /// Returns the current database file.

@@ -16,6 +16,7 @@ impl TransactionTables<'_> {
         self.health.guard(|| {
             let log = get_or_open(&mut self.log, LOG, self.transaction)?;
             for index in indices {
+                self.row_changes.record(LOG, &index);
                 let removed = log.remove(index)?;
                 let removed =
                     removed.expect("the raft log has no missing entries in the truncated range");

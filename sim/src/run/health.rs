@@ -28,7 +28,6 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     let (mut leader, mut maintenance) = (None, None);
     // The cluster counts as formed once any member has served a client call.
     let mut has_served = BTreeSet::new();
-    let mut defragmented = BTreeSet::new();
     for Event { at_us, what } in events {
         match what {
             What::Invoke {
@@ -42,14 +41,6 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 if matches!(**op, Op::Compact { .. } | Op::Defragment {}) {
                     maintenance = Some((*call, &**op));
                 }
-                if matches!(**op, Op::Defragment {}) {
-                    // `docs/server.md`: "The member serves nobody meanwhile, so move the leadership away first".
-                    defragmented.insert(*member);
-                    let quorum_left = 2 * (defragmented.len() as u64) < plan.cluster.members;
-                    if leader == Some(*member) || !quorum_left {
-                        return None;
-                    }
-                }
             }
             What::Return { call, outcome } => {
                 let Some((member, op)) = pending.remove(call) else {
@@ -60,7 +51,9 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                 }
                 // `docs/server.md`: "With `--initial-corrupt-check`, a member makes this comparison before it serves clients."
                 let is_starting = plan.cluster.compare_at_start && !has_served.contains(&member);
-                if is_unanswered(outcome) && !is_starting && !defragmented.contains(&member) {
+                // `docs/server.md`: "A large store takes longer than `etcdctl` waits by default".
+                let may_time_out = matches!(op, Op::Defragment {});
+                if is_unanswered(outcome) && !is_starting && !may_time_out {
                     let (op, outcome) = (words::describe_op(op), words::outcome(outcome));
                     let sentence = format!(
                         "no fault was injected, but n{member} did not serve call {call}, {op}: {outcome}"

@@ -61,6 +61,11 @@ impl CompactedVersionRemover {
         state.meta().compact_revision > self.completed
     }
 
+    /// Whether all key versions that the compaction to `revision` made obsolete have been removed.
+    pub(in crate::node) fn has_completed(&self, revision: i64) -> bool {
+        self.completed >= revision
+    }
+
     /// Records that applying log entries has written `rows` rows to the store. The more rows were written, the more old
     /// key versions the next compaction step removes. Compaction therefore keeps up with a heavy write load.
     pub(in crate::node) fn count_written(&mut self, state: &State, rows: usize) {

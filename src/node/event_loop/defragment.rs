@@ -1,48 +1,158 @@
-//! Defragments the store. The event loop does nothing else until the defragmentation has finished.
+//! Drives the defragmentation of the store. The event loop takes one short step of it between two raft batches, and a
+//! background task copies the database, so the member serves throughout.
 
 use super::EventLoop;
 use crate::node::apply::AppliedBatchResults;
+use crate::node::defragment_tasks::{CopyTask, DefragmentError, check_free_space, spawn_cleanup};
+use crate::node::defragmentation::DefragmentPhase;
 use crate::node::failure::MemberError;
+use crate::planted::{Bug, planted};
 use crate::platform::{blocking, charge_rows};
+use crate::storage::{BlobMover, DefragmentedStore, StoreCopy};
 
 impl EventLoop {
-    /// Defragments the store if any caller has requested it.
+    /// Takes the next step of the running defragmentation, or starts one if a caller has requested it.
     pub(super) async fn defragment(&mut self) -> Result<(), MemberError> {
-        let callers = std::mem::take(&mut self.deferred.defragment);
-        if callers.is_empty() {
-            return Ok(());
-        }
-        self.is_defragmenting.set(true);
-        // Obsolete versions must not be copied into the new store.
-        while self.is_sweeping() {
-            self.sweep().await?;
-        }
-        let mut succeeded = self.defragment_once().await?;
-        // A large value that fitted into no gap keeps the file long. A second pass moves it into the space that other
-        // values have vacated.
-        if succeeded && self.applier.storage.has_large_gaps() {
-            succeeded = self.defragment_once().await?;
-        }
-        self.is_defragmenting.set(false);
-        for caller in callers {
-            // The caller may have been dropped.
-            let _ = caller.send(succeeded);
+        let defragmentation = &mut self.deferred.defragmentation;
+        let phase = match defragmentation.phase.take() {
+            Some(phase) => phase,
+            None if defragmentation.start() => {
+                self.is_defragmenting.set(true);
+                let bytes = self.applier.storage.size_bytes();
+                tracing::info!(bytes, "defragmenting the store");
+                let revision = self.applier.state.meta().compact_revision;
+                DefragmentPhase::AwaitingCompaction { revision }
+            }
+            None => return Ok(()),
+        };
+        self.deferred.defragmentation.phase = match self.advance_defragmentation(phase).await? {
+            DefragmentPhase::Failed(cause) => {
+                tracing::error!(%cause, "defragmentation failed; the store is unchanged");
+                self.applier.disk.discard().map_err(MemberError::Disk)?;
+                self.end_defragmentation(false);
+                None
+            }
+            DefragmentPhase::Finished(result) => {
+                result?;
+                let bytes = self.applier.storage.size_bytes();
+                tracing::info!(bytes, "defragmented the store");
+                self.end_defragmentation(true);
+                None
+            }
+            next => Some(next),
+        };
+        Ok(())
+    }
+
+    /// Stops the running defragmentation, if there is one. It starts again at the next turn of the event loop.
+    pub(super) async fn interrupt_defragmentation(&mut self) -> Result<(), MemberError> {
+        if self.deferred.defragmentation.interrupt().await? {
+            self.applier.disk.discard().map_err(MemberError::Disk)?;
         }
         Ok(())
     }
 
-    /// Defragments the store once and returns whether that succeeded.
-    ///
-    /// A read view is the immutable snapshot of the data from which reads are served. The store cannot free a large
-    /// value while the current read view still refers to it. This function therefore publishes a new read view after
-    /// each step that makes large values unnecessary.
-    async fn defragment_once(&mut self) -> Result<bool, MemberError> {
+    fn end_defragmentation(&mut self, succeeded: bool) {
+        self.is_defragmenting.set(false);
+        // A caller that asks for the status next must see the new size.
+        self.publish_status();
+        self.deferred.defragmentation.answer(succeeded);
+    }
+
+    async fn advance_defragmentation(
+        &mut self,
+        phase: DefragmentPhase,
+    ) -> Result<DefragmentPhase, MemberError> {
+        match phase {
+            DefragmentPhase::AwaitingCompaction { revision }
+                if self.deferred.sweeper.has_completed(revision) =>
+            {
+                Ok(DefragmentPhase::Syncing { passes: 0 })
+            }
+            DefragmentPhase::Syncing { passes } => self.sync_for_defragmentation(passes).await,
+            DefragmentPhase::MovingBlobs { mover, passes } => self.move_blobs(mover, passes).await,
+            DefragmentPhase::CreatingCopy => Ok(self.start_copy().await),
+            DefragmentPhase::CaughtUp(copy) => self.switch_to_copy(*copy).await,
+            waiting => Ok(waiting),
+        }
+    }
+
+    /// Syncs the store, which frees the space of removed large values. Then starts another pass that moves large values
+    /// into that space, if one is needed after `passes` passes.
+    async fn sync_for_defragmentation(
+        &mut self,
+        passes: u8,
+    ) -> Result<DefragmentPhase, MemberError> {
         self.applier.sync_store().await?;
+        // The published view keeps removed values allocated.
         self.publish(AppliedBatchResults::republish()).await?;
-        charge_rows(self.raft.raft.id, self.applier.state.key_count()).await;
-        let succeeded = self.applier.defragment().await?;
+        let storage = &self.applier.storage;
+        // A value that fitted into no gap keeps the file long. A second pass moves it into the space that other values
+        // have vacated.
+        if passes > 1 || passes == 1 && !storage.has_large_gaps() {
+            return Ok(DefragmentPhase::CreatingCopy);
+        }
+        if let Err(cause) = check_free_space(&self.applier.disk) {
+            return Ok(DefragmentPhase::Failed(cause));
+        }
+        Ok(match blocking(|| storage.begin_moving_blobs())? {
+            Some(mover) => DefragmentPhase::MovingBlobs { mover, passes },
+            None => DefragmentPhase::CreatingCopy,
+        })
+    }
+
+    async fn move_blobs(
+        &mut self,
+        mut mover: BlobMover,
+        passes: u8,
+    ) -> Result<DefragmentPhase, MemberError> {
+        if mover.is_done() {
+            return Ok(DefragmentPhase::Syncing { passes: passes + 1 });
+        }
+        if let Err(cause) = check_free_space(&self.applier.disk) {
+            return Ok(DefragmentPhase::Failed(cause));
+        }
+        let step = blocking(|| mover.step(&self.applier.storage))?;
+        charge_rows(self.raft.raft.id, step.rows).await;
+        if step.is_sync_due {
+            self.applier.sync_store().await?;
+        }
+        Ok(DefragmentPhase::MovingBlobs { mover, passes })
+    }
+
+    async fn start_copy(&mut self) -> DefragmentPhase {
+        let (storage, disk) = (&self.applier.storage, self.applier.disk.clone());
+        match blocking(|| CopyTask::spawn(storage, disk, self.raft.raft.id)) {
+            Ok(mut task) if planted(Bug::DefragmentBlocksEventLoop) => {
+                DefragmentPhase::after_copy(task.caught_up().await)
+            }
+            Ok(task) => DefragmentPhase::Copying(task),
+            Err(cause) => DefragmentPhase::Failed(cause),
+        }
+    }
+
+    /// Copies the last changed rows, and replaces the database file with `copy`.
+    async fn switch_to_copy(&mut self, copy: StoreCopy) -> Result<DefragmentPhase, MemberError> {
+        // The copy makes all transactions of the store durable, so it has the same preconditions as a sync of the store.
+        self.applier.audit.sync_changes().await;
+        blocking(|| self.applier.storage.sync_blobs())?;
+        let defragmented = match self.finish_copy(copy).await {
+            Ok(defragmented) => defragmented,
+            Err(cause) => return Ok(DefragmentPhase::Failed(cause)),
+        };
+        let disk = &self.applier.disk;
+        blocking(|| disk.replace()).map_err(MemberError::Disk)?;
+        disk.barrier().await.map_err(MemberError::Disk)?;
+        let replaced = self.applier.storage.switch_to(defragmented);
+        // The published view reads from the replaced file.
         self.publish(AppliedBatchResults::republish()).await?;
-        blocking(|| self.applier.storage.truncate_blob_file())?;
-        Ok(succeeded)
+        let cleanup = spawn_cleanup(self.applier.storage.clone(), replaced);
+        Ok(DefragmentPhase::CleaningUp(cleanup))
+    }
+
+    async fn finish_copy(&mut self, copy: StoreCopy) -> Result<DefragmentedStore, DefragmentError> {
+        let (defragmented, rows) = blocking(|| copy.finish())?;
+        charge_rows(self.raft.raft.id, rows).await;
+        Ok(defragmented)
     }
 }

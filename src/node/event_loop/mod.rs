@@ -12,6 +12,7 @@ pub(super) use propose::APPEND_BYTES_MAX;
 use super::apply::{AppliedBatchResults, LogEntryApplier};
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
+use super::defragmentation::Defragmentation;
 use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
 use super::lease::LeaseExpirer;
@@ -35,7 +36,7 @@ use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 
 /// Maximum number of events handled per loop iteration. It is large enough that many proposals share one disk sync, and
 /// small enough not to delay a raft tick.
@@ -88,8 +89,7 @@ pub(super) struct DeferredEventLoopWork {
     /// Whether the pending ReadIndex request must be sent again. This is set when the leader has changed, or when the
     /// leader has just become able to answer ReadIndex requests.
     retry_read_index: bool,
-    /// Reply channels of the callers that have requested a defragmentation and are waiting for its result.
-    defragment: Vec<oneshot::Sender<bool>>,
+    defragmentation: Defragmentation,
     /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
     /// requested.
     truncate_up_to: Option<u64>,
@@ -109,7 +109,9 @@ impl EventLoop {
         if ended.is_err() {
             self.applier.audit.sync_changes().await;
         }
-        ended
+        // A background task would keep the store open.
+        let interrupted = self.interrupt_defragmentation().await;
+        ended.and(interrupted)
     }
 
     async fn run_until_stopped(&mut self) -> Result<(), MemberError> {
@@ -145,10 +147,11 @@ impl EventLoop {
         }
     }
 
-    /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if old key
-    /// versions from a compaction still have to be removed.
+    /// Waits for the next events and adds them to `events`. Does not wait if raft has work to do, or if a
+    /// compaction or a defragmentation has another step to take.
     async fn wait(&mut self, events: &mut Vec<EventLoopInput>) {
-        let busy = self.raft.has_ready() || self.is_sweeping();
+        let has_maintenance = self.is_sweeping() || self.deferred.defragmentation.has_step();
+        let busy = self.raft.has_ready() || has_maintenance;
         tokio::select! {
             biased;
             // A dropped sender counts as a stop, because no stop signal could ever arrive.
@@ -156,10 +159,11 @@ impl EventLoop {
             // The caller checks for the storage failure.
             () = self.applier.storage.failed() => {}
             () = self.ticker.tick() => events.push(EventLoopInput::Tick),
+            () = self.deferred.defragmentation.background_task_ended() => {}
             _ = self.queue.recv_many(events, EVENTS_PER_WAKE_MAX) => {}
             () = tokio::task::yield_now(), if busy => {}
         }
-        if self.is_sweeping() {
+        if has_maintenance {
             // If a step takes longer than a heartbeat interval, a tick is always due and would starve the queue.
             let waiting = std::iter::from_fn(|| self.queue.try_recv().ok());
             events.extend(waiting.take(EVENTS_PER_WAKE_MAX.saturating_sub(events.len())));
@@ -218,7 +222,7 @@ impl EventLoop {
                 // The caller may have been dropped.
                 let _ = caller.send(successor.is_some());
             }
-            EventLoopInput::Defragment(caller) => self.deferred.defragment.push(caller),
+            EventLoopInput::Defragment(caller) => self.deferred.defragmentation.request(caller),
             EventLoopInput::TruncateLog(index) => self.deferred.truncate_up_to = Some(index),
             EventLoopInput::AwaitCompaction { revision, caller } => {
                 self.deferred.sweeper.add_waiter(revision, caller);
@@ -315,6 +319,8 @@ impl EventLoop {
         // because it counts its own copy towards the quorum only after `advance`.
         self.send(ready.take_messages());
         if let Some(snapshot) = self.snapshot_to_install(ready.snapshot())? {
+            // The snapshot replaces whole tables, so a copy of them would be outdated.
+            self.interrupt_defragmentation().await?;
             let hard_state = ready.hs().cloned();
             let (log, proposals) = (self.raft.mut_store(), &mut self.proposals);
             let observer = self.observer.as_ref();

@@ -2,7 +2,7 @@
 
 use super::cluster::{NodeTestCluster, read, read_in, simulate, write};
 use crate::config::Config;
-use crate::node::Node;
+use crate::node::{Node, NodeError};
 use crate::state::{Caller, Command, Op};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -67,6 +67,85 @@ fn defragmentation_shrinks_the_store_without_affecting_data_or_running_reads() {
             Some(&b"2"[..])
         );
     });
+}
+
+#[test]
+fn defragmentation_fails_before_it_fills_the_disk() {
+    simulate(322, 0.0, || async {
+        let cluster = NodeTestCluster::start(1, 322);
+        let node = cluster.node(1).await;
+        fill(&node).await;
+        cluster.members[0].disk.set_room(Some(100 << 10));
+        assert_eq!(node.defragment().await, Err(NodeError::NotDefragmented));
+        assert!(!cluster.members[0].disk.has_failed());
+        write(&node, "k0", "2").await.unwrap();
+        cluster.members[0].disk.set_room(None);
+        node.defragment().await.unwrap();
+    });
+}
+
+/// Writes new keys until a write fails, and adds the name of each acknowledged one to `acknowledged`.
+async fn write_until_failure(node: &Node, acknowledged: &mut Vec<String>) {
+    for number in 0.. {
+        let key = format!("new{number}");
+        if write(node, &key, "a large value").await.is_err() {
+            break;
+        }
+        acknowledged.push(key);
+    }
+    std::future::pending().await
+}
+
+/// Defragments a new member under concurrent writes, with a power cut after `operations` disk operations or else at the
+/// end. Checks that no acknowledged write is lost, and returns whether the defragmentation finished.
+fn defragment_under_writes_with_power_cut(operations: u64) -> bool {
+    simulate(323, 0.0, move || async move {
+        let cluster = NodeTestCluster::start_with_config(1, 323, |config| Config {
+            snapshot_count: 8,
+            ..config
+        });
+        let node = cluster.node(1).await;
+        for _ in 0..10 {
+            write(&node, "old", "a large value").await.unwrap();
+        }
+        compact(&node).await;
+        let mut acknowledged = Vec::new();
+        cluster.members[0].disk.set_fuse(Some(operations));
+        let done = tokio::select! {
+            biased;
+            done = node.defragment() => done,
+            () = write_until_failure(&node, &mut acknowledged) => unreachable!(),
+        };
+        cluster.members[0].disk.set_fuse(None);
+        cluster.crash(1);
+        cluster.restart(1);
+        let node = cluster.node(1).await;
+        assert_eq!(cluster.failure(1), None);
+        let deadline = Instant::now() + Duration::from_secs(7);
+        node.barrier(deadline).await.unwrap();
+        for key in &acknowledged {
+            let value = read(&node, key).unwrap();
+            assert_eq!(value, "a large value", "{operations}: {key}");
+        }
+        assert!(
+            done.is_err() || acknowledged.len() > 3,
+            "the member must serve writes while it defragments"
+        );
+        done.is_ok()
+    })
+}
+
+#[test]
+fn power_cut_during_defragmentation_loses_no_concurrent_write() {
+    let cuts = std::iter::successors(Some(0), |cut| Some(cut + 1 + cut / 10));
+    let finished = cuts
+        .take(80)
+        .position(defragment_under_writes_with_power_cut);
+    let interrupted = finished.expect("a defragmentation must finish under writes");
+    assert!(
+        interrupted > 20,
+        "only {interrupted} power cuts interrupted it"
+    );
 }
 
 #[test]

@@ -88,6 +88,17 @@ pub(super) fn discard(path: &Path) -> io::Result<()> {
     with_path_context(&temporary, || remove(&temporary))
 }
 
+/// Returns the number of bytes that can still be written to the file system that holds the file `path`.
+pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
+    let directory = directory(path);
+    let usage = with_path_context(directory, || Ok(rustix::fs::statvfs(directory)?))?;
+    // Some file systems have no fixed size, and report no blocks at all.
+    if usage.f_blocks == 0 {
+        return Ok(u64::MAX);
+    }
+    Ok(usage.f_bavail.saturating_mul(usage.f_frsize))
+}
+
 fn remove(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

@@ -183,6 +183,20 @@ impl Disk {
         }
     }
 
+    /// Returns the number of bytes that can still be written to the file system that holds the database.
+    ///
+    /// # Errors
+    /// Returns an I/O error that names the data directory.
+    pub(crate) fn free_bytes(&self) -> io::Result<u64> {
+        match &self.0 {
+            RealOrSimulatedDisk::File(path) => file::free_bytes(path),
+            #[cfg(simulated)]
+            RealOrSimulatedDisk::Simulated(disk) => {
+                Ok(disk.state().free_blocks().saturating_mul(space::BLOCK) as u64)
+            }
+        }
+    }
+
     /// Returns the [`CommitRegister`], the small file next to the database that holds the store's commit counter. Open
     /// the database before calling this, because the lock on the database file keeps other processes out.
     pub fn register(&self) -> CommitRegister {

@@ -519,7 +519,7 @@ impl SimDiskState {
         self.blocks_max = blocks.map(|blocks| self.used_blocks().saturating_add(blocks));
     }
 
-    fn free_blocks(&self) -> usize {
+    pub(super) fn free_blocks(&self) -> usize {
         self.blocks_max
             .map_or(usize::MAX, |max| max.saturating_sub(self.used_blocks()))
     }

@@ -82,9 +82,10 @@ impl BlobAllocator {
         }
     }
 
-    /// Returns the total size in bytes of the free blocks.
-    pub(super) fn free_bytes(&self) -> u64 {
-        self.free as u64 * BLOCK
+    /// Returns the total size in bytes of the free blocks that lie before the last used block.
+    pub(super) fn gap_bytes(&self) -> u64 {
+        let at_end = self.ref_counts.iter().rev().take_while(|uses| **uses == 0);
+        (self.free - at_end.count()) as u64 * BLOCK
     }
 
     /// Prepares the allocator for defragmentation, by making the next allocation search for free space from the start

@@ -124,13 +124,6 @@ impl BlobChangeSet {
         self.witness
     }
 
-    /// Records that defragmentation has moved the witness blob to the location `to`. The witness blob is the last blob
-    /// that was written before the store was synced. If startup cannot read that blob, the blob file is an outdated
-    /// copy.
-    pub(super) fn witness_moved(&mut self, to: Option<BlobRef>) {
-        self.witness = to;
-    }
-
     /// Writes the buffered bytes to the blob file. If `durably` is true, also syncs the file.
     ///
     /// After a sync, the caller must await `Disk::barrier` before it treats the blobs as durable. On the simulated

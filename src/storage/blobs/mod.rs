@@ -45,6 +45,10 @@ const WRITTEN_BYTES_SOFT_MAX: u64 = 64 << 20;
 /// Number of bytes by which the blob file grows at a time.
 const GROWTH_BYTES: u64 = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
+/// Maximum number of bytes that one truncation removes from the blob file. Writes wait during a truncation, and its
+/// duration grows with the number of bytes.
+const TRUNCATED_BYTES_MAX: u64 = if cfg!(simulated) { 256 << 10 } else { 8 << 20 };
+
 /// Returns whether the write-ahead log (journal) should store `entries` by reference. That is the case if the entries
 /// are large. Their data is then written only to the blob file, and the journal holds references to it.
 pub(super) fn should_journal_by_reference(entries: &[Entry]) -> bool {
@@ -207,11 +211,16 @@ impl BlobFile {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
 
-    /// Returns whether the blob file has much unused space. That is the case if the free space exceeds both an eighth
-    /// of the file size and `GROWTH_BYTES`.
+    /// Returns the size in bytes of the free space that lies between blobs.
+    pub(super) fn gap_bytes(&self) -> u64 {
+        let mut state = self.state();
+        state.reclaim();
+        state.space.gap_bytes()
+    }
+
+    /// Returns whether the free space between blobs exceeds both an eighth of the file size and `GROWTH_BYTES`.
     pub(super) fn has_large_gaps(&self) -> bool {
-        let state = self.state();
-        state.space.free_bytes() > GROWTH_BYTES.max(state.len / 8)
+        self.gap_bytes() > GROWTH_BYTES.max(self.size_bytes() / 8)
     }
 
     /// Returns the file size in bytes.
@@ -249,7 +258,7 @@ impl BlobFile {
     }
 
     /// Syncs the file if it has unsynced writes.
-    fn sync(&self) -> io::Result<()> {
+    pub(super) fn sync(&self) -> io::Result<()> {
         if std::mem::take(&mut self.state().is_dirty) {
             let synced = self.0.file.sync_data();
             synced.inspect_err(|_| self.state().has_failed_sync = true)?;
@@ -257,19 +266,20 @@ impl BlobFile {
         Ok(())
     }
 
-    /// Truncates the file after its last allocated block.
+    /// Cuts up to `TRUNCATED_BYTES_MAX` of free space off the end of the file. Returns whether more is left.
     ///
     /// # Errors
     /// Returns an I/O error if the file cannot be truncated.
-    pub(super) fn truncate(&self) -> io::Result<()> {
+    pub(super) fn truncate(&self) -> io::Result<bool> {
         let mut state = self.state();
         state.reclaim();
-        let len = state.space.trim();
+        let used = state.space.trim();
+        let len = used.max(state.len.saturating_sub(TRUNCATED_BYTES_MAX));
         if len < state.len {
             self.0.file.set_len(len)?;
             state.len = len;
         }
-        Ok(())
+        Ok(used < len)
     }
 
     fn state(&self) -> MutexGuard<'_, BlobFileState> {

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 /// Shrinks the blob file during defragmentation. It moves blobs from the end of the file into free gaps nearer the
 /// start, and updates the table rows that refer to the moved blobs.
 pub(in crate::storage) struct BlobDefragmenter {
+    /// Reads the blobs to move. It also prevents the reuse of any space that is freed during the defragmentation, so
+    /// the offsets in `moved` stay valid.
     reader: BlobReader,
-    change: BlobChangeSet,
     /// Offset to which defragmentation tries to shrink the blob file. Each blob that extends beyond this offset is
     /// moved.
     limit: u64,
@@ -23,13 +24,17 @@ impl BlobDefragmenter {
         let limit = blobs.state().space.begin_packing();
         BlobDefragmenter {
             reader: blobs.reader(),
-            change: blobs.begin_change(),
             limit,
             moved: BTreeMap::new(),
         }
     }
 
-    /// Moves the blob that `row` refers to, if that blob extends beyond the offset `self.limit`. Returns a copy of the
+    /// Whether `blob` extends beyond the offset to which the blob file is to be truncated.
+    pub(in crate::storage) fn must_move(&self, blob: BlobRef) -> bool {
+        blob.end() > self.limit
+    }
+
+    /// Moves the blob that `row` refers to, if it [must move](BlobDefragmenter::must_move). Returns a copy of the
     /// row that refers to the blob's new location. Returns `None` if the row has no blob, or if the blob does not have
     /// to move.
     ///
@@ -37,58 +42,58 @@ impl BlobDefragmenter {
     /// Returns [`StorageError::Corrupt`] if the blob is corrupt and [`StorageError::Failed`] on a disk error.
     pub(in crate::storage) fn relocate(
         &mut self,
+        change: &mut BlobChangeSet,
         row: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
         let (Some(blob), rest) = split(row)? else {
             return Ok(None);
         };
-        if blob.end() <= self.limit {
+        if !self.must_move(blob) {
             return Ok(None);
         }
         let moved = match self.find_in_moved_blob(blob) {
             Some(moved) => {
-                self.change.add_reference(moved);
+                change.add_reference(moved);
                 moved
             }
             None => {
                 let bytes = self.reader.read(blob)?;
-                let moved = self.change.write(&bytes).map_err(redb::Error::Io)?;
+                let moved = change.write(&bytes).map_err(redb::Error::Io)?;
                 let (len, to) = (u64::from(blob.len), moved.offset);
                 self.moved.insert(blob.offset, (len, to));
                 moved
             }
         };
-        self.change.free(blob);
+        change.free(blob);
         Ok(Some(join(moved, rest)))
     }
 
-    /// Moves the witness blob in the same way as [`BlobDefragmenter::relocate`], and also records its new location. `row` is
-    /// the row that refers to the witness blob.
+    /// Writes a small blob into a gap if the witness blob keeps the file long. The next sync of the store then chooses
+    /// a new witness blob. The small blob holds the transaction number `number`, which no older copy of the file has.
     ///
     /// The witness blob is the last blob that was written before the store was synced. If startup cannot read that
     /// blob, the blob file is an outdated copy.
     ///
     /// # Errors
-    /// Fails in the same cases as [`BlobDefragmenter::relocate`].
-    pub(in crate::storage) fn relocate_witness(
-        &mut self,
-        row: &[u8],
-    ) -> Result<Option<Vec<u8>>, StorageError> {
-        let moved = self.relocate(row)?;
-        if let Some(row) = &moved {
-            let (witness, _) = split(row)?;
-            self.change.witness_moved(witness);
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(in crate::storage) fn replace_witness(
+        &self,
+        change: &mut BlobChangeSet,
+        number: u64,
+    ) -> Result<(), StorageError> {
+        let witness = self.reader.blobs.state().witness;
+        if witness.is_some_and(|witness| self.must_move(witness)) {
+            let blob = change.write(&number.to_be_bytes());
+            change.free(blob.map_err(redb::Error::Io)?);
         }
-        Ok(moved)
+        Ok(())
     }
 
-    /// Finishes writing the moved blobs, and syncs the blob file. Returns the change set that records the moves.
-    ///
-    /// # Errors
-    /// Returns [`StorageError::Failed`] on a disk error.
-    pub(in crate::storage) fn finish(mut self) -> Result<BlobChangeSet, StorageError> {
-        self.change.write_out(true).map_err(redb::Error::Io)?;
-        Ok(self.change)
+    /// Forgets where unapplied log entries are stored, because they may have moved. Applying such an entry then writes
+    /// its values again.
+    pub(in crate::storage) fn forget_entry_locations(&self) {
+        let mut state = self.reader.blobs.state();
+        state.entry_locations.release_applied(u64::MAX);
     }
 
     /// Checks whether `blob` lies inside another blob that defragmentation has already moved. If so, returns a

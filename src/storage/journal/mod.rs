@@ -31,9 +31,12 @@ use std::io;
 /// Soft limit on the total size in bytes of the records that the journal collects between two syncs of the store. When
 /// the journal reaches this limit, the store is synced and the journal restarts at offset 0.
 ///
-/// The limit bounds the time that startup spends replaying the journal. It also bounds the memory that the store uses
-/// for unsynced changes.
-const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 16 << 20;
+/// The limit bounds the duration of a store sync, during which all writes wait. It also bounds the time that startup
+/// spends replaying the journal, and the memory that the store uses for unsynced changes.
+const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 3 << 20;
+
+/// Number of bytes after which releases before 0.5 restarted the journal. Their journals must remain readable.
+const EARLIER_BYTES_BETWEEN_STORE_SYNCS: u64 = 16 << 20;
 
 /// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
 /// limit, the store is synced and the journal restarts at offset 0. The limit is small in the simulation build, so that
@@ -56,8 +59,7 @@ const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum size in bytes of a journal file. No valid journal is larger. Startup rejects a larger file, because it has
 /// to read the whole file into memory.
-const BYTES_MAX: u64 =
-    BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
+const BYTES_MAX: u64 = EARLIER_BYTES_BETWEEN_STORE_SYNCS + (RECORD_BYTES_MAX + GROWTH_BYTES) as u64;
 
 #[derive(Debug)]
 pub(super) struct Journal {

@@ -116,21 +116,6 @@ pub(in crate::storage) fn copy<K: PrintableTableKey>(
     table: ChecksummedTable<K>,
     checksum_table: ChecksummedTable<K>,
 ) -> Result<(), StorageError> {
-    copy_mapped(from, to, table, checksum_table, |_, _| Ok(None))
-}
-
-/// Copies a table in the same way as [`copy`], but lets the caller replace rows. `change` is called for each row. If it
-/// returns `Some`, the returned row is written instead of the original one.
-///
-/// # Errors
-/// Returns the errors of [`copy`] and of `change`.
-pub(in crate::storage) fn copy_mapped<K: PrintableTableKey>(
-    from: &ReadTransaction,
-    to: &WriteTransaction,
-    table: ChecksummedTable<K>,
-    checksum_table: ChecksummedTable<K>,
-    mut change: impl FnMut(&K::SelfType<'_>, &[u8]) -> Result<Option<Vec<u8>>, StorageError>,
-) -> Result<(), StorageError> {
     let old = match from.open_table(table) {
         Err(TableError::TableDoesNotExist(_)) => return Ok(()),
         opened => opened?,
@@ -140,9 +125,8 @@ pub(in crate::storage) fn copy_mapped<K: PrintableTableKey>(
     for row in old.iter()? {
         let (key, row) = row?;
         let (key, row) = (key.value(), row.value());
-        let changed = change(&key, verify_checksum(checksum_table, &key, row)?)?;
-        let changed = changed.map(|row| append_checksum(checksum_table, &key, row));
-        let inserted = end.insert_before(&key, changed.as_deref().unwrap_or(row));
+        verify_checksum(checksum_table, &key, row)?;
+        let inserted = end.insert_before(&key, row);
         inserted.map_err(redb::Error::from)?;
     }
     end.close()?;

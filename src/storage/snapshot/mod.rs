@@ -9,7 +9,7 @@ pub(crate) mod part;
 pub(super) mod restore;
 mod staging;
 
-pub(super) use staging::copy_staged;
+pub(super) use staging::{copy_staged, has_staged_tables};
 
 use super::blobs::{BlobReader, split};
 use super::load::{self, MetaTable};

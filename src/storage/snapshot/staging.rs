@@ -35,11 +35,8 @@ const V2_STAGED: ChecksummedTable<&[u8]> = TableDefinition::new("staged_v2");
 impl Storage {
     /// Removes the temporary rows of a snapshot that the member received but did not install before it last stopped.
     pub(in crate::storage) fn clear_staging(&self) -> Result<(), StorageError> {
-        let left_over = self.health.guard(|| {
-            let store = self.store_file().database.begin_read()?;
-            let mut tables = store.list_tables()?;
-            Ok(tables.any(|table| table.name() == STATE_STAGED.name()))
-        })?;
+        let check = || has_staged_tables(&self.store_file().database.begin_read()?);
+        let left_over = self.health.guard(check)?;
         if left_over {
             let transaction = self.begin(CommitDurability::Synced)?;
             transaction.tables().clear_staging()?;
@@ -47,6 +44,12 @@ impl Storage {
         }
         Ok(())
     }
+}
+
+/// Whether the store contains the temporary tables of an incoming snapshot.
+pub(in crate::storage) fn has_staged_tables(store: &ReadTransaction) -> Result<bool, StorageError> {
+    let mut tables = store.list_tables()?;
+    Ok(tables.any(|table| table.name() == STATE_STAGED.name()))
 }
 
 /// Copies the temporary tables of an incoming snapshot into the new store file during defragmentation.

@@ -69,6 +69,17 @@ pub(super) fn sync(storage: &Storage) {
         .unwrap();
 }
 
+/// Moves large values into the gaps of the blob file and truncates the file, as a defragmentation does.
+fn pack_blobs(storage: &Storage) {
+    let mut mover = storage.begin_moving_blobs().unwrap().unwrap();
+    while !mover.is_done() {
+        mover.step(storage).unwrap();
+    }
+    drop(mover);
+    sync(storage);
+    while storage.truncate_blob_file().unwrap() {}
+}
+
 fn used(files: &InMemoryMemberFiles) -> usize {
     let mut bytes = vec![0; usize::try_from(files.blobs.len().unwrap()).unwrap()];
     files.blobs.read(0, &mut bytes).unwrap();
@@ -215,10 +226,7 @@ fn defragmentation_shrinks_the_blob_file() {
     transaction.tables().truncate(1..99, 1).unwrap();
     transaction.commit().unwrap();
     let before = files.blobs.len().unwrap();
-    let new = super::journal::PowerCutTestFile::default();
-    let defragmented = storage.defragment_into(new.clone()).unwrap();
-    storage.switch_to(defragmented);
-    storage.truncate_blob_file().unwrap();
+    pack_blobs(&storage);
     let after = files.blobs.len().unwrap();
     assert!(after < before / 5, "{before} {after}");
     let kept = |storage: &Storage| {
@@ -256,10 +264,7 @@ fn large_value_stays_intact_when_defragmentation_moves_its_unapplied_log_entry()
     let transaction = storage.begin(CommitDurability::Synced).unwrap();
     transaction.tables().truncate(1..20, 1).unwrap();
     transaction.commit().unwrap();
-    let new = super::journal::PowerCutTestFile::default();
-    let defragmented = storage.defragment_into(new.clone()).unwrap();
-    storage.switch_to(defragmented);
-    storage.truncate_blob_file().unwrap();
+    pack_blobs(&storage);
     apply(&storage, &[last], 20);
     for index in 21..=60 {
         let (entry, write) = put(index, 200);

@@ -5,6 +5,7 @@ mod replay;
 
 use super::blobs::{BlobChangeSet, BlobFile, join, should_journal_by_reference, split};
 use super::bulk_insert::put_in_order;
+use super::changed_rows::{RowChangeTracker, TransactionRowRecorder};
 use super::entry::entry_row;
 use super::journal::{Journal, WriteBuffer};
 use super::panic_guard::{PanicGuard, StoreHealth};
@@ -59,6 +60,7 @@ pub(crate) struct StoreTransaction {
     blobs: RefCell<BlobChangeSet>,
     /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
+    row_changes: TransactionRowRecorder,
     shared: SharedTransactionState,
     health: StoreHealth,
 }
@@ -77,6 +79,8 @@ pub(super) struct SharedTransactionState {
     pub(super) write_buffer: Arc<Mutex<WriteBuffer>>,
     /// The blob file, which holds large values.
     pub(super) blobs: BlobFile,
+    /// Tells a running defragmentation which rows have changed.
+    pub(super) row_changes: RowChangeTracker,
 }
 
 impl SharedTransactionState {
@@ -125,6 +129,7 @@ impl StoreTransaction {
             kv_bytes,
             blobs: RefCell::new(shared.blobs.begin_change()),
             applied: Cell::default(),
+            row_changes: shared.row_changes.begin_transaction(),
             shared,
             health,
         };
@@ -150,6 +155,7 @@ impl StoreTransaction {
             kv_bytes: &self.kv_bytes,
             blobs: &self.blobs,
             applied: &self.applied,
+            row_changes: &self.row_changes,
             health: &self.health,
             meta: None,
             log: None,
@@ -187,6 +193,7 @@ impl StoreTransaction {
             kv_bytes,
             blobs,
             applied,
+            row_changes,
             shared,
             health,
         } = self;
@@ -206,6 +213,7 @@ impl StoreTransaction {
             marked.map_err(redb::Error::Io)?;
         }
         health.guard(|| Ok(inner.into_inner().commit()?))?;
+        row_changes.committed();
         blobs.committed(is_synced, applied.get());
         if is_synced {
             shared.journal().restart_after_store_sync(number);
@@ -228,6 +236,8 @@ pub(crate) struct TransactionTables<'t> {
     pub(super) kv_bytes: &'t Cell<u64>,
     pub(super) blobs: &'t RefCell<BlobChangeSet>,
     applied: &'t Cell<Option<u64>>,
+    /// Must be told of every changed row, because a running defragmentation would otherwise lose the change.
+    pub(super) row_changes: &'t TransactionRowRecorder,
     pub(super) health: &'t StoreHealth,
     pub(super) meta: Option<PanicGuardedTable<'t, &'static str>>,
     pub(super) log: Option<PanicGuardedTable<'t, u64>>,
@@ -319,6 +329,7 @@ impl<'t> TransactionTables<'t> {
                     };
                     record.borrow_mut().entries.push(journaled.into());
                 }
+                self.row_changes.record(LOG, &entry.index);
                 Ok((entry.index, append_checksum(LOG, &entry.index, row)))
             });
             let rows: Vec<_> = rows.collect::<Result<_, StorageError>>()?;
@@ -330,6 +341,7 @@ impl<'t> TransactionTables<'t> {
             }
             let first_left_over = left_over.clone().next();
             for stale in left_over {
+                self.row_changes.record(LOG, &stale);
                 if let Some(row) = log.remove(stale)? {
                     release(&stale, row.value());
                 }
@@ -366,6 +378,7 @@ impl<'t> TransactionTables<'t> {
                     self.health.guard(|| {
                         let table = get_or_open(&mut self.kv, KV, self.transaction)?;
                         let key = (at.main, at.sub);
+                        self.row_changes.record(KV, &key);
                         if let Some(row) = table.remove(key)? {
                             release_version(self.blobs, self.kv_bytes, key, row.value());
                         }
@@ -415,6 +428,7 @@ impl<'t> TransactionTables<'t> {
             let (blob, _) = split(&row)?;
             self.kv_bytes
                 .set(self.kv_bytes.get() + size_of_version(&row, blob));
+            self.row_changes.record(KV, &key);
             Ok((key, append_checksum(KV, &key, row)))
         });
         let rows: Vec<_> = rows.collect::<Result<_, StorageError>>()?;
@@ -432,6 +446,7 @@ impl<'t> TransactionTables<'t> {
         key: &K::SelfType<'_>,
         row: Option<Vec<u8>>,
     ) -> Result<(), StorageError> {
+        self.row_changes.record(table, key);
         let row = row.map(|row| append_checksum(table, key, row));
         self.health.guard(|| {
             let mut table = PanicGuard::new(self.transaction.open_table(table)?);
@@ -448,6 +463,7 @@ impl<'t> TransactionTables<'t> {
     }
 
     pub(super) fn put_meta_row(&mut self, key: &str, row: &[u8]) -> Result<(), StorageError> {
+        self.row_changes.record(META, &key);
         let row = append_checksum(META, &key, row.to_vec());
         self.health.guard(|| {
             get_or_open(&mut self.meta, META, self.transaction)?.insert(key, row.as_slice())?;

@@ -68,6 +68,8 @@ impl FuzzProfile {
             | Bug::HeartbeatsBehindAppends
             | Bug::CompactionInOneStep
             | Bug::DefragmentStoresIndexOnly
+            | Bug::DefragmentMissesLastWrites
+            | Bug::DefragmentBlocksEventLoop
             | Bug::RevisionFromLiveVersions
             | Bug::SnapshotStagingKept
             | Bug::AuditSyncedAfterStore

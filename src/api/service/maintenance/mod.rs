@@ -122,7 +122,7 @@ impl Api {
     }
 
     /// Defragments this member's store, and responds when the defragmentation is complete. As in etcd, the other
-    /// members are not defragmented. This member serves no requests while it defragments.
+    /// members are not defragmented.
     pub(in crate::api) async fn defragment(
         &self,
         call: &CallContext,

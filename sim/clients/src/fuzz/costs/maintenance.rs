@@ -24,10 +24,11 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
         revision: revision_after(rounds),
     };
     let mut steps = vec![overwrite(rounds), PlanStep::plain(compact)];
-    if rng.chance(0.3) {
+    if rng.chance(0.5) {
         let mut defragment = PlanStep::plain(Op::Defragment {});
-        defragment.when.member = Some(MemberSelector::Named(MemberRole::Follower));
-        steps.push(defragment);
+        let role = rng.one_of(&[MemberRole::Leader, MemberRole::Follower]);
+        defragment.when.member = Some(MemberSelector::Named(role));
+        steps.insert(rng.one_of(&[1, 2]), defragment);
     }
     steps.push(repeated(plain_put("later", "1"), 6, 600));
     add_client(plan, "bulk", MemberSelector::Rotate(vec![1, 2, 3]), steps);
@@ -67,7 +68,8 @@ pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     );
 }
 
-/// Fills `plan` with a defragmentation, and with a crash of the member during or soon after the defragmentation.
+/// Fills `plan` with a defragmentation, often under concurrent writes, and with a crash of the member during or soon
+/// after the defragmentation.
 pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(2_000));
@@ -78,7 +80,13 @@ pub(super) fn crash_in_defragmentation(plan: &mut Plan, rng: &mut Rng) {
         after(500, 500, plain_get("last")),
     ];
     add_client(plan, "bulk", MemberSelector::One(1), steps);
-    let (member, at_ms) = (MemberSelector::One(1), rng.between(0, 80));
+    if rng.chance(0.7) {
+        // Each truncation of the log is a store transaction, which the copy must catch up with.
+        plan.cluster.snapshot_count = rng.between(4, 12);
+        let writes = repeated(plain_put("meanwhile", "a value"), rng.between(20, 60), 0);
+        add_client(plan, "writer", MemberSelector::One(1), vec![writes]);
+    }
+    let (member, at_ms) = (MemberSelector::One(1), rng.between(0, 600));
     add_fault(
         plan,
         FaultKind::Kill { member },

@@ -1,0 +1,120 @@
+//! The two parts of a defragmentation that run in the background: copying the database, and freeing the old space
+//! afterwards. `event_loop/defragment.rs` starts them and does the rest.
+
+use crate::platform::{Disk, charge_rows, spawn_on_own_thread};
+use crate::storage::{ReplacedStoreFile, Storage, StorageError, StoreCopy};
+use std::io;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
+use tokio::task::JoinHandle;
+
+/// Free disk space in bytes that a defragmentation leaves to the member's other writes. A full disk would stop the
+/// member.
+const RESERVED_BYTES: u64 = if cfg!(simulated) { 128 << 10 } else { 32 << 20 };
+
+/// Time between two checks of whether reads still use the replaced database file.
+const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Maximum number of checks of whether reads still use the replaced database file. A longer read, such as a backup,
+/// closes the file itself.
+const READER_POLLS_MAX: u32 = 20;
+
+/// Cause of a failed defragmentation, after which the member continues with its current files.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DefragmentError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Disk(#[from] io::Error),
+    #[error(
+        "the disk has only {0} bytes of free space left, which the member needs for its writes"
+    )]
+    DiskAlmostFull(u64),
+    #[error("the background task stopped early")]
+    Interrupted,
+}
+
+/// Checks that the disk has enough free space for the next step of a defragmentation.
+///
+/// # Errors
+/// Returns [`DefragmentError::DiskAlmostFull`] if it does not.
+pub(super) fn check_free_space(disk: &Disk) -> Result<(), DefragmentError> {
+    match disk.free_bytes()? {
+        free if free < RESERVED_BYTES => Err(DefragmentError::DiskAlmostFull(free)),
+        _ => Ok(()),
+    }
+}
+
+/// The background task that copies the database into a new file.
+pub(super) struct CopyTask {
+    task: JoinHandle<Result<StoreCopy, DefragmentError>>,
+    /// Dropping this sender stops the task after its current step.
+    keep_running: oneshot::Sender<()>,
+}
+
+impl CopyTask {
+    /// Starts copying the database of the member `member_id`. Call it from the event loop, the store's only writer.
+    ///
+    /// # Errors
+    /// Returns an error if the new file cannot be created.
+    pub(super) fn spawn(
+        storage: &Storage,
+        disk: Disk,
+        member_id: u64,
+    ) -> Result<CopyTask, DefragmentError> {
+        check_free_space(&disk)?;
+        let mut copy = storage.begin_copy(disk.open_replacement()?)?;
+        let (keep_running, mut stopped) = oneshot::channel();
+        let task = spawn_on_own_thread(async move {
+            while let Some(rows) = copy.step()? {
+                charge_rows(member_id, rows).await;
+                disk.barrier().await?;
+                if stopped.try_recv() != Err(TryRecvError::Empty) {
+                    return Err(DefragmentError::Interrupted);
+                }
+                check_free_space(&disk)?;
+            }
+            Ok(copy)
+        });
+        Ok(CopyTask { task, keep_running })
+    }
+
+    /// Waits until the copy has almost caught up with the store. The wait may be cancelled and repeated.
+    ///
+    /// # Errors
+    /// Returns the error that stopped the task.
+    pub(super) async fn caught_up(&mut self) -> Result<StoreCopy, DefragmentError> {
+        let result = (&mut self.task).await;
+        result.unwrap_or(Err(DefragmentError::Interrupted))
+    }
+
+    /// Stops the task, and waits until it has closed the new file.
+    pub(super) async fn stop(self) {
+        drop(self.keep_running);
+        // The copy is abandoned, so its result does not matter.
+        let _ = self.task.await;
+    }
+}
+
+/// Starts a task that closes the `replaced` database file and truncates the blob file. Both can take a long time,
+/// because the file system then frees their space.
+pub(super) fn spawn_cleanup(
+    storage: Storage,
+    replaced: ReplacedStoreFile,
+) -> JoinHandle<Result<(), StorageError>> {
+    spawn_on_own_thread(async move {
+        for _ in 0..READER_POLLS_MAX {
+            if !replaced.has_readers() {
+                break;
+            }
+            tokio::time::sleep(READER_POLL_INTERVAL).await;
+        }
+        drop(replaced);
+        while storage.truncate_blob_file()? {
+            // A truncation holds a lock that writes need.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        Ok(())
+    })
+}

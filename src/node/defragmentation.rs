@@ -1,0 +1,111 @@
+//! The state of a member's defragmentation: its current phase and the callers that wait for it.
+
+use super::defragment_tasks::{CopyTask, DefragmentError};
+use crate::storage::{BlobMover, StorageError, StoreCopy};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+/// The running defragmentation of a member's store, and the requests for the next one.
+#[derive(Default)]
+pub(super) struct Defragmentation {
+    /// Phase of the running defragmentation, or `None` if none is running.
+    pub(super) phase: Option<DefragmentPhase>,
+    /// Callers that wait for the running defragmentation. They receive whether it succeeded.
+    callers: Vec<oneshot::Sender<bool>>,
+    /// Callers that wait for the next defragmentation. The running one may have begun before their last compaction.
+    queued: Vec<oneshot::Sender<bool>>,
+}
+
+/// Phase of a running defragmentation. The variants are in the order in which they occur.
+pub(super) enum DefragmentPhase {
+    /// The compaction to `revision` is still removing old key versions, which must not be copied.
+    AwaitingCompaction { revision: i64 },
+    /// The store must be synced next. `passes` is the number of completed passes that moved large values.
+    Syncing { passes: u8 },
+    /// Large values are being moved into the gaps of the blob file. `passes` earlier passes have been completed.
+    MovingBlobs { mover: BlobMover, passes: u8 },
+    /// The new database file must be created next.
+    CreatingCopy,
+    /// A background task is copying the database.
+    Copying(CopyTask),
+    /// The copy lacks only the latest changes, so the event loop can finish it and switch to it.
+    CaughtUp(Box<StoreCopy>),
+    /// A background task is closing the replaced database file and truncating the blob file.
+    CleaningUp(JoinHandle<Result<(), StorageError>>),
+    /// The new database file is in use. The value is the result of the cleanup.
+    Finished(Result<(), StorageError>),
+    /// The defragmentation has failed, and the previous database file is still in use.
+    Failed(DefragmentError),
+}
+
+impl DefragmentPhase {
+    /// Returns the phase that follows [`DefragmentPhase::Copying`], given the result of the background task.
+    pub(super) fn after_copy(result: Result<StoreCopy, DefragmentError>) -> DefragmentPhase {
+        match result {
+            Ok(copy) => DefragmentPhase::CaughtUp(Box::new(copy)),
+            Err(cause) => DefragmentPhase::Failed(cause),
+        }
+    }
+}
+
+impl Defragmentation {
+    /// Requests a defragmentation. `caller` receives whether it succeeded.
+    pub(super) fn request(&mut self, caller: oneshot::Sender<bool>) {
+        self.queued.push(caller);
+    }
+
+    /// Assigns the queued callers to a new defragmentation. Returns false if no caller needs one.
+    pub(super) fn start(&mut self) -> bool {
+        self.callers.append(&mut self.queued);
+        !self.callers.is_empty()
+    }
+
+    /// Tells the callers of the defragmentation that has just ended whether it succeeded.
+    pub(super) fn answer(&mut self, succeeded: bool) {
+        for caller in self.callers.drain(..) {
+            // The caller may have been dropped.
+            let _ = caller.send(succeeded);
+        }
+    }
+
+    /// Whether the event loop has a step of a defragmentation to take, rather than a background task to wait for.
+    pub(super) fn has_step(&self) -> bool {
+        match self.phase {
+            Some(DefragmentPhase::Copying(_) | DefragmentPhase::CleaningUp(_)) => false,
+            Some(_) => true,
+            None => !self.queued.is_empty() || !self.callers.is_empty(),
+        }
+    }
+
+    /// Waits until the background task of the current phase has ended, and enters the next phase. Never returns if the
+    /// phase has no such task. The wait may be cancelled and repeated.
+    pub(super) async fn background_task_ended(&mut self) {
+        let next = match &mut self.phase {
+            Some(DefragmentPhase::Copying(task)) => {
+                DefragmentPhase::after_copy(task.caught_up().await)
+            }
+            // If the cleanup has panicked, some space stays allocated, but the store is intact.
+            Some(DefragmentPhase::CleaningUp(task)) => {
+                DefragmentPhase::Finished(task.await.unwrap_or(Ok(())))
+            }
+            _ => std::future::pending().await,
+        };
+        self.phase = Some(next);
+    }
+
+    /// Abandons the running defragmentation, and waits until its background task has ended. Its callers keep waiting.
+    /// Returns whether a defragmentation was running.
+    ///
+    /// # Errors
+    /// Returns the error of a failed truncation of the blob file.
+    pub(super) async fn interrupt(&mut self) -> Result<bool, StorageError> {
+        match self.phase.take() {
+            None => return Ok(false),
+            Some(DefragmentPhase::Copying(task)) => task.stop().await,
+            Some(DefragmentPhase::CleaningUp(task)) => task.await.unwrap_or(Ok(()))?,
+            Some(DefragmentPhase::Finished(result)) => result?,
+            Some(_) => {}
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,207 @@
+//! Moves large values from the end of the blob file into its gaps, in small transactions of the running store.
+
+use crate::storage::blobs::{BlobDefragmenter, split};
+use crate::storage::panic_guard::PanicGuard;
+use crate::storage::row_checksum::{
+    ChecksummedTable, PrintableTableKey, append_checksum, verify_checksum,
+};
+use crate::storage::tables::{KV, LOG};
+use crate::storage::{CommitDurability, Storage, StorageError, TransactionTables};
+use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
+use std::ops::Bound;
+
+/// Maximum number of rows that one step of moving large values examines. The limit is small in the simulation build, so
+/// that even a small store takes several steps.
+const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 2_000 };
+
+/// Size in bytes of the large values after which one step stops selecting further ones to move.
+const STEP_BYTES: u64 = 1 << 20;
+
+/// Size in bytes of the moved values after which the store is synced. It keeps each sync short.
+const BYTES_PER_SYNC: u64 = if cfg!(simulated) { 1 << 10 } else { 4 << 20 };
+
+/// One pass over the raft log and the key versions that moves large values towards the start of the blob file.
+pub(crate) struct BlobMover {
+    defragmenter: BlobDefragmenter,
+    log: UnexaminedRows<u64>,
+    versions: UnexaminedRows<(i64, i64)>,
+    /// Size in bytes of the values that were moved since this pass last asked for a sync of the store.
+    unsynced_bytes: u64,
+}
+
+/// Result of one step of a [`BlobMover`].
+pub(crate) struct BlobMoveStep {
+    /// Number of rows that the step examined.
+    pub(crate) rows: usize,
+    /// Whether the caller should now sync the store.
+    pub(crate) is_sync_due: bool,
+}
+
+/// Range of keys in one table that a [`BlobMover`] has yet to examine. Rows that are added after the start of the pass
+/// lie beyond the range, so the pass ends under any write load.
+struct UnexaminedRows<K> {
+    start: Bound<K>,
+    /// Last key of the range, or `None` if no rows are left.
+    last: Option<K>,
+}
+
+/// Key type of a table whose rows can refer to the blob file.
+trait NumericKey: PrintableTableKey + for<'a> redb::Value<SelfType<'a> = Self> + Copy {}
+
+impl NumericKey for u64 {}
+impl NumericKey for (i64, i64) {}
+
+impl Storage {
+    /// Starts a pass that moves large values into the gaps of the blob file. Space counts as a gap only if the store
+    /// was synced after its value was removed. Returns `None` if there are no gaps.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn begin_moving_blobs(&self) -> Result<Option<BlobMover>, StorageError> {
+        if self.shared.blobs.gap_bytes() == 0 {
+            return Ok(None);
+        }
+        let defragmenter = BlobDefragmenter::new(&self.shared.blobs);
+        let transaction = self.begin(CommitDurability::Deferred)?;
+        let number = self.last_commit();
+        defragmenter.replace_witness(&mut transaction.tables().blobs.borrow_mut(), number)?;
+        transaction.commit()?;
+        let file = self.store_file();
+        self.health.guard(|| {
+            let store = file.database.begin_read()?;
+            Ok(Some(BlobMover {
+                defragmenter,
+                log: UnexaminedRows::all(&store, LOG)?,
+                versions: UnexaminedRows::all(&store, KV)?,
+                unsynced_bytes: 0,
+            }))
+        })
+    }
+
+    /// Returns whether the gaps between the values in the blob file are a large part of that file.
+    pub(crate) fn has_large_gaps(&self) -> bool {
+        self.shared.blobs.has_large_gaps()
+    }
+
+    /// Syncs the blob file, which holds the large values. The caller must then await `Disk::barrier`.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn sync_blobs(&self) -> Result<(), StorageError> {
+        let synced = self.shared.blobs.sync();
+        synced.map_err(|error| redb::Error::Io(error).into())
+    }
+
+    /// Cuts a limited amount of free space off the end of the blob file, and returns whether more is left. Space that
+    /// an open reader still uses is not cut off. May run concurrently with the store's writer.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Failed`] on a disk error.
+    pub(crate) fn truncate_blob_file(&self) -> Result<bool, StorageError> {
+        let shortened = self.shared.blobs.truncate();
+        shortened.map_err(|error| redb::Error::Io(error).into())
+    }
+}
+
+impl BlobMover {
+    /// Whether the pass has examined all rows.
+    pub(crate) fn is_done(&self) -> bool {
+        self.log.last.is_none() && self.versions.last.is_none()
+    }
+
+    /// Examines the next rows, and moves their values in one unsynced transaction. Call it from the store's writer.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Corrupt`] if a row or a value is damaged, and [`StorageError::Failed`] on a disk error.
+    pub(crate) fn step(&mut self, storage: &Storage) -> Result<BlobMoveStep, StorageError> {
+        // The log comes first, because values are slices of log entries and move with them.
+        let (rows, bytes) = match self.log.last {
+            Some(_) => self.log.move_next(storage, LOG, &mut self.defragmenter)?,
+            None => self
+                .versions
+                .move_next(storage, KV, &mut self.defragmenter)?,
+        };
+        self.unsynced_bytes += bytes;
+        let is_sync_due = self.unsynced_bytes >= BYTES_PER_SYNC;
+        if is_sync_due {
+            self.unsynced_bytes = 0;
+        }
+        Ok(BlobMoveStep { rows, is_sync_due })
+    }
+}
+
+impl<K: NumericKey> UnexaminedRows<K> {
+    fn all(store: &ReadTransaction, table: ChecksummedTable<K>) -> Result<Self, StorageError> {
+        let rows = store.open_table(table)?;
+        let last = rows.last()?.map(|(key, _)| key.value());
+        let start = Bound::Unbounded;
+        Ok(UnexaminedRows { start, last })
+    }
+
+    /// Examines the next rows of `table` and moves their values where necessary. Returns the number of examined rows,
+    /// and the size of the moved values in bytes.
+    fn move_next(
+        &mut self,
+        storage: &Storage,
+        table: ChecksummedTable<K>,
+        defragmenter: &mut BlobDefragmenter,
+    ) -> Result<(usize, u64), StorageError> {
+        let Some(last) = self.last.take() else {
+            return Ok((0, 0));
+        };
+        let (mut examined, mut bytes, mut keys) = (0, 0, Vec::new());
+        let file = storage.store_file();
+        storage.health.guard(|| {
+            let rows = file.database.begin_read()?.open_table(table)?;
+            for row in rows.range::<K>((self.start, Bound::Included(last)))? {
+                if examined == STEP_ROWS || bytes >= STEP_BYTES {
+                    self.last = Some(last);
+                    break;
+                }
+                let (key, row) = row?;
+                let key = key.value();
+                let (blob, _) = split(verify_checksum(table, &key, row.value())?)?;
+                if let Some(blob) = blob.filter(|blob| defragmenter.must_move(*blob)) {
+                    bytes += u64::from(blob.len);
+                    keys.push(key);
+                }
+                (examined, self.start) = (examined + 1, Bound::Excluded(key));
+            }
+            Ok(())
+        })?;
+        if !keys.is_empty() {
+            let transaction = storage.begin(CommitDurability::Deferred)?;
+            relocate(&transaction.tables(), table, &keys, defragmenter)?;
+            transaction.commit()?;
+            defragmenter.forget_entry_locations();
+        }
+        Ok((examined, bytes))
+    }
+}
+
+/// Moves the values of the rows `keys` of `table`, and makes the rows refer to the new locations.
+fn relocate<K: NumericKey>(
+    tables: &TransactionTables<'_>,
+    table: ChecksummedTable<K>,
+    keys: &[K],
+    defragmenter: &mut BlobDefragmenter,
+) -> Result<(), StorageError> {
+    tables.health.guard(|| {
+        let mut rows = PanicGuard::new(tables.transaction.open_table(table)?);
+        let mut blobs = tables.blobs.borrow_mut();
+        for key in keys {
+            // The transaction began with the buffered writes, which may have removed the row.
+            let moved = match rows.get(key)? {
+                Some(row) => {
+                    defragmenter.relocate(&mut blobs, verify_checksum(table, key, row.value())?)?
+                }
+                None => None,
+            };
+            if let Some(row) = moved {
+                rows.insert(key, append_checksum(table, key, row).as_slice())?;
+                tables.row_changes.record(table, key);
+            }
+        }
+        Ok(())
+    })
+}

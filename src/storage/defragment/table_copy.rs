@@ -1,0 +1,173 @@
+//! Copies rows of one table from the store to the new file of a defragmentation, and verifies their checksums.
+
+use crate::storage::StorageError;
+use crate::storage::bulk_insert::put_in_order;
+use crate::storage::panic_guard::PanicGuard;
+use crate::storage::row_checksum::{ChecksummedTable, PrintableTableKey, verify_checksum};
+use crate::storage::tables::{KV, LEASES, LOG, MEMBERS, META, ROLES, TOKENS, USERS, V2};
+use redb::{
+    ReadOnlyTable, ReadTransaction, ReadableTableMetadata as _, TableError, WriteTransaction,
+};
+use std::ops::Bound;
+
+/// All tables of the store, except the temporary tables of an incoming snapshot.
+pub(super) const TABLES: [&dyn CopyableTable; 9] = [
+    &META, &USERS, &ROLES, &TOKENS, &LEASES, &MEMBERS, &V2, &LOG, &KV,
+];
+
+/// Maximum number of rows that one transaction on the new file copies. The limit is small in the simulation build, so
+/// that even a small store takes several transactions.
+const STEP_ROWS: usize = if cfg!(simulated) { 32 } else { 20_000 };
+
+/// Number of copied bytes after which a transaction on the new file is committed. A short sync of the new file delays
+/// the syncs of the write-ahead log only a little.
+const STEP_BYTES: usize = 2 << 20;
+
+/// One step of copying the store: a read transaction on the store, a write transaction on the new file, and the amount
+/// of data that has been copied between them.
+pub(super) struct CopyStep {
+    pub(super) from: ReadTransaction,
+    pub(super) to: PanicGuard<WriteTransaction>,
+    pub(super) rows: usize,
+    pub(super) bytes: usize,
+}
+
+impl CopyStep {
+    /// Whether the step has reached its limit of rows or bytes.
+    pub(super) fn is_full(&self) -> bool {
+        self.rows >= STEP_ROWS || self.bytes >= STEP_BYTES
+    }
+
+    /// Opens `table` in the store, or returns `None` if the store has no such table yet.
+    fn source<K: PrintableTableKey>(
+        &self,
+        table: ChecksummedTable<K>,
+    ) -> Result<Option<ReadOnlyTable<K, &'static [u8]>>, StorageError> {
+        match self.from.open_table(table) {
+            Err(TableError::TableDoesNotExist(_)) => Ok(None),
+            opened => Ok(Some(opened?)),
+        }
+    }
+}
+
+/// A table of the store that a defragmentation can copy without knowing its key type. Keys are passed in redb's
+/// encoding.
+///
+/// The methods return [`StorageError::Corrupt`] if a row does not match its checksum, and [`StorageError::Failed`] on a
+/// disk error.
+pub(super) trait CopyableTable {
+    /// Returns the name of the table.
+    fn table_name(&self) -> &str;
+
+    /// Copies the rows after the key `cursor` until `step` is full, and advances `cursor`. `None` stands for the start
+    /// of the table. Returns whether the end of the table was reached.
+    fn copy_next(
+        &self,
+        step: &mut CopyStep,
+        cursor: &mut Option<Vec<u8>>,
+    ) -> Result<bool, StorageError>;
+
+    /// Sorts `keys` so that the lowest key is last.
+    fn sort_descending(&self, keys: &mut [Vec<u8>]);
+
+    /// Pops keys from `keys` until `step` is full, and brings their rows up to date in the new file. A row that the
+    /// store no longer has is removed.
+    fn copy_changed(
+        &self,
+        step: &mut CopyStep,
+        keys: &mut Vec<Vec<u8>>,
+    ) -> Result<(), StorageError>;
+
+    /// Checks that the table has the same number of rows in both files. A damaged page could otherwise make rows
+    /// disappear unnoticed.
+    fn check_row_count(&self, step: &CopyStep) -> Result<(), StorageError>;
+}
+
+impl<K: PrintableTableKey> CopyableTable for ChecksummedTable<K> {
+    fn table_name(&self) -> &str {
+        redb::TableHandle::name(self)
+    }
+
+    fn copy_next(
+        &self,
+        step: &mut CopyStep,
+        cursor: &mut Option<Vec<u8>>,
+    ) -> Result<bool, StorageError> {
+        let Some(old) = step.source(*self)? else {
+            return Ok(true);
+        };
+        let after = cursor.take();
+        let start = match &after {
+            Some(key) => Bound::Excluded(K::from_bytes(key)),
+            None => Bound::Unbounded,
+        };
+        let mut rows = Vec::new();
+        for row in old.range((start, Bound::Unbounded))? {
+            let (key, row) = row?;
+            step.bytes += verify_checksum(*self, &key.value(), row.value())?.len();
+            step.rows += 1;
+            if step.is_full() {
+                *cursor = Some(K::as_bytes(&key.value()).as_ref().to_vec());
+            }
+            rows.push((key, row));
+            if cursor.is_some() {
+                break;
+            }
+        }
+        let mut new = PanicGuard::new(step.to.open_table(*self)?);
+        let rows = rows.iter().map(|(key, row)| (key.value(), row.value()));
+        put_in_order(&mut new, rows, |_, _| {})?;
+        Ok(cursor.is_none())
+    }
+
+    fn sort_descending(&self, keys: &mut [Vec<u8>]) {
+        keys.sort_unstable_by(|one, other| K::compare(other, one));
+    }
+
+    fn copy_changed(
+        &self,
+        step: &mut CopyStep,
+        keys: &mut Vec<Vec<u8>>,
+    ) -> Result<(), StorageError> {
+        let Some(old) = step.source(*self)? else {
+            keys.clear();
+            return Ok(());
+        };
+        let (mut present, mut removed) = (Vec::new(), Vec::new());
+        while !step.is_full()
+            && let Some(key) = keys.pop()
+        {
+            step.rows += 1;
+            let row = old.get(K::from_bytes(&key))?;
+            match row {
+                Some(row) => {
+                    step.bytes += verify_checksum(*self, &K::from_bytes(&key), row.value())?.len();
+                    present.push((key, row));
+                }
+                None => removed.push(key),
+            }
+        }
+        let mut new = PanicGuard::new(step.to.open_table(*self)?);
+        for key in &removed {
+            new.remove(K::from_bytes(key))?;
+        }
+        let rows = present.iter();
+        let rows = rows.map(|(key, row)| (K::from_bytes(key), row.value()));
+        put_in_order(&mut new, rows, |_, _| {})
+    }
+
+    fn check_row_count(&self, step: &CopyStep) -> Result<(), StorageError> {
+        let Some(old) = step.source(*self)? else {
+            return Ok(());
+        };
+        let new = PanicGuard::new(step.to.open_table(*self)?);
+        let (expected, found) = (old.len()?, new.len()?);
+        if found == expected {
+            return Ok(());
+        }
+        Err(StorageError::corrupt(format!(
+            "table `{}` should have {expected} rows, but a scan found {found}",
+            self.table_name()
+        )))
+    }
+}
