@@ -373,6 +373,9 @@ pub enum Bug {
     AuditChangesReordered,
     /// The audit log records a rejected auth change as if it had been applied. Detected by property P24 (audit log).
     AuditRecordsRejectedChange,
+    /// `--force-new-cluster` writes no audit records for the auth changes that it applies from the log. Detected by
+    /// property P24 (audit log).
+    AuditSkipsForcedRecovery,
     /// `--force-new-cluster` discards the log entries after the stored commit index. That index can be out of date
     /// after a crash, so entries that the member had already applied are lost. Detected by property P25 (forced
     /// recovery).
@@ -388,7 +391,7 @@ pub enum Bug {
 
 impl Bug {
     /// All planted bugs, in the order in which `gatehouse-sim bugs` lists them.
-    pub const ALL: [Bug; 118] = [
+    pub const ALL: [Bug; 119] = [
         Bug::AuthnChangepwToctouA,
         Bug::AuthnChangepwToctouB,
         Bug::AuthnChangepwToctouC,
@@ -504,6 +507,7 @@ impl Bug {
         Bug::AuditOnlyOwnChanges,
         Bug::AuditChangesReordered,
         Bug::AuditRecordsRejectedChange,
+        Bug::AuditSkipsForcedRecovery,
         Bug::RecoveryDropsLogTail,
         Bug::RecoveryKeepsTokensA,
         Bug::RecoveryKeepsTokensB,
@@ -629,6 +633,7 @@ impl Bug {
             Bug::AuditOnlyOwnChanges => "audit-log/c",
             Bug::AuditChangesReordered => "audit-log/d",
             Bug::AuditRecordsRejectedChange => "audit-log/e",
+            Bug::AuditSkipsForcedRecovery => "audit-log/f",
             Bug::RecoveryDropsLogTail => "recovery-drops-log-tail",
             Bug::RecoveryKeepsTokensA => "recovery-keeps-tokens/a",
             Bug::RecoveryKeepsTokensB => "recovery-keeps-tokens/b",
@@ -742,7 +747,8 @@ impl Bug {
             | Bug::AuditGapUnmarked
             | Bug::AuditOnlyOwnChanges
             | Bug::AuditChangesReordered
-            | Bug::AuditRecordsRejectedChange => &["P24"],
+            | Bug::AuditRecordsRejectedChange
+            | Bug::AuditSkipsForcedRecovery => &["P24"],
             Bug::RecoveryDropsLogTail | Bug::RecoveryKeepsTokensA | Bug::RecoveryKeepsTokensB => {
                 &["P25"]
             }

@@ -23,7 +23,7 @@ pub(crate) use call::{CallAudit, CallOrigin, CallOutcome, CallProtocol, Credenti
 pub(crate) use queue::AuditCounts;
 pub(crate) use subject::{RequestTargets, v2_call_name};
 
-use crate::config::{AuditConfig, AuditLevel, Config};
+use crate::config::{AuditConfig, AuditLevel};
 use crate::observer::Observer;
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, HangupSignal, WatchedValue, watched};
@@ -111,12 +111,12 @@ impl AuditLog {
 
     /// Adds a `start` record to the audit log, once the member has loaded its store. `meta` supplies the store's
     /// applied index and auth revision.
-    pub(crate) fn started(&self, config: &Config, meta: &StateMeta) {
+    pub(crate) fn started(&self, name: &str, member_id: u64, cluster_id: u64, meta: &StateMeta) {
         let Some(log) = &self.0 else { return };
-        log.queue.set_member(config.member_id);
+        log.queue.set_member(member_id);
         let mut line = log.queue.begin("start");
-        line.bytes("name", config.name.as_bytes());
-        line.id("cluster", config.cluster_id);
+        line.bytes("name", name.as_bytes());
+        line.id("cluster", cluster_id);
         line.text("level", level_name(log.level));
         line.position(meta.applied_index, meta.auth_revision);
         log.queue.push(line);
@@ -153,6 +153,15 @@ impl AuditLog {
         line.text("decision", "allowed");
         line.position(applied.index, meta.auth_revision);
         log.queue.push_change(line, applied.index, applied.index);
+    }
+
+    /// Adds a `force-new-cluster` record to the audit log. `meta` describes the first state of the new cluster.
+    pub(crate) fn forced_new_cluster(&self, meta: &StateMeta) {
+        let Some(log) = &self.0 else { return };
+        let mut line = log.queue.begin("force-new-cluster");
+        let index = meta.applied_index;
+        line.position(index, meta.auth_revision);
+        log.queue.push_change(line, index, index);
     }
 
     /// Adds a `gap` record to the audit log. The record says that the member is about to install a raft snapshot, and

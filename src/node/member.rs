@@ -153,7 +153,7 @@ impl RunningMember {
     ) -> Result<RunningMember, MemberError> {
         let tls = peer_tls.as_ref();
         let (storage, loaded, commits) =
-            prepare_store(&mut config, options, tls, &disk, observer.as_ref()).await?;
+            prepare_store(&mut config, options, tls, &disk, observer.as_ref(), &audit).await?;
         let (own, cluster) = (options.version_config.version, loaded.image.meta.version);
         if own < cluster {
             return Err(MemberError::Outdated { own, cluster });
@@ -178,7 +178,7 @@ impl RunningMember {
         peers.set_cluster_version(state.version());
         let status = first_status(&storage, raft.raft.term, loaded.last_index, applied);
         let (status, statuses) = watch::channel(status);
-        audit.started(&config, &state.meta());
+        audit.started(&config.name, id, config.cluster_id, &state.meta());
         let applier = LogEntryApplier {
             storage,
             disk,
@@ -297,6 +297,7 @@ async fn prepare_store(
     tls: Option<&ClientTls>,
     disk: &Disk,
     observer: &dyn Observer,
+    audit: &AuditLog,
 ) -> Result<(Storage, LoadedStore, CommitCounter), MemberError> {
     let mut existing = None;
     if options.force_new_cluster {
@@ -326,6 +327,7 @@ async fn prepare_store(
             },
             version: version_config.version,
             observer,
+            audit,
         }
     });
     let loaded = recovery::apply_flag(forced, (&storage, &commits, disk), loaded).await?;

@@ -3,6 +3,7 @@
 
 use super::conf_change::command_in;
 use super::failure::MemberError;
+use crate::audit::AuditLog;
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, random_u64};
@@ -32,6 +33,7 @@ pub(super) struct ForceNewClusterInputs<'a> {
     /// Gatehouse version of this member.
     pub(super) version: Version,
     pub(super) observer: &'a dyn Observer,
+    pub(super) audit: &'a AuditLog,
 }
 
 /// Carries out `--force-new-cluster`, which makes this member the only member of a new cluster. `forced` is `None` if
@@ -67,7 +69,7 @@ pub(super) async fn apply_flag(
             blocking(|| storage.set_forced(true))?
         }
         (Some(forced), false) => {
-            loaded = blocking(|| force_new_cluster(forced, storage, loaded))?;
+            loaded = force_new_cluster(forced, storage, loaded).await?;
             loaded.commit
         }
     };
@@ -76,7 +78,7 @@ pub(super) async fn apply_flag(
     Ok(loaded)
 }
 
-fn force_new_cluster(
+async fn force_new_cluster(
     forced: ForceNewClusterInputs<'_>,
     storage: &Storage,
     mut former: LoadedStore,
@@ -84,14 +86,20 @@ fn force_new_cluster(
     let (id, observer) = (former.member_id, forced.observer);
     let applied = former.image.meta.applied_index;
     observer.observe(ObservedEvent::Started { id, applied });
-    let mut state = State::restore(std::mem::take(&mut former.image));
+    let name = &forced.configured.name;
+    (forced.audit).started(name, id, former.cluster_id, &former.image.meta);
+    let mut state = blocking(|| State::restore(std::mem::take(&mut former.image)));
     // Apply the whole log. The commit index on disk may be out of date, so an entry beyond it may have been committed
     // and acknowledged to a client before a crash.
     let last_index = match planted(Bug::RecoveryDropsLogTail) {
         true => former.hard_state.commit,
         false => former.last_index,
     };
-    apply_log(storage, &mut state, last_index, observer)?;
+    let audit = match planted(Bug::AuditSkipsForcedRecovery) {
+        true => &AuditLog::default(),
+        false => forced.audit,
+    };
+    blocking(|| apply_log(storage, &mut state, last_index, observer, audit))?;
     let (own, cluster) = (forced.version, state.version());
     if own < cluster {
         return Err(MemberError::Outdated { own, cluster });
@@ -107,9 +115,11 @@ fn force_new_cluster(
     drop(state);
     storage.buffer_writes(&writes);
     observer.forced_new_cluster(meta);
+    audit.forced_new_cluster(&meta);
+    audit.sync_changes().await;
     // The cluster gets a new random id. Members of the former cluster therefore cannot connect, not even those that
     // were added in log entries that this member never received.
-    let loaded = storage.commit_new_cluster(&former, random_u64().max(1), &meta)?;
+    let loaded = blocking(|| storage.commit_new_cluster(&former, random_u64().max(1), &meta))?;
     tracing::warn!(
         removed_members,
         last_index,
@@ -148,6 +158,7 @@ pub(super) fn apply_log(
     state: &mut State,
     last_index: u64,
     observer: &dyn Observer,
+    audit: &AuditLog,
 ) -> Result<(), MemberError> {
     while state.meta().applied_index < last_index {
         let next = state.meta().applied_index + 1;
@@ -157,6 +168,9 @@ pub(super) fn apply_log(
             let command = command.map_err(|cause| MemberError::Entry { index, cause })?;
             let applied = state.apply(index, term, command.clone(), &storage.reader()?)?;
             storage.buffer_writes(&applied.writes);
+            if let Some(command) = &command {
+                audit.applied(command, &applied, &state.meta(), || false);
+            }
             observer.observe(ObservedEvent::Applied {
                 term,
                 command: command.as_ref(),

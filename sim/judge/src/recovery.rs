@@ -335,6 +335,7 @@ fn reporting_member(what: &What) -> Option<u64> {
         | What::SnapshotSent { member, .. }
         | What::Compared { member, .. }
         | What::Role { member, .. }
+        | What::AuditLog { member, .. }
         | What::Probe { member, .. } => Some(*member),
         _ => reached_index(what).map(|(member, _)| member),
     }

@@ -1,5 +1,6 @@
 //! Creates a backup from the store of a stopped member, for disaster recovery.
 
+use crate::audit::AuditLog;
 use crate::node::failure::MemberError;
 use crate::node::open_store::open_as;
 use crate::node::recovery::apply_log;
@@ -27,7 +28,13 @@ pub async fn back_up(copy: &Disk) -> Result<BackupStream, MemberError> {
 
 fn apply_all(storage: &Storage, loaded: LoadedStore) -> Result<(), MemberError> {
     let mut state = State::restore(loaded.image);
-    apply_log(storage, &mut state, loaded.last_index, &NoopObserver)?;
+    apply_log(
+        storage,
+        &mut state,
+        loaded.last_index,
+        &NoopObserver,
+        &AuditLog::default(),
+    )?;
     storage.buffer_applied_state(Some(state.meta()), &loaded.hard_state)?;
     storage.begin(CommitDurability::Synced)?.commit()?;
     Ok(())

@@ -52,11 +52,8 @@ pub fn plan(profile: FuzzProfile, seed: u64) -> Plan {
         );
         return costs::plan(base_plan, liveness(), rng);
     }
-    if let Some(mut plan) = recovery::plan(profile, seed) {
-        costs::add_moderate(&mut plan, rng);
-        return plan;
-    }
-    let mut plan = plan_without_costs(profile, seed);
+    let mut plan =
+        recovery::plan(profile, seed).unwrap_or_else(|| plan_without_costs(profile, seed));
     costs::add_moderate(&mut plan, rng);
     topics::audit::add(
         profile,

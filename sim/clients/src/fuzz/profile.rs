@@ -77,6 +77,7 @@ impl FuzzProfile {
             | Bug::AuditOnlyOwnChanges
             | Bug::AuditChangesReordered
             | Bug::AuditRecordsRejectedChange
+            | Bug::AuditSkipsForcedRecovery
             | Bug::RecoveryDropsLogTail
             | Bug::RecoveryKeepsTokensA
             | Bug::TokenKeeperLockCycle => FuzzProfile::Disk,

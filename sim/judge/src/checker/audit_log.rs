@@ -9,7 +9,7 @@
 
 use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
-use crate::record::{Event, Op, V2Ask, What};
+use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, Op, V2Ask, What};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -141,6 +141,13 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
                 member.advance(installed.index, true, *at_us);
             }
             What::Fault { what } => {
+                // After `--force-new-cluster`, the history omits what the member applied once the old cluster's log had
+                // diverged. A higher applied index at its next start therefore does not prove that it installed a
+                // snapshot.
+                let survivor = what.strip_prefix(FORCE_NEW_CLUSTER_FAULT);
+                if let Some(member) = survivor.and_then(|member| member.parse().ok()) {
+                    members.entry(member).or_default().applied = None;
+                }
                 if let Some(member) = member_with_disk_fault(what) {
                     members.entry(member).or_default().has_had_disk_fault = true;
                 }

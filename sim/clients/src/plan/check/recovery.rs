@@ -24,9 +24,6 @@ impl Plan {
                 "force-new-cluster cannot be used with v2 calls, locks or elections: the checker cannot follow them \
                  into the new cluster"
             }
-            1 if self.cluster.audit.is_some() => {
-                "force-new-cluster cannot be used with cluster.audit: the recovery writes no audit records"
-            }
             1 => return Ok(()),
         };
         invalid("fault", problem)
