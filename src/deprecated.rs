@@ -41,11 +41,11 @@ pub(crate) mod manual {
 }
 
 pub(crate) mod message_hooks {
-    #[deprecated(note = "renamed to `MessageFate`")]
-    pub use crate::message_hooks::MessageFate as Fate;
+    #[deprecated(note = "renamed to `MessageDeliveryDecision`")]
+    pub use crate::message_hooks::MessageDeliveryDecision as Fate;
     #[cfg(simulated)]
-    #[deprecated(note = "renamed to `MessageFateFn`")]
-    pub type Fates = crate::message_hooks::MessageFateFn;
+    #[deprecated(note = "renamed to `MessageDeliveryFn`")]
+    pub type Fates = crate::message_hooks::MessageDeliveryFn;
     #[deprecated(note = "renamed to `MessageInfo`")]
     pub type Letter = crate::message_hooks::MessageInfo;
     #[deprecated(note = "renamed to `MessageObserver`")]

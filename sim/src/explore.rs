@@ -19,7 +19,7 @@ pub type Schedule = Vec<u64>;
 
 /// Callbacks through which the caller of [`explore`] controls the search over combinations of delays. They restrict the
 /// search to a shard, store results so that it can be resumed, and show progress.
-pub trait SearchMonitor {
+pub trait DelaySearchCallbacks {
     /// Whether to run the schedules (combinations of delays) whose first delay is at the delay point with the number
     /// `point`. This lets the caller split a search into shards.
     fn covers(&self, point: u64) -> bool;
@@ -41,7 +41,7 @@ pub trait SearchMonitor {
 /// Result of [`explore`], which runs a plan with every combination of delays up to a given number of delays.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Exploration {
+pub struct DelaySearchResult {
     /// Number of schedules (combinations of injected delays) whose run passed. The run without delays counts as one.
     pub passed: usize,
     /// Number of delay points in the run that has no delays injected. A delay point is one opportunity for a delay,
@@ -61,9 +61,9 @@ pub fn explore(
     base: &RunSpec,
     delays_max: usize,
     jobs: usize,
-    monitor: &mut impl SearchMonitor,
-) -> Exploration {
-    let mut result = Exploration {
+    monitor: &mut impl DelaySearchCallbacks,
+) -> DelaySearchResult {
+    let mut result = DelaySearchResult {
         passed: 0,
         delay_points: 0,
         is_complete: false,

@@ -23,9 +23,9 @@ pub(super) struct AuditArgs {
 enum AuditLevelName {
     /// Auth changes, logins and refusals.
     Auth,
-    /// Also writes.
+    /// Auth changes, logins, refusals and writes.
     Writes,
-    /// Also reads.
+    /// All calls, including reads.
     Reads,
 }
 

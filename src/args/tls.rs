@@ -3,7 +3,7 @@
 use super::error::ArgsError;
 use super::url::HttpUrl;
 use clap::ValueEnum;
-use gatehouse::platform::{AddressCheck, CertificatePolicy, TlsFiles, TlsRules};
+use gatehouse::platform::{CertificatePolicy, ClientAddressCheck, TlsFiles, TlsRules};
 use std::path::PathBuf;
 
 /// Maximum `--self-signed-cert-validity`, in years.
@@ -300,9 +300,9 @@ impl TlsArgs {
                 return invalid("cannot be used with --peer-skip-client-san-verification");
             }
             (false, true) if lacks_peer_ca => return invalid("needs --peer-trusted-ca-file"),
-            (false, true) => AddressCheck::Enforce,
-            (false, false) => AddressCheck::Warn,
-            (true, false) => AddressCheck::Skip,
+            (false, true) => ClientAddressCheck::Enforce,
+            (false, false) => ClientAddressCheck::Warn,
+            (true, false) => ClientAddressCheck::Skip,
         };
         Ok([clients, peers])
     }

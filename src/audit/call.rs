@@ -97,7 +97,7 @@ pub(crate) enum CallOutcome {
 /// Handle through which the code that serves a client call fills in the call's audit record. Clones refer to the same
 /// record. If the audit log is off, all methods do nothing.
 #[derive(Clone, Default)]
-pub(crate) struct CallAudit(Option<Arc<Mutex<AuditedCallDetails>>>);
+pub(crate) struct CallAuditRecorder(Option<Arc<Mutex<AuditedCallDetails>>>);
 
 struct AuditedCallDetails {
     queue: Arc<AuditRecordQueue>,
@@ -118,7 +118,7 @@ struct AuditedCallDetails {
     is_finished: bool,
 }
 
-impl CallAudit {
+impl CallAuditRecorder {
     /// Starts to collect the audit record of a client call. `call` is the name of the RPC. The finished record is added
     /// to `queue` if the configured audit `level` covers such a call.
     pub(super) fn begin(
@@ -126,8 +126,8 @@ impl CallAudit {
         level: AuditLevel,
         call: &'static str,
         origin: CallOrigin,
-    ) -> CallAudit {
-        CallAudit(Some(Arc::new(Mutex::new(AuditedCallDetails {
+    ) -> CallAuditRecorder {
+        CallAuditRecorder(Some(Arc::new(Mutex::new(AuditedCallDetails {
             queue: Arc::clone(queue),
             log_level: level,
             origin,

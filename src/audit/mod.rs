@@ -19,7 +19,7 @@ mod queue;
 mod subject;
 mod writer;
 
-pub(crate) use call::{CallAudit, CallOrigin, CallOutcome, CallProtocol, CredentialKind};
+pub(crate) use call::{CallAuditRecorder, CallOrigin, CallOutcome, CallProtocol, CredentialKind};
 pub(crate) use queue::AuditCounts;
 pub(crate) use subject::{RequestTargets, v2_call_name};
 
@@ -102,10 +102,10 @@ impl AuditLog {
     }
 
     /// Starts to collect the audit record of a client call. `call` is the name of the RPC.
-    pub(crate) fn begin_call(&self, call: &'static str, origin: CallOrigin) -> CallAudit {
+    pub(crate) fn begin_call(&self, call: &'static str, origin: CallOrigin) -> CallAuditRecorder {
         match &self.0 {
-            Some(log) => CallAudit::begin(&log.queue, log.level, call, origin),
-            None => CallAudit::default(),
+            Some(log) => CallAuditRecorder::begin(&log.queue, log.level, call, origin),
+            None => CallAuditRecorder::default(),
         }
     }
 

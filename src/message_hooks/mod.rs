@@ -18,7 +18,7 @@ pub use crate::deprecated::message_hooks::*;
 
 /// The simulator's decision to send, drop, delay or duplicate one raft message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MessageFate {
+pub enum MessageDeliveryDecision {
     /// The message is sent immediately.
     Sent,
     /// The message is dropped.
@@ -33,39 +33,39 @@ pub enum MessageFate {
 /// This is the implementation for builds without the simulator, so it always decides to send the message.
 #[cfg(not(simulated))]
 #[inline(always)]
-pub(crate) const fn fate(_from: u64, _to: u64) -> MessageFate {
-    MessageFate::Sent
+pub(crate) const fn fate(_from: u64, _to: u64) -> MessageDeliveryDecision {
+    MessageDeliveryDecision::Sent
 }
 
 #[cfg(simulated)]
 pub(crate) use simulated::fate;
 #[cfg(simulated)]
-pub use simulated::{MessageFateFn, decide};
+pub use simulated::{MessageDeliveryFn, decide};
 
 #[cfg(simulated)]
 mod simulated {
-    use super::MessageFate;
+    use super::MessageDeliveryDecision;
     use std::cell::RefCell;
 
     /// Callback that decides whether a raft message is sent, dropped, delayed or duplicated. Its arguments are the
     /// member ids of the message's sender and receiver. It is called once per message, on the simulation's thread.
-    pub type MessageFateFn = Box<dyn FnMut(u64, u64) -> MessageFate>;
+    pub type MessageDeliveryFn = Box<dyn FnMut(u64, u64) -> MessageDeliveryDecision>;
 
     thread_local! {
-        static FATES: RefCell<Option<MessageFateFn>> = const { RefCell::new(None) };
+        static FATES: RefCell<Option<MessageDeliveryFn>> = const { RefCell::new(None) };
     }
 
     /// Installs a callback that decides whether each raft message is sent, dropped, delayed or duplicated. The callback
     /// applies to the simulation that runs on the current thread. Passing `None` removes the callback, so that every
     /// message is sent normally.
-    pub fn decide(fates: Option<MessageFateFn>) {
+    pub fn decide(fates: Option<MessageDeliveryFn>) {
         FATES.set(fates);
     }
 
-    pub(crate) fn fate(from: u64, to: u64) -> MessageFate {
+    pub(crate) fn fate(from: u64, to: u64) -> MessageDeliveryDecision {
         FATES.with_borrow_mut(|fates| {
             let fates = fates.as_mut();
-            fates.map_or(MessageFate::Sent, |decide| decide(from, to))
+            fates.map_or(MessageDeliveryDecision::Sent, |decide| decide(from, to))
         })
     }
 }

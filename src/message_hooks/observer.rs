@@ -4,7 +4,7 @@
 //! bytes on the network are therefore the same with and without an observer. Outside simulations there is no observer,
 //! and these hooks cost nothing.
 
-use super::MessageFate;
+use super::MessageDeliveryDecision;
 #[cfg(simulated)]
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -52,7 +52,7 @@ pub trait MessageObserver {
     /// Called when a member sends a raft message, before the message is written to a connection. `fate` says whether
     /// the simulator lets the message through, or drops, delays or duplicates it. Returns an id for the message, by
     /// which later calls refer to it.
-    fn sent(&mut self, info: MessageInfo, fate: MessageFate) -> u64;
+    fn sent(&mut self, info: MessageInfo, fate: MessageDeliveryDecision) -> u64;
 
     /// Called when the raft message with the id `number` arrives at its receiver. If the message was duplicated, the
     /// method is called once for each copy.
@@ -113,7 +113,10 @@ pub(crate) struct TrackedRaftMessageId(Option<u64>);
 
 /// Reports to the simulator's message observer that a member is sending a raft message. `fate` says whether the message
 /// is sent normally, dropped, delayed or duplicated. Returns the id that the observer has assigned to the message.
-pub(crate) fn sent(fate: MessageFate, info: impl FnOnce() -> MessageInfo) -> TrackedRaftMessageId {
+pub(crate) fn sent(
+    fate: MessageDeliveryDecision,
+    info: impl FnOnce() -> MessageInfo,
+) -> TrackedRaftMessageId {
     TrackedRaftMessageId(with_tracker(|tracker| tracker.observer.sent(info(), fate)))
 }
 

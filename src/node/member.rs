@@ -30,7 +30,7 @@ use crate::platform::{
 };
 use crate::state::{MaintenanceRole, MemberRecord, State, StateImage, Version};
 use crate::storage::{
-    CommitCounter, CommitDurability, LoadedStore, Storage, StorageError, StoreContents,
+    CommitCounter, CommitDurability, LoadedStore, Storage, StorageError, StoreUsageCounts,
 };
 use raft::RawNode;
 use std::sync::Arc;
@@ -232,7 +232,7 @@ impl RunningMember {
 
 /// Returns the status of a member that has just started and knows no leader.
 fn first_status(storage: &Storage, term: u64, last_index: u64, applied_index: u64) -> NodeStatus {
-    let (db_size, db_size_in_use) = storage.size_and_use(StoreContents::default());
+    let (db_size, db_size_in_use) = storage.size_and_use(StoreUsageCounts::default());
     NodeStatus {
         leader: 0,
         term,

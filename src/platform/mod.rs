@@ -57,7 +57,7 @@ pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
 pub use disk::{CommitRegister, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
 #[doc(hidden)]
-pub use net::{AddressCheck, CertificatePolicy, CertificateRole};
+pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 #[doc(hidden)]
 pub use net::{
     CommonName, FlushFilterStream, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,

@@ -4,7 +4,7 @@
 
 use crate::args::{CertificateSource, ServerSettings};
 use gatehouse::platform::{
-    CertificatePolicy, CertificateRole, TlsFiles, address_in, unix_socket_host, unix_socket_path,
+    CertificatePolicy, TlsFiles, TlsSide, address_in, unix_socket_host, unix_socket_path,
 };
 
 /// Logs a warning for each reason why peers or clients would reject one of the member's certificates.
@@ -19,7 +19,7 @@ pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
             .iter()
             .filter(|url| url.starts_with("https://") || url.starts_with("unixs://"));
         let hosts = hosts(urls.filter_map(|url| address_in(url)));
-        let findings = files.self_check(&policy, CertificateRole::Server, &hosts);
+        let findings = files.self_check(&policy, TlsSide::Server, &hosts);
         warn(
             files,
             "clients may reject this member's certificate",
@@ -34,14 +34,14 @@ pub(super) fn warn_about_own_certificates(settings: &ServerSettings) {
             .filter(|member| member.name == config.name);
         let addresses = own.flat_map(|member| member.peer_address.split(','));
         let hosts = hosts(addresses.filter(|_| settings.peers_use_tls));
-        let findings = files.self_check(policy, CertificateRole::Server, &hosts);
+        let findings = files.self_check(policy, TlsSide::Server, &hosts);
         warn(
             files,
             "peers may reject this member's server certificate",
             findings,
         );
         let files = settings.outgoing_peer_files(files);
-        let findings = files.self_check(policy, CertificateRole::Client, &[]);
+        let findings = files.self_check(policy, TlsSide::Client, &[]);
         warn(
             &files,
             "peers may reject this member's client certificate",

@@ -1,7 +1,7 @@
 //! Finds and locks the files of a stopped etcd member.
 
 use super::error::ProgramError;
-use gatehouse::storage::{EtcdMember, EtcdMemberPaths, WalReplayOptions};
+use gatehouse::storage::{EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -60,8 +60,11 @@ impl EtcdFiles {
     }
 
     /// Reads the database and applies the write-ahead log to it in memory.
-    pub(super) fn read(&self, options: WalReplayOptions) -> Result<EtcdMember<File>, ProgramError> {
-        Ok(EtcdMember::read(
+    pub(super) fn read(
+        &self,
+        options: WalReplayOptions,
+    ) -> Result<EtcdMemberData<File>, ProgramError> {
+        Ok(EtcdMemberData::read(
             &self.paths,
             |path: &Path| File::open(path),
             options,

@@ -34,7 +34,8 @@ pub use error::StorageError;
 pub use reader::KvValueReader;
 pub use snapshot::backup::{BackupError, BackupFile, BackupStatus, BackupStream};
 pub use snapshot::backup::{
-    EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, EtcdMembership, WalReplayOptions,
+    EtcdClusterKind, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
+    WalReplayOptions,
 };
 pub use snapshot::restore::RestoreError;
 
@@ -44,7 +45,7 @@ pub(crate) use load::{ExpectedStoreIdentity, LoadedStore};
 pub(crate) use log_size::RaftLogSizeTracker;
 pub(crate) use record::conf_state;
 pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
-pub(crate) use space_usage::StoreContents;
+pub(crate) use space_usage::StoreUsageCounts;
 pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
 use crate::state::StateImage;

@@ -3,7 +3,7 @@
 
 use crate::checker::{ParsedHistory, Staleness};
 use crate::record::{Failure, History};
-use crate::recovery::ForcedRecovery;
+use crate::recovery::ForceNewClusterRecovery;
 use crate::search;
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
@@ -39,7 +39,7 @@ pub fn assess(history: &History) -> Judgement {
 /// Checks `history` with the function `examine`. If a member forced a new cluster, the former cluster and the new one
 /// are checked as two histories, and the step between them is checked for property P25.
 fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
-    let Some(recovery) = ForcedRecovery::find(history) else {
+    let Some(recovery) = ForceNewClusterRecovery::find(history) else {
         return with_v2(history, examine);
     };
     let before = recovery.former_history();

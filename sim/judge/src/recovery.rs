@@ -20,7 +20,7 @@ const PROPERTY: &str = "P25";
 
 /// A history in which the cluster was stopped and one member was then restarted with `--force-new-cluster`. The struct
 /// also identifies that member and the event that stopped the cluster.
-pub(crate) struct ForcedRecovery<'h> {
+pub(crate) struct ForceNewClusterRecovery<'h> {
     history: &'h History,
     /// Index, in `history.events`, of the fault event that stopped the cluster for the `--force-new-cluster` restart.
     stopped_at: usize,
@@ -42,15 +42,15 @@ struct ForceNewClusterRestart<'h> {
     first_entry: &'h Applied,
 }
 
-impl<'h> ForcedRecovery<'h> {
+impl<'h> ForceNewClusterRecovery<'h> {
     /// Finds the `--force-new-cluster` recovery in `history`. Returns `None` if the history has none.
-    pub(crate) fn find(history: &'h History) -> Option<ForcedRecovery<'h>> {
+    pub(crate) fn find(history: &'h History) -> Option<ForceNewClusterRecovery<'h>> {
         let mut events = history.events.iter().enumerate();
         events.find_map(|(stopped_at, event)| {
             let What::Fault { what } = &event.what else {
                 return None;
             };
-            Some(ForcedRecovery {
+            Some(ForceNewClusterRecovery {
                 history,
                 stopped_at,
                 survivor: what.strip_prefix(FORCE_NEW_CLUSTER_FAULT)?.parse().ok()?,

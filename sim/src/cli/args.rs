@@ -4,7 +4,7 @@ use crate::cli::options::{
     CommonOptions, DeterminismOptions, OutputOptions, ParallelismOptions, ReportOptions,
     SimulationOptions,
 };
-use crate::cli::run_name::RunName;
+use crate::cli::run_name::SeedWithVariation;
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::DataModel;
 use gatehouse_sim::fuzz::FuzzProfile;
@@ -218,7 +218,7 @@ pub(crate) struct PlanSelectionArgs {
     /// Seed with which to run a plan file [default: the first seed that the file lists]. A seed may be followed by
     /// branches (N/EVENT:K) and by delay points (N+POINT)
     #[arg(long, value_name = "N")]
-    pub(crate) seed: Option<RunName>,
+    pub(crate) seed: Option<SeedWithVariation>,
 }
 
 impl SimulatorArgs {

@@ -7,28 +7,28 @@ use std::str::FromStr;
 /// optional variation. The variation changes the seed's normal run, by injecting delays or by making different random
 /// choices after a given event.
 #[derive(Clone, Debug)]
-pub(crate) struct RunName {
+pub(crate) struct SeedWithVariation {
     pub(crate) seed: u64,
     pub(crate) variation: Variation,
 }
 
-impl From<u64> for RunName {
-    fn from(seed: u64) -> RunName {
-        RunName {
+impl From<u64> for SeedWithVariation {
+    fn from(seed: u64) -> SeedWithVariation {
+        SeedWithVariation {
             seed,
             variation: Variation::default(),
         }
     }
 }
 
-impl FromStr for RunName {
+impl FromStr for SeedWithVariation {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<RunName, String> {
+    fn from_str(text: &str) -> Result<SeedWithVariation, String> {
         // A leading plus sign belongs to the number.
         let text = text.strip_prefix('+').unwrap_or(text);
         let (seed, variation) = text.split_at(text.find(['/', '+']).unwrap_or(text.len()));
-        Ok(RunName {
+        Ok(SeedWithVariation {
             seed: seed.parse().map_err(|error| format!("{error}"))?,
             variation: variation.parse()?,
         })

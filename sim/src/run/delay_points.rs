@@ -4,7 +4,7 @@
 //! place in the server's code). Only the part of the run that the plan's `[race]` section selects has delay points.
 
 use super::recorder::HistoryRecorder;
-use gatehouse::message_hooks::{MessageFate, MessageFateFn, decide};
+use gatehouse::message_hooks::{MessageDeliveryDecision, MessageDeliveryFn, decide};
 use gatehouse_clients::labels::StepLabels;
 use gatehouse_clients::plan::Plan;
 use std::cell::RefCell;
@@ -70,12 +70,12 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration
 /// Installs `faults`, a function that decides for each raft message whether to drop, duplicate or delay it. `None`
 /// removes the function. A message that gets no fault is counted as a delay point, so the plan can still delay it by
 /// its number.
-pub(super) fn set_message_faults(mut faults: Option<MessageFateFn>) {
+pub(super) fn set_message_faults(mut faults: Option<MessageDeliveryFn>) {
     decide(Some(Box::new(move |from, to| {
         let fate = faults
             .as_mut()
-            .map_or(MessageFate::Sent, |fate| fate(from, to));
-        if fate != MessageFate::Sent {
+            .map_or(MessageDeliveryDecision::Sent, |fate| fate(from, to));
+        if fate != MessageDeliveryDecision::Sent {
             return fate;
         }
         let subject = |recorder: &HistoryRecorder| {
@@ -83,8 +83,8 @@ pub(super) fn set_message_faults(mut faults: Option<MessageFateFn>) {
             format!("a raft message from n{from} to n{to}")
         };
         match pass(subject) {
-            Duration::ZERO => MessageFate::Sent,
-            delay => MessageFate::Late(delay),
+            Duration::ZERO => MessageDeliveryDecision::Sent,
+            delay => MessageDeliveryDecision::Late(delay),
         }
     })));
 }

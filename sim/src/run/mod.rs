@@ -20,7 +20,7 @@ mod recorder;
 
 pub use batch::{RunSpec, run_all, run_each};
 pub use credentials::password::PASSWORD_MARKER;
-pub use recorder::{InjectedDelay, MemberState, RunNotes};
+pub use recorder::{InjectedDelay, MemberState, RunDiagnostics};
 
 use cluster::{SimulatedCluster, latency_range};
 use context::RunContext;
@@ -74,7 +74,7 @@ pub struct RunOptions {
     pub keep_trace: bool,
     /// Subscriber that receives the run's log, or `None` for no log.
     pub log: Option<Dispatch>,
-    /// Virtual time at which to capture each member's state. The states are returned in [`RunNotes::members`].
+    /// Virtual time at which to capture each member's state. The states are returned in [`RunDiagnostics::members`].
     pub inspect_at: Option<Duration>,
 }
 
@@ -117,7 +117,7 @@ pub struct FinishedRun {
     /// Recorded history of the run, which is the checker's input.
     pub history: History,
     /// Diagnostic data that the history does not contain, such as the injected delays.
-    pub notes: RunNotes,
+    pub notes: RunDiagnostics,
 }
 
 impl FinishedRun {

@@ -35,13 +35,13 @@ const SAME_FAILURE_US: u64 = 250_000;
 /// the plan fails with other seeds.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
-pub struct Explanation {
+pub struct FailureExplanation {
     /// The event after which the failure is inevitable: almost every rerun that repeats the run up to this event fails
     /// too. `None` if the failure is inevitable from the start of the run.
     pub decisive: Option<DecisiveEvent>,
     /// Failure counts of the branches, with one element for each event at which the run was branched, in event order. A
     /// branch repeats the run up to that event, and then makes different random choices.
-    pub samples: Vec<BranchSample>,
+    pub samples: Vec<RerunFailureCount>,
     /// Number of other seeds with which the failing plan was run to measure how often it fails.
     pub other_seeds: usize,
     /// Number of the runs counted in `other_seeds` that failed. Their failure need not be the one that is explained.
@@ -72,7 +72,7 @@ pub struct DecisiveEvent {
 /// to that event, and then makes different random choices.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[non_exhaustive]
-pub struct BranchSample {
+pub struct RerunFailureCount {
     /// Number of events of the failing run that each branch (rerun) repeats before it makes different random choices.
     pub event: usize,
     /// Virtual time of the last event that the branches (reruns) have in common with the failing run, in microseconds.
@@ -93,7 +93,7 @@ pub struct BranchSample {
      but produced different ones"
 )]
 #[non_exhaustive]
-pub struct DivergentPrefix(Variation);
+pub struct NondeterministicRerunError(Variation);
 
 /// Finds the event that made the failure of a run inevitable, and measures how often the plan fails with other seeds.
 ///
@@ -107,7 +107,7 @@ pub fn explain(
     failed: &FinishedRun,
     jobs: usize,
     progress: &mut dyn FnMut(),
-) -> Result<Explanation, DivergentPrefix> {
+) -> Result<FailureExplanation, NondeterministicRerunError> {
     // The branches skip the checker's linearizability search, unless only that search detects the failure.
     let mut base = base.clone();
     let brief = RunOptions {
@@ -138,7 +138,7 @@ pub fn explain(
     let samples = search
         .outcomes
         .iter()
-        .map(|(event, outcomes)| BranchSample {
+        .map(|(event, outcomes)| RerunFailureCount {
             event: *event,
             at_us: events[..*event].last().map_or(0, |event| event.at_us),
             branches: outcomes.len(),
@@ -146,10 +146,10 @@ pub fn explain(
         });
     let samples = samples.collect();
     if let Some(variation) = runner.divergent.take() {
-        return Err(DivergentPrefix(variation));
+        return Err(NondeterministicRerunError(variation));
     }
     let (other_seeds, other_failures) = runner.measure_failure_rate();
-    Ok(Explanation {
+    Ok(FailureExplanation {
         decisive: (decisive > 0).then(|| describe_decisive(original, decisive)),
         samples,
         other_seeds,

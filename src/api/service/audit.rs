@@ -2,17 +2,21 @@
 
 use super::Api;
 use super::error::ApiError;
-use crate::audit::{CallAudit, CallOutcome};
+use crate::audit::{CallAuditRecorder, CallOutcome};
 use crate::node::NodeError;
 
 impl Api {
     /// Reports the outcome of a call to the audit log. `error` is `None` if the call succeeded.
-    pub(super) fn audit_end(&self, audit: &CallAudit, error: Option<&ApiError>) {
+    pub(super) fn audit_end(&self, audit: &CallAuditRecorder, error: Option<&ApiError>) {
         self.audit_outcome(audit, || error.map_or(CallOutcome::Allowed, outcome_of));
     }
 
     /// Reports the outcome of a call to the audit log. The closure `outcome` is not called if the audit log is off.
-    pub(super) fn audit_outcome(&self, audit: &CallAudit, outcome: impl FnOnce() -> CallOutcome) {
+    pub(super) fn audit_outcome(
+        &self,
+        audit: &CallAuditRecorder,
+        outcome: impl FnOnce() -> CallOutcome,
+    ) {
         audit.finish(outcome, || self.node.view().state.clone());
     }
 }

@@ -2,7 +2,7 @@
 //! logged, because some contain passwords.
 
 use super::error::ApiError;
-use crate::audit::{AuditLog, CallAudit, CallOrigin};
+use crate::audit::{AuditLog, CallAuditRecorder, CallOrigin};
 use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::platform::CommonName;
 use crate::state::UserName;
@@ -51,7 +51,7 @@ pub(in crate::api) struct CallContext {
     /// Handle that reports when the member stops trusting the key that signed the call's JWT. It is set once the JWT
     /// has been verified.
     key_removal: OnceLock<JwtKeyRemovalSignal>,
-    audit: CallAudit,
+    audit: CallAuditRecorder,
 }
 
 impl CallContext {
@@ -113,7 +113,7 @@ impl CallContext {
     }
 
     /// Returns the call's record for the audit log.
-    pub(super) fn audit(&self) -> &CallAudit {
+    pub(super) fn audit(&self) -> &CallAuditRecorder {
         &self.audit
     }
 

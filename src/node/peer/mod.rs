@@ -16,7 +16,7 @@ pub(in crate::node) mod timeouts;
 
 use crate::config::Config;
 use crate::message_hooks::{
-    self, MessageFate, MessageInfo, RaftMessageRpcId, TrackedRaftMessageId,
+    self, MessageDeliveryDecision, MessageInfo, RaftMessageRpcId, TrackedRaftMessageId,
 };
 use crate::metrics::{MemberMetrics, PeerMetrics};
 use crate::node::conf_change::ProposalAppendOutcome;
@@ -333,13 +333,15 @@ impl PeerTransport {
             let fate = message_hooks::fate(self.member_id, to);
             let message_id = message_hooks::sent(fate, || summarise_message(&message));
             match fate {
-                MessageFate::Sent => {}
-                MessageFate::Lost => continue,
-                MessageFate::Late(delay) => {
+                MessageDeliveryDecision::Sent => {}
+                MessageDeliveryDecision::Lost => continue,
+                MessageDeliveryDecision::Late(delay) => {
                     link.send_later(message, message_id, delay);
                     continue;
                 }
-                MessageFate::Twice(delay) => link.send_later(message.clone(), message_id, delay),
+                MessageDeliveryDecision::Twice(delay) => {
+                    link.send_later(message.clone(), message_id, delay)
+                }
             }
             if link
                 .send_queue(&message)
@@ -368,7 +370,7 @@ impl PeerTransport {
             return false;
         };
         let (id, index) = (offer.id, offer.index());
-        message_hooks::sent(MessageFate::Sent, || summarise_message(message))
+        message_hooks::sent(MessageDeliveryDecision::Sent, || summarise_message(message))
             .sent_as_rpc(to, RaftMessageRpcId::Snapshot(id));
         let transfer = SnapshotTransfer {
             cluster_id: self.cluster_id,
@@ -454,9 +456,9 @@ impl PeerTransport {
         tokio::spawn(async move {
             match fate {
                 // An RPC is sent once and cannot be duplicated.
-                MessageFate::Sent | MessageFate::Twice(_) => {}
-                MessageFate::Lost => return,
-                MessageFate::Late(delay) => tokio::time::sleep(delay).await,
+                MessageDeliveryDecision::Sent | MessageDeliveryDecision::Twice(_) => {}
+                MessageDeliveryDecision::Lost => return,
+                MessageDeliveryDecision::Late(delay) => tokio::time::sleep(delay).await,
             }
             let entries = proposals
                 .iter()

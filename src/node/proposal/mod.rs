@@ -8,7 +8,7 @@
 pub(in crate::node) mod internal;
 pub(in crate::node) mod send_state;
 
-use crate::audit::CallAudit;
+use crate::audit::CallAuditRecorder;
 use crate::node::conf_change::ProposalRejection;
 use crate::node::proposal::send_state::ProposalSendState;
 use crate::state::{ApplyError, ApplyResponse, State, Version};
@@ -56,7 +56,7 @@ pub struct ProposalOutcome {
 impl ProposalOutcome {
     /// Copies this outcome's log index and auth revision into `audit`, the audit record of the RPC that made the
     /// proposal. If the entry was rejected, the state at that moment is copied too.
-    pub(crate) fn note_in(&self, audit: &CallAudit) {
+    pub(crate) fn note_in(&self, audit: &CallAuditRecorder) {
         audit.applied(self.index, self.auth_revision, self.rejected_in.as_deref());
     }
 }

@@ -30,6 +30,6 @@ pub use runtime::{HyperExecutor, HyperTimer};
 pub use serve::{MAX_CONCURRENT_STREAMS, SHUTDOWN_GRACE, ServeOptions, serve, serve_for_now};
 #[cfg(simulated)]
 pub use tls::TlsPemData;
-pub use tls::{AddressCheck, CertificatePolicy, CertificateRole};
+pub use tls::{CertificatePolicy, ClientAddressCheck, TlsSide};
 pub use tls::{ClientTls, CommonName, ServerTls, TlsError, TlsFiles, TlsRules};
 pub use unsent_status::{UNSENT, is_unsent};

@@ -13,7 +13,7 @@ use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
-use gatehouse_sim::explore::{Exploration, Schedule, SearchMonitor, explore};
+use gatehouse_sim::explore::{DelaySearchCallbacks, DelaySearchResult, Schedule, explore};
 use gatehouse_sim::plan;
 use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run};
 use serde::Serialize;
@@ -50,7 +50,7 @@ struct ExploreCommandMonitor<'m> {
     write_result: io::Result<()>,
 }
 
-impl SearchMonitor for ExploreCommandMonitor<'_> {
+impl DelaySearchCallbacks for ExploreCommandMonitor<'_> {
     fn covers(&self, point: u64) -> bool {
         self.shard.is_none_or(|shard| shard.contains(point))
     }
@@ -157,7 +157,7 @@ pub(crate) fn execute(
 
 /// Returns the overall verdict of the `explore` command. If a run failed, this is that run's verdict. Otherwise it is
 /// "ok", or "undecided" if the search was interrupted or found nothing to delay.
-fn verdict(result: &Exploration, failed: Option<&FinishedRun>) -> VerdictKind {
+fn verdict(result: &DelaySearchResult, failed: Option<&FinishedRun>) -> VerdictKind {
     match failed {
         Some(run) => run.verdict.kind,
         None if result.is_complete && result.delay_points > 0 => VerdictKind::Ok,

@@ -14,7 +14,7 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::run::{FinishedRun, run};
 use gatehouse_sim::shrink::can_shrink;
-use gatehouse_sim::why::{Explanation, explain};
+use gatehouse_sim::why::{FailureExplanation, explain};
 use gatehouse_sim::{plan, report};
 use serde::Serialize;
 use std::io::{self, Write};
@@ -32,7 +32,7 @@ struct WhyCommandJsonOutput<'w> {
     property: Option<&'w str>,
     bug: Option<&'static str>,
     #[serde(flatten)]
-    explanation: &'w Explanation,
+    explanation: &'w FailureExplanation,
     page: &'w Path,
 }
 
@@ -119,7 +119,7 @@ pub(crate) fn execute(
 fn print_explanation(
     out: &mut impl Write,
     run: &FinishedRun,
-    explanation: &Explanation,
+    explanation: &FailureExplanation,
     replay: &str,
 ) -> io::Result<()> {
     let summary = Summary::new(&run.verdict, &run.history);
@@ -164,7 +164,7 @@ fn print_explanation(
             share(0)
         )?;
     }
-    let Explanation {
+    let FailureExplanation {
         other_seeds,
         other_failures,
         seeds_to_confirm,

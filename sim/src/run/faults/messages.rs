@@ -2,7 +2,7 @@
 //! delivers data at most once and in order.
 
 use crate::run::delay_points::set_message_faults;
-use gatehouse::message_hooks::MessageFate;
+use gatehouse::message_hooks::MessageDeliveryDecision;
 use gatehouse_clients::plan::MessageFaultRates;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::time::Duration;
@@ -13,13 +13,13 @@ pub(super) fn begin(rates: MessageFaultRates, seed: u64) {
     set_message_faults(Some(Box::new(move |_, _| {
         let delay = Duration::from_millis(rng.between(rates.ms.low, rates.ms.high));
         if rng.chance(rates.lost) {
-            MessageFate::Lost
+            MessageDeliveryDecision::Lost
         } else if rng.chance(rates.twice) {
-            MessageFate::Twice(delay)
+            MessageDeliveryDecision::Twice(delay)
         } else if rng.chance(rates.late) {
-            MessageFate::Late(delay)
+            MessageDeliveryDecision::Late(delay)
         } else {
-            MessageFate::Sent
+            MessageDeliveryDecision::Sent
         }
     })));
 }

@@ -7,7 +7,7 @@
 //! lost with the connection.
 
 use super::members::MembershipTracker;
-use gatehouse::message_hooks::{MessageFate, MessageInfo};
+use gatehouse::message_hooks::{MessageDeliveryDecision, MessageInfo};
 use gatehouse::node::PEER_KEEPALIVE;
 use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
@@ -62,7 +62,12 @@ struct SentRaftMessage {
 
 impl RaftMessageLog {
     /// Records that a member sends a raft message, and returns the message's sequence number.
-    pub(super) fn sent(&mut self, at_us: u64, info: MessageInfo, fate: MessageFate) -> u64 {
+    pub(super) fn sent(
+        &mut self,
+        at_us: u64,
+        info: MessageInfo,
+        fate: MessageDeliveryDecision,
+    ) -> u64 {
         if self.sent.len() == MESSAGES_MAX {
             self.sent.pop_front();
             self.evicted += 1;
@@ -70,7 +75,7 @@ impl RaftMessageLog {
         self.sent.push_back(SentRaftMessage {
             at_us,
             arrived_us: None,
-            is_dropped: fate == MessageFate::Lost,
+            is_dropped: fate == MessageDeliveryDecision::Lost,
             info,
         });
         self.evicted + self.sent.len() as u64 - 1
@@ -217,7 +222,11 @@ mod tests {
             messages.start_outage(*begin, *outage);
             messages.end_outage(*end, *outage);
         }
-        messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
+        messages.sent(
+            5_000_000,
+            append_message(1, 2),
+            MessageDeliveryDecision::Sent,
+        );
         messages.delivery_outcome(&messages.sent[0], (1, 2), 60_000_000)
     }
 
@@ -261,7 +270,11 @@ mod tests {
     #[test]
     fn message_in_flight_at_the_end_of_the_run_is_not_reported_lost() {
         let mut messages = RaftMessageLog::default();
-        let number = messages.sent(5_000_000, append_message(1, 2), MessageFate::Sent);
+        let number = messages.sent(
+            5_000_000,
+            append_message(1, 2),
+            MessageDeliveryDecision::Sent,
+        );
         let end = |messages: &RaftMessageLog| {
             messages.delivery_outcome(&messages.sent[0], (1, 2), 5_100_000)
         };
@@ -276,7 +289,7 @@ mod tests {
         let mut messages = RaftMessageLog::default();
         let mut last = 0;
         for at_us in 0..=MESSAGES_MAX as u64 {
-            last = messages.sent(at_us, append_message(1, 2), MessageFate::Sent);
+            last = messages.sent(at_us, append_message(1, 2), MessageDeliveryDecision::Sent);
         }
         messages.arrived(MESSAGES_MAX as u64, 0);
         messages.arrived(MESSAGES_MAX as u64 + 5, last);

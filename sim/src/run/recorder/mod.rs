@@ -14,10 +14,10 @@ mod votes;
 
 pub(crate) use members::peer_url;
 pub(crate) use messages::LinkOrMemberOutage;
-pub use notes::{InjectedDelay, MemberState, RunNotes};
+pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
-use gatehouse::message_hooks::{self, MessageFate, MessageInfo, MessageObserver};
+use gatehouse::message_hooks::{self, MessageDeliveryDecision, MessageInfo, MessageObserver};
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta, TokenKey};
 use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
@@ -26,7 +26,7 @@ use madsim::net::NetSim;
 use madsim::time::TimeHandle;
 use members::MembershipTracker;
 use messages::RaftMessageLog;
-use notes::RunNotesCollector;
+use notes::RunDiagnosticsCollector;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(crate) struct RecordedRun {
     /// Members that stopped unexpectedly, each with the reason and the error message.
     pub(crate) unexpected_stops: Vec<(u64, MemberStopReason, String)>,
     /// Collector of diagnostic data that is not part of the history, such as the injected delays.
-    pub(crate) collector: RunNotesCollector,
+    pub(crate) collector: RunDiagnosticsCollector,
     /// Raft votes cast by the members.
     pub(crate) votes: VoteTracker,
     /// The client name and auth token of each call to the Lock or Election service, keyed by call number. A member
@@ -256,7 +256,7 @@ impl RecordedRun {
 }
 
 impl MessageObserver for HistoryRecorder {
-    fn sent(&mut self, message: MessageInfo, fate: MessageFate) -> u64 {
+    fn sent(&mut self, message: MessageInfo, fate: MessageDeliveryDecision) -> u64 {
         let mut record = self.record();
         let messages = record.messages.get_or_insert_default();
         messages.sent(now_us(), message, fate)

@@ -1,4 +1,4 @@
-//! The methods through which the simulator adds to `RunNotes`, the diagnostic data of a run (see `notes.rs`).
+//! The methods through which the simulator adds to `RunDiagnostics`, the diagnostic data of a run (see `notes.rs`).
 
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, now_us};

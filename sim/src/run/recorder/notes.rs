@@ -12,7 +12,7 @@ use std::time::Duration;
 /// at a chosen time.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct RunNotes {
+pub struct RunDiagnostics {
     /// The parts of the plan's `variation` that took effect. A variation lists changes to a seed's normal run: delays
     /// to inject, and events after which the random choices change. A run may end before it reaches all of them.
     pub variation: Variation,
@@ -57,16 +57,16 @@ pub struct MemberState {
     pub state: Option<State>,
 }
 
-/// Collects the diagnostic data of a run in a [`RunNotes`]. It also reseeds the run's random number generators after
+/// Collects the diagnostic data of a run in a [`RunDiagnostics`]. It also reseeds the run's random number generators after
 /// each event that the plan lists in `variation.branches`.
 #[derive(Default)]
-pub(crate) struct RunNotesCollector {
-    pub(crate) notes: RunNotes,
+pub(crate) struct RunDiagnosticsCollector {
+    pub(crate) notes: RunDiagnostics,
     pub(super) pending_branches: VecDeque<Branch>,
     pub(super) inspect_at: Option<Duration>,
 }
 
-impl RunNotesCollector {
+impl RunDiagnosticsCollector {
     /// Reseeds the run's random number generators if the plan asks for that after exactly `events` events. From there
     /// on, the run branches off from the normal run of its seed. This is the only place where recording affects a run.
     pub(super) fn branch_if_due(&mut self, events: usize) {

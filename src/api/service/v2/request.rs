@@ -1,7 +1,7 @@
 //! Types shared by all v2 requests: credentials, request context, errors and response indexes.
 
 use crate::api::service::error::ApiError;
-use crate::audit::CallAudit;
+use crate::audit::CallAuditRecorder;
 use crate::credential::passwords::PlainPassword;
 use crate::node::ReadView;
 use crate::state::UserName;
@@ -34,7 +34,7 @@ pub(in crate::api) struct V2RequestContext {
     /// Time at which the request fails with a timeout.
     pub(in crate::api) deadline: Instant,
     /// The request's record for the audit log.
-    pub(in crate::api) audit: CallAudit,
+    pub(in crate::api) audit: CallAuditRecorder,
 }
 
 /// Error of a v2 request.

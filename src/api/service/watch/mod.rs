@@ -8,7 +8,7 @@ pub(in crate::api) use responses::{WatchCancelReason, WatchResponseWithCancelRea
 use super::Api;
 use super::call::{CallContext, CallFailure};
 use super::error::ApiError;
-use crate::audit::{CallAudit, RequestTargets};
+use crate::audit::{CallAuditRecorder, RequestTargets};
 use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
@@ -73,7 +73,7 @@ struct ActiveWatch {
     pending_cancellation: Option<(i64, ApplyError)>,
     /// Audit record of the request that created the watch. It is kept so that a second record can be written to the
     /// audit log if the watch is cancelled for a lost permission.
-    audit: CallAudit,
+    audit: CallAuditRecorder,
 }
 
 impl<M, B> WatchStreamHandler<M, B>

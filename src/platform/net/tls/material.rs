@@ -6,7 +6,7 @@ use super::leaf::LeafCertificate;
 use super::policy::CertificatePolicy;
 use super::provider::{provider, signing_key};
 use super::rules::TlsRules;
-use super::verifier::{CertificateRole, CertificateVerifier, ServerVerifier, check_hosts};
+use super::verifier::{CertificateVerifier, ServerVerifier, TlsSide, check_hosts};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime};
@@ -57,7 +57,7 @@ impl TlsFiles {
     pub fn self_check(
         &self,
         policy: &CertificatePolicy,
-        role: CertificateRole,
+        role: TlsSide,
         hosts: &[String],
     ) -> Vec<String> {
         let material = match TlsMaterial::read(self, policy) {

@@ -15,9 +15,9 @@ mod verifier;
 #[cfg(simulated)]
 pub use material::TlsPemData;
 pub use material::{TlsError, TlsFiles};
-pub use policy::{AddressCheck, CertificatePolicy};
+pub use policy::{CertificatePolicy, ClientAddressCheck};
 pub use rules::TlsRules;
-pub use verifier::CertificateRole;
+pub use verifier::TlsSide;
 
 use address_check::PeerAddressNotInCertificate;
 use cause::explain_io;
@@ -36,7 +36,7 @@ use tokio::time::Instant;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 /// Time limit for the DNS lookups that check whether a peer's IP address belongs to a host name in its certificate. It
-/// applies with [`AddressCheck::Warn`], where a mismatch is only logged.
+/// applies with [`ClientAddressCheck::Warn`], where a mismatch is only logged.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A function that reads the certificate and key files again and builds a TLS configuration from their current
@@ -90,7 +90,7 @@ impl<C> ReloadingTlsConfig<C> {
 #[derive(Clone)]
 pub struct ServerTls {
     config: Arc<ReloadingTlsConfig<ServerConfig>>,
-    address_check: AddressCheck,
+    address_check: ClientAddressCheck,
     /// Rate limiter for the warning that a client connects from an IP address that its certificate does not list.
     address_warnings: Arc<WarningRateLimiter>,
 }
@@ -142,7 +142,7 @@ impl ServerTls {
         let loader = Box::new(move || TlsMaterial::parse(texts)?.server());
         Ok(ServerTls {
             config: Arc::new(ReloadingTlsConfig::load(loader)?),
-            address_check: AddressCheck::Skip,
+            address_check: ClientAddressCheck::Skip,
             address_warnings: Arc::default(),
         })
     }
@@ -190,14 +190,14 @@ impl ServerTls {
         certificate: Option<&CertificateDer<'_>>,
         peer: Option<SocketAddr>,
     ) -> Option<PeerAddressNotInCertificate> {
-        let peer = peer.filter(|_| self.address_check != AddressCheck::Skip)?;
+        let peer = peer.filter(|_| self.address_check != ClientAddressCheck::Skip)?;
         PeerAddressNotInCertificate::find(certificate?, peer.ip())
     }
 
     /// Handles a client whose certificate does not list the client's IP address. Does nothing if `unlisted` is `None`.
     ///
     /// The address is acceptable if DNS shows that it belongs to a host name in the certificate. If it does not,
-    /// returns an error with [`AddressCheck::Enforce`], and only logs a warning with [`AddressCheck::Warn`].
+    /// returns an error with [`ClientAddressCheck::Enforce`], and only logs a warning with [`ClientAddressCheck::Warn`].
     async fn check_address(
         &self,
         unlisted: Option<PeerAddressNotInCertificate>,
@@ -207,7 +207,7 @@ impl ServerTls {
             return Ok(());
         };
         let cause = unlisted.explain();
-        if self.address_check == AddressCheck::Enforce {
+        if self.address_check == ClientAddressCheck::Enforce {
             return match tokio::time::timeout(timeout, unlisted.matches_by_name()).await {
                 Ok(true) => Ok(()),
                 Ok(false) => Err(cause),

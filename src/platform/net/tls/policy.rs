@@ -16,13 +16,13 @@ pub struct CertificatePolicy {
     pub hostnames: Vec<String>,
     /// Selects what the server does if a client connects from an IP address that the client's certificate does not
     /// list.
-    pub address_check: AddressCheck,
+    pub address_check: ClientAddressCheck,
 }
 
 /// Selects what the server does if a client connects from an IP address that the client's certificate does not list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum AddressCheck {
+pub enum ClientAddressCheck {
     /// The server does not compare the client's IP address with the client's certificate.
     #[default]
     Skip,

@@ -27,7 +27,7 @@ const ANY_USAGE: KeyPurposeId<'static> = KeyPurposeId::new(&[0x55, 0x1d, 0x25, 0
 /// Says whether a certificate is presented by the server or by the client of a TLS connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum CertificateRole {
+pub enum TlsSide {
     /// The certificate is presented by the server, which accepts the connection.
     Server,
     /// The certificate is presented by the client, which opens the connection.
@@ -84,7 +84,7 @@ impl CertificateVerifier {
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        role: CertificateRole,
+        role: TlsSide,
         now: UnixTime,
     ) -> Result<(), Error> {
         let fields = CertificateFields::parse(certificate);
@@ -108,7 +108,7 @@ impl CertificateVerifier {
         &self,
         leaf: &LeafCertificate<'_>,
         intermediates: &[CertificateDer<'_>],
-        role: CertificateRole,
+        role: TlsSide,
         now: UnixTime,
     ) -> Result<(), webpki::Error> {
         let certificate = EndEntityCert::try_from(&leaf.der)?;
@@ -118,8 +118,8 @@ impl CertificateVerifier {
             .map(|it| it as &dyn SignatureVerificationAlgorithm);
         let algorithms: Vec<_> = algorithms.collect();
         let usage = KeyUsageValidator(match role {
-            CertificateRole::Server => KeyUsage::server_auth(),
-            CertificateRole::Client => KeyUsage::client_auth(),
+            TlsSide::Server => KeyUsage::server_auth(),
+            TlsSide::Client => KeyUsage::client_auth(),
         });
         let crls: Vec<_> = self.crls.iter().collect();
         // The builder fails only if there are no CRLs. A certificate whose CA has no CRL is accepted.
@@ -234,7 +234,7 @@ impl ClientCertVerifier for CertificateVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify(certificate, intermediates, CertificateRole::Client, now)?;
+        self.verify(certificate, intermediates, TlsSide::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -292,7 +292,7 @@ impl ServerCertVerifier for ServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let ServerVerifier::Trusted(verifier) = self {
-            verifier.verify(certificate, intermediates, CertificateRole::Server, now)?;
+            verifier.verify(certificate, intermediates, TlsSide::Server, now)?;
             check_hosts(certificate, &[name.to_str().into_owned()])?;
         }
         Ok(ServerCertVerified::assertion())

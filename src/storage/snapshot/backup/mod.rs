@@ -12,7 +12,8 @@ mod status;
 pub use error::BackupError;
 pub use etcd::BackupStream;
 pub use etcd_dir::{
-    EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, EtcdMembership, WalReplayOptions,
+    EtcdClusterKind, EtcdDirError, EtcdMemberData, EtcdMemberPaths, EtcdMembership,
+    WalReplayOptions,
 };
 pub use file::BackupFile;
 pub use status::BackupStatus;

@@ -37,7 +37,7 @@ pub struct WalReplayOptions {
 
 /// The data that was read from the data directory of a stopped etcd member.
 #[non_exhaustive]
-pub struct EtcdMember<F> {
+pub struct EtcdMemberData<F> {
     /// The member's data as a backup that can be restored. It consists of etcd's database and the changes from etcd's
     /// write-ahead log that the database did not contain yet.
     pub backup: BackupFile<F>,
@@ -108,14 +108,14 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
         self.buckets
             .meta
             .set("term", &wal.hard_state.term.to_be_bytes());
-        // Suppress the general warning about v2 data. `EtcdMember::read` warns only if such data really exists.
+        // Suppress the general warning about v2 data. `EtcdMemberData::read` warns only if such data really exists.
         self.buckets.may_have_v2 = false;
         self.file.replayed = Some(self.buckets);
         Ok((BackupFile::from_etcd(self.file), ambiguous))
     }
 }
 
-impl<F: Read + Seek> EtcdMember<F> {
+impl<F: Read + Seek> EtcdMemberData<F> {
     /// Reads the database, the write-ahead log and the snapshot files of a stopped etcd member. `paths` locates the
     /// files, and the function `open` opens each of them.
     ///
@@ -126,7 +126,7 @@ impl<F: Read + Seek> EtcdMember<F> {
         paths: &EtcdMemberPaths,
         open: impl Fn(&Path) -> io::Result<F>,
         options: WalReplayOptions,
-    ) -> Result<EtcdMember<F>, EtcdDirError> {
+    ) -> Result<EtcdMemberData<F>, EtcdDirError> {
         let mut database = EtcdDatabaseFile::open(paths.snap_dir.join("db"), &open)?;
         let wal = Wal::read(&paths.wal_files, &open, database.applied)?;
         if let Some(newest) = wal
@@ -200,7 +200,7 @@ impl<F: Read + Seek> EtcdMember<F> {
                     .to_owned(),
             );
         }
-        Ok(EtcdMember {
+        Ok(EtcdMemberData {
             backup,
             membership,
             has_v2_data,

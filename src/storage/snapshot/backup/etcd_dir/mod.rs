@@ -15,5 +15,5 @@ mod wal;
 mod tests;
 
 pub use error::EtcdDirError;
-pub use member::{EtcdMember, EtcdMemberPaths, WalReplayOptions};
+pub use member::{EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
 pub use membership::{EtcdClusterKind, EtcdMembership};

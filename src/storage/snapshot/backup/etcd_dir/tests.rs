@@ -5,7 +5,7 @@ use super::messages::{
     Caller, ConfChange, ConfState, Entry, EtcdMutation, HardState, PartlyDecodedRequest, Request,
     WalOwnerIds, WalRecord, WalSnapshotRecord,
 };
-use super::{EtcdClusterKind, EtcdDirError, EtcdMember, EtcdMemberPaths, WalReplayOptions};
+use super::{EtcdClusterKind, EtcdDirError, EtcdMemberData, EtcdMemberPaths, WalReplayOptions};
 use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::{authpb, etcdserverpb as pb};
 use crate::storage::record::decode_kv;
@@ -185,7 +185,10 @@ impl EtcdTestDirectory {
         );
     }
 
-    fn read(&self, apply_uncommitted: bool) -> Result<EtcdMember<Cursor<Vec<u8>>>, EtcdDirError> {
+    fn read(
+        &self,
+        apply_uncommitted: bool,
+    ) -> Result<EtcdMemberData<Cursor<Vec<u8>>>, EtcdDirError> {
         let paths = EtcdMemberPaths {
             snap_dir: "snap".into(),
             wal_files: self.files.keys().cloned().collect(),
@@ -194,7 +197,7 @@ impl EtcdTestDirectory {
             let file = self.files.get(path).cloned().map(Cursor::new);
             file.ok_or(io::Error::from(io::ErrorKind::NotFound))
         };
-        EtcdMember::read(
+        EtcdMemberData::read(
             &paths,
             open,
             WalReplayOptions {
