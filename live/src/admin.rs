@@ -7,8 +7,10 @@ use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions::ClusterToPlanRevisionMap;
 use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
+use gatehouse_judge::live::RuleSet;
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
+use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;
@@ -41,6 +43,20 @@ impl AdminClient {
             has_root: users.iter().any(|user| user == ROOT),
             has_root_role: roles.iter().any(|role| role == ROOT),
             other_users: users.into_iter().filter(|user| user != ROOT).collect(),
+        })
+    }
+
+    /// Returns the rule set of the server that the cluster runs. Gatehouse reports an etcd version, so it is recognised
+    /// by a field of its HashKV response that etcd lacks. Call [`AdminClient::read_auth_state`] first, which logs in.
+    pub(crate) async fn detect_rules(&self) -> Result<RuleSet, LiveError> {
+        let what = "detecting the server (--rules skips this)";
+        let request = pb::HashKvRequest::default();
+        let response = self.request(what, request, |channel, request| async {
+            MaintenanceClient::new(channel).hash_kv(request).await
+        });
+        Ok(match response.await?.applied_index {
+            0 => RuleSet::Etcd,
+            _ => RuleSet::Gatehouse,
         })
     }
 

@@ -11,9 +11,10 @@ use crate::site::LiveClusterEnvironment;
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::plan::Plan;
+use gatehouse_judge::live::{self, Finding, Report, RuleSet, Tolerance};
 use gatehouse_judge::record::{Event, Header, History};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use gatehouse_judge::verdict_of;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -30,6 +31,10 @@ const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Result of running one plan.
 pub(crate) struct PlanResult {
     pub(crate) verdict: Verdict,
+    /// The violations, one for each cause, with the most severe first.
+    pub(crate) findings: Vec<Finding>,
+    /// Number of calls that showed each behaviour which the rule set tolerates.
+    pub(crate) tolerated: BTreeMap<Tolerance, u64>,
     pub(crate) calls: u64,
     pub(crate) elapsed: Duration,
     pub(crate) history: History,
@@ -51,6 +56,7 @@ pub(crate) struct PlanRunner {
     pub(crate) initial: InitialAuthState,
     pub(crate) commands: FaultCommands,
     pub(crate) interrupt: InterruptFlag,
+    pub(crate) rules: RuleSet,
 }
 
 impl PlanRunner {
@@ -96,9 +102,11 @@ impl PlanRunner {
             None => {}
         }
         let history = self.history(&plan, seed, events, run_failure.as_ref());
-        let (verdict, history) = check_history(history).await?;
+        let (report, history) = check_history(history, self.rules).await?;
         Ok(PlanResult {
-            verdict,
+            verdict: report.verdict,
+            findings: report.findings,
+            tolerated: report.tolerated,
             calls: recorded.calls,
             elapsed: start.elapsed(),
             history,
@@ -118,6 +126,8 @@ impl PlanRunner {
         Some(PlanResult {
             history: self.history(plan, seed, Vec::new(), Some(&verdict)),
             verdict,
+            findings: Vec::new(),
+            tolerated: BTreeMap::new(),
             calls: 0,
             elapsed: Duration::ZERO,
             is_cluster_down: true,
@@ -168,6 +178,7 @@ impl PlanRunner {
     ) -> History {
         let mut header = Header::new(&plan.name, self.members.count());
         header.seed = seed;
+        header.rules = Some(self.rules);
         let mut history = History { header, events };
         history.events.push(history.ending(run_failure));
         history
@@ -266,12 +277,12 @@ fn run_failure(kind: VerdictKind, property: &str, sentence: String) -> RunFailur
 }
 
 /// Runs the checker on a thread whose stack is large enough for the recursive search for a linearization.
-async fn check_history(history: History) -> Result<(Verdict, History), LiveError> {
+async fn check_history(history: History, rules: RuleSet) -> Result<(Report, History), LiveError> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let check = move || {
-        let verdict = verdict_of(&history);
+        let report = live::check(&history, rules);
         // Sending cannot fail while the caller awaits the receiver.
-        let _ = sender.send((verdict, history));
+        let _ = sender.send((report, history));
     };
     let thread = thread::Builder::new()
         .name("judge".to_owned())

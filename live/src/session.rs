@@ -48,6 +48,7 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
         async move { members.track_leader().await }
     });
     let runner = PlanRunner {
+        rules: members.detect_rules().await?,
         members,
         initial,
         commands,

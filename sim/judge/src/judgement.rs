@@ -2,7 +2,8 @@
 //! clients' responses are checked against those events. Otherwise they are checked on their own.
 
 use crate::checker::{ParsedHistory, Staleness};
-use crate::record::{Failure, History};
+use crate::live;
+use crate::record::History;
 use crate::recovery::ForceNewClusterRecovery;
 use crate::search;
 use crate::v2;
@@ -32,8 +33,20 @@ pub fn verdict_of(history: &History) -> Verdict {
 /// [search](crate::search) for a linearization. If the history also contains events that the members recorded, the
 /// clients' calls are checked against those events. The search then has two smaller tasks. It explains the violations
 /// that were found, and it double-checks a sample of the histories that pass.
+///
+/// A history whose header names a rule set comes from a real cluster, and is checked by [`live::check`].
 pub fn assess(history: &History) -> Judgement {
-    with_run_failure(history, with_recovery(history, examine_v3))
+    assess_with(history, examine_v3)
+}
+
+fn assess_with(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
+    match history.header.rules {
+        Some(rules) => Judgement {
+            verdict: live::check(history, rules).verdict,
+            staleness: Staleness::default(),
+        },
+        None => with_run_failure(history, with_recovery(history, examine)),
+    }
 }
 
 /// Checks `history` with the function `examine`. If a member forced a new cluster, the former cluster and the new one
@@ -89,20 +102,10 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
 fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {
-            verdict: verdict_from_failure(failure),
+            verdict: Verdict::from(failure),
             ..judgement
         },
         _ => judgement,
-    }
-}
-
-fn verdict_from_failure(failure: &Failure) -> Verdict {
-    Verdict {
-        kind: failure.verdict,
-        property: Some(failure.property.clone()),
-        sentence: failure.sentence.clone(),
-        calls: Vec::new(),
-        explanation: Vec::new(),
     }
 }
 
@@ -120,7 +123,7 @@ fn examine_v3(history: &History) -> Judgement {
 /// Checks a run like [`assess`], but faster. Unlike `assess`, this function does not confirm the verdict with a
 /// [search](crate::search) for a linearization. That search takes longer than all other checks together.
 pub fn assess_briefly(history: &History) -> Judgement {
-    with_run_failure(history, with_recovery(history, examine_v3_briefly))
+    assess_with(history, examine_v3_briefly)
 }
 
 fn examine_v3_briefly(history: &History) -> Judgement {

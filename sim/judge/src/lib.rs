@@ -98,6 +98,7 @@ pub mod synthetic;
 // Checks that compare a history with the model, and coverage points.
 mod checker;
 mod judgement;
+pub mod live;
 #[doc(hidden)]
 pub mod marks;
 #[doc(hidden)]

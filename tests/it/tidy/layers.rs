@@ -81,8 +81,23 @@ const JUDGE: &ModuleLayerTable = &[
     ),
     ("recovery", &["record", "v2", "verdict", "words"]),
     (
+        "live",
+        &[
+            "checker",
+            "inconclusive_errors",
+            "model",
+            "record",
+            "search",
+            "text",
+            "verdict",
+            "words",
+        ],
+    ),
+    (
         "judgement",
-        &["checker", "record", "recovery", "search", "v2", "verdict"],
+        &[
+            "checker", "live", "record", "recovery", "search", "v2", "verdict",
+        ],
     ),
     ("marks", &["clocks", "record", "model", "text"]),
 ];

@@ -10,6 +10,7 @@ mod message;
 mod op;
 mod options;
 mod response;
+mod rule_set;
 mod v2;
 
 pub use compare::{Compare, Condition, Operand, Relation};
@@ -17,6 +18,7 @@ pub use message::{MessageEnd, Messages};
 pub use op::{HealthProbe, Op, place_key};
 pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
 pub use response::{AuthStatus, Change, Grant, GrantKind, Outcome, Pair, Reply, Watched};
+pub use rule_set::RuleSet;
 pub use v2::V2Ask;
 
 use crate::text::Text;
@@ -87,6 +89,9 @@ pub struct Header {
     /// and in histories of releases before 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_restarts_leases: bool,
+    /// Rule set by which the history of a real cluster is checked. It is `None` for a simulated run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<RuleSet>,
 }
 
 impl Header {
@@ -415,6 +420,15 @@ impl From<&Verdict> for Failure {
             verdict: verdict.kind,
             property: verdict.property.clone().unwrap_or_default(),
             sentence: verdict.sentence.clone(),
+        }
+    }
+}
+
+impl From<&Failure> for Verdict {
+    fn from(failure: &Failure) -> Verdict {
+        Verdict {
+            kind: failure.verdict,
+            ..Verdict::violation(&failure.property, failure.sentence.clone(), Vec::new())
         }
     }
 }

@@ -1,0 +1,76 @@
+//! The result of checking the history of a real cluster: findings, and counts of tolerated behaviour.
+
+use super::rules::Tolerance;
+use crate::verdict::Verdict;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// Result of checking the history of a real cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Report {
+    /// Verdict on the whole history. If there are findings, it is the verdict of the first one.
+    pub verdict: Verdict,
+    /// The violations, one for each signature, with the most severe first.
+    pub findings: Vec<Finding>,
+    /// Number of calls that showed each behaviour which the rule set tolerates. Counts of zero are left out.
+    pub tolerated: BTreeMap<Tolerance, u64>,
+}
+
+/// A violation, identified by its cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// Identifier of the cause, such as `txn/nested`. It contains no seed, key or name, so findings from different
+    /// histories can be grouped by it.
+    pub signature: String,
+    /// The harm that the calls in `verdict` show. Two findings with one signature can differ in impact, because one
+    /// missing check may let a caller read in one history and write in another.
+    pub impact: Impact,
+    /// One-line description of the cause. It is the same for all findings with this signature.
+    pub headline: String,
+    /// One example from this history: the violated property, a description, and the calls that show it.
+    pub verdict: Verdict,
+}
+
+impl Finding {
+    /// Creates a finding from its fields.
+    pub fn new(signature: &str, impact: Impact, headline: &str, verdict: Verdict) -> Finding {
+        Finding {
+            signature: signature.to_owned(),
+            impact,
+            headline: headline.to_owned(),
+            verdict,
+        }
+    }
+}
+
+/// The harm that a finding shows. More severe impacts sort first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Impact {
+    /// A caller could read data without the permission to do so.
+    DataDisclosed,
+    /// A caller could change data or the cluster without the permission to do so.
+    UnauthorisedWrite,
+    /// Members hold different states.
+    MembersDisagree,
+    /// A response contradicts the writes before it: it is outdated, incomplete or out of order.
+    StaleRead,
+    /// A call was rejected although it should have succeeded.
+    WrongRefusal,
+}
+
+impl fmt::Display for Impact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Impact::DataDisclosed => "data disclosed",
+            Impact::UnauthorisedWrite => "unauthorised write",
+            Impact::MembersDisagree => "members disagree",
+            Impact::StaleRead => "stale read",
+            Impact::WrongRefusal => "wrong refusal",
+        })
+    }
+}

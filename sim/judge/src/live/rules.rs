@@ -1,0 +1,102 @@
+//! The table of the behaviour that each rule set tolerates. No other code of the checker knows which server it checks.
+
+use crate::record::RuleSet;
+use serde::Serialize;
+use std::fmt;
+
+/// A behaviour that is correct under some rule sets and a violation under the others. `Display` describes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Tolerance {
+    /// A call with a simple token is rejected with `revision of auth store is old`.
+    OldAuthRevision,
+    /// A member that has restarted rejects the tokens that were issued before the restart.
+    TokenLostAtRestart,
+    /// An open watch delivers events after its user has lost the permission.
+    WatchOutlivesPermission,
+    /// The member that receives a call checks the token on its own state, which may lag. It checks the permission in the
+    /// same way, except for key-value and auth calls.
+    CheckOnLaggingMember,
+    /// A login that overlaps an AuthDisable is rejected as if its password were wrong.
+    LoginDuringAuthDisable,
+    /// A role keeps its earlier permission for a range when that range is granted again.
+    RepeatedGrantAdds,
+    /// A transaction without comparisons or operations succeeds without a token.
+    AnonymousEmptyTxn,
+    /// An Observe call without the permission ends without an error and without a response.
+    ObserveDeniedSilently,
+    /// Status, MemberList or the list of alarms is denied to a user without the role `root`.
+    ClusterInfoNeedsRoot,
+    /// RoleGet of `root` lists the stored permissions instead of all keys.
+    RootRoleListsStoredGrants,
+}
+
+/// The rule sets. Each row has a behaviour, the rule sets that tolerate it, and a description for users.
+const TABLE: [(Tolerance, &[RuleSet], &str); 10] = [
+    (
+        Tolerance::OldAuthRevision,
+        &[RuleSet::Etcd],
+        "rejected with `revision of auth store is old`",
+    ),
+    (
+        Tolerance::TokenLostAtRestart,
+        &[RuleSet::Etcd],
+        "token lost at a restart",
+    ),
+    (
+        Tolerance::WatchOutlivesPermission,
+        &[RuleSet::Etcd],
+        "watch outlived its permission",
+    ),
+    (
+        Tolerance::CheckOnLaggingMember,
+        &[RuleSet::Etcd],
+        "checked on the state of a lagging member",
+    ),
+    (
+        Tolerance::LoginDuringAuthDisable,
+        &[RuleSet::Etcd],
+        "login failed while authentication was being disabled",
+    ),
+    (
+        Tolerance::RepeatedGrantAdds,
+        &[RuleSet::Etcd],
+        "repeated grant may have kept the earlier permission",
+    ),
+    (
+        Tolerance::AnonymousEmptyTxn,
+        &[RuleSet::Etcd],
+        "empty transaction accepted without a token",
+    ),
+    (
+        Tolerance::ObserveDeniedSilently,
+        &[RuleSet::Etcd],
+        "Observe denied without an error",
+    ),
+    (
+        Tolerance::ClusterInfoNeedsRoot,
+        &[RuleSet::Etcd],
+        "Status, MemberList or the list of alarms needed the role root",
+    ),
+    (
+        Tolerance::RootRoleListsStoredGrants,
+        &[RuleSet::Etcd],
+        "RoleGet of root listed its stored permissions",
+    ),
+];
+
+impl RuleSet {
+    /// Returns whether `behaviour` is correct under this rule set.
+    pub fn tolerates(self, behaviour: Tolerance) -> bool {
+        let mut rows = TABLE.iter();
+        rows.any(|(row, rule_sets, _)| *row == behaviour && rule_sets.contains(&self))
+    }
+}
+
+impl fmt::Display for Tolerance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rows = TABLE.iter().filter(|(row, ..)| row == self);
+        rows.try_for_each(|(.., description)| f.write_str(description))
+    }
+}
