@@ -245,3 +245,27 @@ fn check_command_takes_one_history_from_the_folder_of_a_jepsen_run() {
         .collect();
     assert_eq!(formats, ["Jepsen's text", "JSON"]);
 }
+
+#[test]
+fn check_command_judges_a_real_clusters_history_by_the_rules_in_its_header() {
+    let report = tempfile::tempdir().unwrap();
+    let file = report.path().join("live-1.jsonl");
+    let events = r#"{"at_us":1,"event":"invoke","call":1,"client":"alice","member":1,"op":{"do":"get","key":"a"}}
+{"at_us":2,"event":"return","call":1,"outcome":{"outcome":"refused","code":"InvalidArgument","message":"etcdserver: revision of auth store is old"}}"#;
+    for (rules, code, line) in [
+        (
+            "gatehouse",
+            1,
+            "finding token/old-auth-revision (wrong refusal)",
+        ),
+        ("etcd", 0, "tolerated by the rules of etcd: rejected with"),
+    ] {
+        let header = format!(
+            r#"{{"format":"gatehouse-history","version":1,"scenario":"live","seed":1,"bug":null,"members":1,"rules":"{rules}"}}"#
+        );
+        std::fs::write(&file, format!("{header}\n{events}\n")).unwrap();
+        let output = simulate(report.path(), &["check", file.to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(code), "{}", stderr(&output));
+        assert!(stdout(&output).contains(line), "{}", stdout(&output));
+    }
+}

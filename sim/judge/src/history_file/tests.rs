@@ -255,6 +255,7 @@ fn saved_history_loads_unchanged() {
         }),
         retention: Some(Retention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
+        rules: Some(crate::record::RuleSet::Etcd),
     };
     let kinds = [
         client_events(),

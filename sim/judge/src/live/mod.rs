@@ -1,54 +1,90 @@
 //! Checks the history of a real cluster, which has only the clients' calls, and reports each cause of a violation
-//! separately.
+//! separately. `docs/live-checks.md` describes the checks and the rule sets.
+//!
+//! ```
+//! use gatehouse_judge::live::{RuleSet, Tolerance, check};
+//! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, What};
+//!
+//! let (code, message) = ("InvalidArgument".into(), "etcdserver: revision of auth store is old".into());
+//! let events = [
+//!     What::Invoke { call: 1, client: "alice".into(), member: 1, token: None, op: Box::new(Op::Leases {}) },
+//!     What::Return { call: 1, outcome: Outcome::Refused { code, message } },
+//! ];
+//! let events = events.into_iter().map(|what| Event { at_us: 0, what }).collect();
+//! let history = History { header: Header::new("example", 1), events };
+//!
+//! assert_eq!(check(&history, RuleSet::Gatehouse).findings[0].signature, "token/old-auth-revision");
+//! assert_eq!(check(&history, RuleSet::Etcd).tolerated[&Tolerance::OldAuthRevision], 1);
+//! ```
 
+// Rule sets and results.
+mod causes;
 mod report;
 mod rules;
+
+// Facts that are derived from a history.
+mod auth_states;
+mod calls;
+mod evidence;
+mod requirements;
+mod writes;
+
+// The checks.
+mod decisions;
+mod findings;
+mod leases;
+mod order;
+mod watches;
+
+#[cfg(test)]
+mod tests;
 
 pub use crate::record::RuleSet;
 pub use report::{Finding, Impact, Report};
 pub use rules::Tolerance;
 
 use crate::checker::ParsedHistory;
-use crate::record::History;
-use crate::search;
+use crate::record::{History, What};
 use crate::verdict::{Verdict, VerdictKind};
-use std::collections::BTreeMap;
+use evidence::Evidence;
+use findings::Findings;
 
-/// Checks the clients' calls in `history` by `rules`, and returns all findings.
-pub fn check(history: &History, _rules: RuleSet) -> Report {
-    let mut verdict = match ParsedHistory::parse(history) {
-        Ok(_) => search::check_client_only(history),
-        Err(malformed) => malformed,
-    };
-    if let Some(Err(failure)) = history.end()
-        && verdict.kind != VerdictKind::Violation
+/// Checks the clients' calls in `history` by `rules`, and returns all findings. Events that members recorded are ignored.
+///
+/// The verdict is `Undecided` if the history is malformed, or depends on something that clients cannot see, such as the
+/// claims of a JWT or the expiry of a lease.
+pub fn check(history: &History, rules: RuleSet) -> Report {
+    let mut findings = Findings::new(rules);
+    let is_other_credential =
+        |what: &What| matches!(what, What::Signed(_) | What::Certified { .. });
+    if let Err(malformed) = ParsedHistory::parse(history) {
+        findings.add_undecided(malformed);
+    } else if history
+        .events
+        .iter()
+        .any(|event| is_other_credential(&event.what))
     {
-        verdict = Verdict::from(failure);
+        findings.add_undecided(Verdict {
+            kind: VerdictKind::Undecided,
+            ..Verdict::violation(
+                "history",
+                "the clients use JWTs or certificates, but only simple tokens can be checked"
+                    .to_owned(),
+                Vec::new(),
+            )
+        });
+    } else {
+        check_calls(&Evidence::of(history, rules), &mut findings);
     }
-    let mut findings = Vec::new();
-    if verdict.kind == VerdictKind::Violation {
-        let (signature, impact, headline) = match verdict.property.as_deref() {
-            Some("P7") => (
-                "token/valid-rejected",
-                Impact::WrongRefusal,
-                "a valid token was rejected",
-            ),
-            Some("P18") => (
-                "token/old-auth-revision",
-                Impact::WrongRefusal,
-                "an auth change made a call fail",
-            ),
-            _ => (
-                "order/none",
-                Impact::StaleRead,
-                "no order of the calls explains the responses",
-            ),
-        };
-        findings.push(Finding::new(signature, impact, headline, verdict.clone()));
+    findings.into_report(history)
+}
+
+fn check_calls(evidence: &Evidence<'_>, findings: &mut Findings) {
+    if let Some((call, reason)) = leases::find_uncheckable(evidence) {
+        return findings.add_uncheckable(&call, reason);
     }
-    Report {
-        verdict,
-        findings,
-        tolerated: BTreeMap::new(),
-    }
+    let decisions = decisions::check(evidence, findings);
+    watches::check(evidence, findings);
+    leases::check(evidence, findings);
+    order::check(evidence, &decisions, findings);
 }

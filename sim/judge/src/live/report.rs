@@ -18,6 +18,17 @@ pub struct Report {
     pub tolerated: BTreeMap<Tolerance, u64>,
 }
 
+impl Report {
+    /// Creates a report that has only a verdict, for a history that could not be checked.
+    pub fn new(verdict: Verdict) -> Report {
+        Report {
+            verdict,
+            findings: Vec::new(),
+            tolerated: BTreeMap::new(),
+        }
+    }
+}
+
 /// A violation, identified by its cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]

@@ -54,6 +54,8 @@ pub(super) struct ObservedCall<'h> {
     /// Whether this call is a serializable read that has been added to the linearization search. By default the search
     /// leaves serializable reads out, and they are checked afterwards against the linearization that the search found.
     pub(super) is_read_in_search: bool,
+    /// Whether the search assumes that the caller was authorised, and so checks neither its token nor its permissions.
+    pub(super) is_assumed_authorised: bool,
 }
 
 /// A call that the linearization search cannot check, together with a sentence that says why.
@@ -117,6 +119,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     token_may_have_expired: false,
                     token_is_used: false,
                     is_read_in_search: false,
+                    is_assumed_authorised: false,
                 });
             }
             What::Certified { client, .. } => {
@@ -146,6 +149,14 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
     resolve_tokens(&mut calls, &users);
     mark_expirable_tokens(&mut calls, history.header.tokens);
     Ok(calls)
+}
+
+/// Marks the calls whose numbers are in `authorised`, so that the search checks neither their tokens nor their
+/// permissions.
+pub(super) fn assume_authorised(calls: &mut [ObservedCall<'_>], authorised: &BTreeSet<u64>) {
+    for call in calls {
+        call.is_assumed_authorised = authorised.contains(&call.number);
+    }
 }
 
 /// Returns an error if the linearization search cannot check the call. That is the case if the call's response depends

@@ -34,7 +34,9 @@ mod tests;
 pub mod workload;
 
 pub use explain::NoOrderExplanation;
-pub(crate) use verdicts::{check_client_only, cross_check, is_client_only};
+pub(crate) use verdicts::{
+    check_client_only, check_order, cross_check, finds_order_quickly, is_client_only,
+};
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::settle;
@@ -42,6 +44,7 @@ pub use crate::linearizability::Budget;
 
 use crate::record::History;
 use solve::{LinearizationResult, solve};
+use std::collections::BTreeSet;
 
 pub use crate::deprecated::search_aliases::*;
 
@@ -82,6 +85,15 @@ pub enum SearchOutcome {
 /// Searches for a linearization of `history`, which is an order of its calls that explains all responses. The caller
 /// must already have checked that the history is well formed.
 pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
+    find_order_assuming(history, &BTreeSet::new(), budget)
+}
+
+/// Searches like [`find_order`], but assumes that the calls whose numbers are in `authorised` passed the auth checks.
+fn find_order_assuming(
+    history: &History,
+    authorised: &BTreeSet<u64>,
+    budget: Budget,
+) -> SearchOutcome {
     let mut calls = match calls::read(history) {
         Ok(calls) => calls,
         Err(unsupported) => {
@@ -89,6 +101,7 @@ pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
             return SearchOutcome::Unreadable { call, sentence };
         }
     };
+    calls::assume_authorised(&mut calls, authorised);
     let order = match solve(&calls, |_| true, budget) {
         LinearizationResult::Order(order) => order,
         LinearizationResult::NoOrder(proof) => {

@@ -372,13 +372,17 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
     }
 
     fn find_twins(&mut self) {
-        let mut last: BTreeMap<(Option<u64>, String), usize> = BTreeMap::new();
+        let mut last: BTreeMap<(Option<u64>, bool, String), usize> = BTreeMap::new();
         for id in &self.optional {
             let call = self.call(*id);
             if matches!(call.op, Op::Login { .. }) {
                 continue; // Logins are never interchangeable, because each issues its own token.
             }
-            let signature = (call.token, format!("{:?}", call.op));
+            let signature = (
+                call.token,
+                call.is_assumed_authorised,
+                format!("{:?}", call.op),
+            );
             self.previous_identical[*id] = last.insert(signature, *id);
         }
     }

@@ -286,7 +286,10 @@ impl SearchState {
         scope: SearchScope<'_, '_>,
     ) -> Result<(), Refusal> {
         let accounts = self.model.accounts();
-        if !accounts.is_enabled() || matches!(call.op, Op::AuthStatus {}) {
+        if !accounts.is_enabled()
+            || call.is_assumed_authorised
+            || matches!(call.op, Op::AuthStatus {})
+        {
             return Ok(());
         }
         if call.token.is_none() {

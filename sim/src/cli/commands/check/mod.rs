@@ -3,6 +3,7 @@
 mod files;
 mod jepsen;
 mod native;
+mod real_cluster;
 
 use super::{CommandError, ExitStatus};
 use crate::cli::checked_args::ValidatedArgs;

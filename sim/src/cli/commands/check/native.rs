@@ -1,5 +1,6 @@
 //! Checks histories in Gatehouse's own JSON lines format.
 
+use super::real_cluster;
 use crate::cli::checked_args::ValidatedArgs;
 use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
@@ -70,6 +71,10 @@ pub(super) fn check(
     out: &mut impl Write,
 ) -> Result<(ExitStatus, VerdictKind), CommandError> {
     let history = load_history_from(file, input, &unknown_bug_error)?;
+    if let Some(rules) = history.header.rules {
+        let file = Some(file).filter(|_| !is_only_file);
+        return real_cluster::check(file, &history, rules, args, out);
+    }
     let Judgement { verdict, staleness } = assess(&history);
     let ops = history
         .events

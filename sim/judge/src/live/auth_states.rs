@@ -1,0 +1,186 @@
+//! Computes which states of the users and roles were possible at each moment of a history.
+//!
+//! An auth change takes effect at an unknown moment during its call, so concurrent changes give several possible states.
+//! The computed sets contain every state that a correct cluster can have had, and may contain others. A response that
+//! fits none of them is therefore certainly wrong.
+
+use super::calls::{Call, Interval, NEVER};
+use crate::model::AuthAccounts;
+use crate::record::{Grant, GrantKind, Op};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of candidates at one moment. Each change with an unknown outcome can multiply their number.
+const CANDIDATES_MAX: usize = 4_096;
+
+/// The possible auth states of a history, over time.
+pub(super) struct AuthStates {
+    /// The possible states, keyed by the index of the event from which they apply. They apply until the next key.
+    periods: BTreeMap<usize, Vec<AuthAccounts>>,
+    /// Index of the event from which the states are unknown, or [`NEVER`]. They become unknown if there are too many
+    /// of them, or if a change succeeded that is impossible in all of them.
+    known_until: usize,
+}
+
+/// One way in which the changes so far can have happened: a state, and the unfinished calls whose changes it contains.
+#[derive(Clone)]
+struct Candidate {
+    accounts: AuthAccounts,
+    applied: BTreeSet<u64>,
+}
+
+impl AuthStates {
+    /// Computes the states that `calls` can have produced. `additive_grants` holds the numbers of the GrantPermission
+    /// calls that may have added to an earlier permission for their range, instead of replacing it.
+    pub(super) fn of(
+        calls: &BTreeMap<u64, Call<'_>>,
+        additive_grants: &BTreeSet<u64>,
+    ) -> AuthStates {
+        let mut events = BTreeMap::new();
+        for call in calls
+            .values()
+            .filter(|call| is_auth_change(call.op) && !call.is_refused())
+        {
+            events.insert(call.sent, call);
+            if call.reply().is_some() {
+                events.insert(call.ended, call);
+            }
+        }
+        let mut candidates = vec![Candidate {
+            accounts: AuthAccounts::default(),
+            applied: BTreeSet::new(),
+        }];
+        let mut periods = BTreeMap::from([(0, distinct_states(&candidates))]);
+        let mut unfinished = BTreeMap::new();
+        for (index, call) in events {
+            if index == call.sent {
+                let is_additive = additive_grants.contains(&call.number);
+                unfinished.insert(call.number, possible_effects(call.op, is_additive));
+                add_successors(&mut candidates, &unfinished);
+            } else {
+                unfinished.remove(&call.number);
+                candidates.retain_mut(|candidate| candidate.applied.remove(&call.number));
+            }
+            if !(1..=CANDIDATES_MAX).contains(&candidates.len()) {
+                return AuthStates {
+                    periods,
+                    known_until: index,
+                };
+            }
+            periods.insert(index, distinct_states(&candidates));
+        }
+        AuthStates {
+            periods,
+            known_until: NEVER,
+        }
+    }
+
+    /// Returns whether the possible states are known for the whole of `interval`.
+    pub(super) fn cover(&self, interval: Interval) -> bool {
+        interval.to <= self.known_until
+    }
+
+    /// Returns every state that was possible at some moment of `interval`, oldest first.
+    pub(super) fn during(&self, interval: Interval) -> impl Iterator<Item = &AuthAccounts> {
+        let first = self.periods.range(..=interval.from).next_back();
+        let first = first.map_or(0, |(index, _)| *index);
+        let periods = self.periods.range(first..interval.to.max(first + 1));
+        periods.flat_map(|(_, states)| states)
+    }
+}
+
+/// Returns the numbers of the calls that grant a range to a role for the second time, while the role may also hold
+/// another range with the same first key. In that case etcd can keep both permissions for the range.
+pub(super) fn repeated_grants(calls: &BTreeMap<u64, Call<'_>>) -> BTreeSet<u64> {
+    let grants = calls.values().filter_map(|call| match call.op {
+        Op::GrantPermission { role, grant } if !call.is_refused() => Some((call, role, grant)),
+        _ => None,
+    });
+    let grants: Vec<_> = grants.collect();
+    let mut repeated = BTreeSet::new();
+    for (call, role, grant) in &grants {
+        let same_key = grants.iter().filter(|(other, other_role, other_grant)| {
+            let is_earlier = other.number != call.number && other.sent < call.interval().to;
+            is_earlier && other_role == role && other_grant.key == grant.key
+        });
+        let is_same_range = same_key.map(|(.., other)| other.range_end == grant.range_end);
+        if is_same_range.collect::<BTreeSet<bool>>().len() == 2 {
+            repeated.insert(call.number);
+        }
+    }
+    repeated
+}
+
+fn is_auth_change(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::AuthEnable {}
+            | Op::AuthDisable {}
+            | Op::UserAdd { .. }
+            | Op::UserDelete { .. }
+            | Op::ChangePassword { .. }
+            | Op::GrantRole { .. }
+            | Op::RevokeRole { .. }
+            | Op::RoleAdd { .. }
+            | Op::RoleDelete { .. }
+            | Op::GrantPermission { .. }
+            | Op::RevokePermission { .. }
+    )
+}
+
+/// Returns the changes of which `op` makes one. A grant that adds to an earlier one can result in read and write access.
+fn possible_effects(op: &Op, is_additive: bool) -> Vec<Op> {
+    let mut effects = vec![op.clone()];
+    if is_additive && let Op::GrantPermission { role, grant } = op {
+        let grant = Grant {
+            kind: GrantKind::Readwrite,
+            ..grant.clone()
+        };
+        effects.push(Op::GrantPermission {
+            role: role.clone(),
+            grant,
+        });
+    }
+    effects
+}
+
+/// Adds every candidate that results from applying further `unfinished` calls, in any order. Stops once there are more
+/// than [`CANDIDATES_MAX`].
+fn add_successors(candidates: &mut Vec<Candidate>, unfinished: &BTreeMap<u64, Vec<Op>>) {
+    let identify =
+        |candidate: &Candidate| (identity(&candidate.accounts), candidate.applied.clone());
+    let mut seen: BTreeSet<_> = candidates.iter().map(identify).collect();
+    let mut next = 0;
+    while next < candidates.len() && candidates.len() <= CANDIDATES_MAX {
+        let candidate = candidates[next].clone();
+        next += 1;
+        for (number, effects) in unfinished {
+            for effect in effects {
+                if candidate.applied.contains(number) || candidate.accounts.check(effect).is_err() {
+                    continue;
+                }
+                let mut successor = candidate.clone();
+                successor.accounts.perform(effect);
+                successor.applied.insert(*number);
+                if seen.insert(identify(&successor)) {
+                    candidates.push(successor);
+                }
+            }
+        }
+    }
+}
+
+fn distinct_states(candidates: &[Candidate]) -> Vec<AuthAccounts> {
+    let mut seen = BTreeSet::new();
+    let states = candidates.iter().map(|candidate| &candidate.accounts);
+    states
+        .filter(|state| seen.insert(identity(state)))
+        .cloned()
+        .collect()
+}
+
+/// Returns a value that is equal only for equivalent states. The fingerprint alone omits the users' epochs.
+fn identity(state: &AuthAccounts) -> (u128, Vec<Option<u64>>) {
+    let users = state.user_names();
+    let epochs = users.iter().map(|user| state.epoch(user));
+    (state.fingerprint(), epochs.collect())
+}

@@ -1,0 +1,116 @@
+//! Collects the results of the checks, and applies the rule set to them.
+
+use super::calls::Call;
+use super::causes::{self, Cause};
+use super::evidence::Evidence;
+use super::report::{Finding, Report};
+use super::rules::Tolerance;
+use crate::record::{History, RuleSet};
+use crate::verdict::{Verdict, VerdictKind};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The results of the checks so far.
+pub(super) struct Findings {
+    pub(super) rules: RuleSet,
+    by_signature: BTreeMap<&'static str, Finding>,
+    tolerated: BTreeMap<Tolerance, u64>,
+    /// The verdict of the first check that could not decide.
+    undecided: Option<Verdict>,
+}
+
+impl Findings {
+    pub(super) fn new(rules: RuleSet) -> Findings {
+        Findings {
+            rules,
+            by_signature: BTreeMap::new(),
+            tolerated: BTreeMap::new(),
+            undecided: None,
+        }
+    }
+
+    /// Returns whether the rule set tolerates `behaviour`, and counts one occurrence if it does.
+    pub(super) fn tolerate(&mut self, behaviour: Tolerance) -> bool {
+        let is_tolerated = self.rules.tolerates(behaviour);
+        if is_tolerated {
+            *self.tolerated.entry(behaviour).or_default() += 1;
+        }
+        is_tolerated
+    }
+
+    /// Records a violation. Of several with one signature, the first with the most severe impact is kept.
+    pub(super) fn add(&mut self, cause: Cause, verdict: Verdict) {
+        let known = self.by_signature.get(cause.signature);
+        if known.is_none_or(|known| cause.impact < known.impact) {
+            let finding = Finding::new(cause.signature, cause.impact, cause.headline, verdict);
+            self.by_signature.insert(cause.signature, finding);
+        }
+    }
+
+    /// Records that the response of `call` is wrong. `objection` follows the word "but" in the verdict's sentence.
+    /// `related` holds the numbers of the other calls that show the violation.
+    pub(super) fn add_call(
+        &mut self,
+        evidence: &Evidence<'_>,
+        cause: Cause,
+        call: &Call<'_>,
+        objection: &str,
+        related: &[u64],
+    ) {
+        let numbers = related
+            .iter()
+            .copied()
+            .chain(call.token)
+            .chain([call.number]);
+        let numbers: BTreeSet<u64> = numbers.collect();
+        let describe = |call: &Call<'_>| match call.token {
+            Some(login) => format!("{}, with the token of login {login}", call.with_response()),
+            None => call.with_response(),
+        };
+        let explanation = numbers
+            .iter()
+            .filter_map(|number| evidence.calls.get(number));
+        let sentence = format!(
+            "{}, but {objection} [{}]",
+            call.with_response(),
+            cause.property
+        );
+        let verdict = Verdict {
+            explanation: explanation.map(describe).collect(),
+            ..Verdict::violation(cause.property, sentence, numbers.iter().copied().collect())
+        };
+        self.add(cause, verdict);
+    }
+
+    /// Records the `Undecided` verdict of a check.
+    pub(super) fn add_undecided(&mut self, verdict: Verdict) {
+        self.undecided.get_or_insert(verdict);
+    }
+
+    /// Records that `call` cannot be checked. `reason` is the predicate of a sentence about the call.
+    pub(super) fn add_uncheckable(&mut self, call: &Call<'_>, reason: &str) {
+        self.add_undecided(Verdict {
+            kind: VerdictKind::Undecided,
+            ..Verdict::violation("history", format!("{call} {reason}"), vec![call.number])
+        });
+    }
+
+    /// Returns the report. It includes any failure that the run itself recorded at the end of `history`.
+    pub(super) fn into_report(mut self, history: &History) -> Report {
+        let failure = history.end().and_then(Result::err);
+        if let Some(failure) = failure
+            && failure.verdict == VerdictKind::Violation
+            && failure.property == causes::MEMBERS_DISAGREE.property
+        {
+            self.add(causes::MEMBERS_DISAGREE, failure.into());
+        }
+        let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
+        findings.sort_by_key(|finding| finding.impact);
+        let worst = findings.first().map(|finding| finding.verdict.clone());
+        let verdict = worst.or(failure.map(Verdict::from)).or(self.undecided);
+        Report {
+            verdict: verdict.unwrap_or_else(Verdict::ok),
+            findings,
+            tolerated: self.tolerated,
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! Checks the keys of leases, and the holders of locks and elections, whose keys are attached to leases.
+
+use super::calls::{Call, Interval};
+use super::causes;
+use super::evidence::Evidence;
+use super::findings::Findings;
+use super::requirements;
+use super::writes::{Effect, Write};
+use crate::record::{Op, Pair, Reply, place_key};
+use crate::text::Text;
+use crate::words;
+
+/// Returns a call whose use of leases cannot be checked from the clients' side, with the reason.
+pub(super) fn find_uncheckable<'h>(evidence: &Evidence<'h>) -> Option<(Call<'h>, &'static str)> {
+    let end_us = evidence.end_us();
+    for call in evidence.calls.values().filter(|call| !call.is_refused()) {
+        if let Op::LeaseGrant { ttl, .. } = call.op
+            && u64::try_from(*ttl).unwrap_or(0) <= (end_us - call.sent_us) / 1_000_000
+        {
+            return Some((
+                *call,
+                "grants a lease that may have expired, which clients cannot see",
+            ));
+        }
+    }
+    // A key's value must identify its lease, so that the effect of a revocation can be expressed without leases.
+    let mut puts = evidence.writes.leased_puts();
+    let (put, ..) = puts.find(|(_, key, value, lease)| {
+        let mut same_value = evidence.writes.sources(key, Some(value)).into_iter();
+        same_value.any(|other| !has_lease(other, *lease))
+    })?;
+    Some((
+        put.call,
+        "writes a value that another call writes with a different lease",
+    ))
+}
+
+/// Checks every response that shows the keys of a lease, or the holder of a lock or an election.
+pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
+    for call in evidence.calls.values() {
+        let Some(reply) = call.reply() else { continue };
+        match call.op {
+            Op::LeaseTimeToLive { lease, .. } => {
+                check_listed_keys(evidence, call, *lease, reply, findings)
+            }
+            Op::Get {
+                revision: 0,
+                serializable: false,
+                ..
+            } => {
+                for pair in &reply.kvs {
+                    check_not_revoked(evidence, call, pair, findings);
+                }
+            }
+            Op::Lock { .. } | Op::Campaign { .. } => check_sole_holder(evidence, call, findings),
+            Op::Leader { .. } | Op::Observe { .. } => {
+                let is_unwritten = |pair: &&Pair| {
+                    evidence
+                        .writes
+                        .sources(&pair.key, Some(&pair.value))
+                        .is_empty()
+                };
+                if let Some(pair) = reply.kvs.iter().find(is_unwritten) {
+                    let objection = format!(
+                        "it reported the leader {}, which no call wrote",
+                        words::pair(pair)
+                    );
+                    findings.add_call(evidence, causes::QUEUE_WRONG_HOLDER, call, &objection, &[]);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+fn has_lease(write: &Write<'_>, wanted: i64) -> bool {
+    matches!(write.effect, Effect::Put { lease, .. } if lease == wanted)
+}
+
+/// Checks that each key in the response to LeaseTimeToLive was attached to `lease`, and that the caller could read it.
+fn check_listed_keys(
+    evidence: &Evidence<'_>,
+    call: &Call<'_>,
+    lease: i64,
+    reply: &Reply,
+    findings: &mut Findings,
+) {
+    let leased = evidence.possibly_leased(call);
+    let interval = evidence.lagging_interval(call);
+    // If the call should have been denied as a whole, the check of its decision reports that.
+    let needed = requirements::of(call.op, &evidence.certainly_leased(call, interval));
+    let is_allowed = evidence.token(call).is_some_and(|token| {
+        let mut states = evidence.states.during(interval);
+        states.any(|state| {
+            token.may_be_valid(state) && needed.iter().all(|need| need.is_met(token.user, state))
+        })
+    });
+    for key in &reply.names {
+        let shown = key.escape_debug();
+        match leased
+            .iter()
+            .rfind(|leased| leased.lease == lease && leased.key == *key)
+        {
+            None => {
+                let objection =
+                    format!("it listed the key {shown}, which no call attached to the lease");
+                findings.add_call(evidence, causes::LEASE_WRONG_KEYS, call, &objection, &[]);
+            }
+            Some(leased)
+                if is_allowed
+                    && evidence.states.cover(interval)
+                    && !evidence.may_read(call, key, interval) =>
+            {
+                let objection = format!("it listed the key {shown}, which the caller may not read");
+                findings.add_call(
+                    evidence,
+                    causes::LEASE_CONCURRENT_KEY,
+                    call,
+                    &objection,
+                    &[leased.attached_by],
+                );
+            }
+            Some(_) => {}
+        }
+    }
+}
+
+/// Checks that `pair`, which the linearizable read `call` returned, was not attached to a lease that had been revoked.
+fn check_not_revoked(
+    evidence: &Evidence<'_>,
+    call: &Call<'_>,
+    pair: &Pair,
+    findings: &mut Findings,
+) {
+    let [put] = evidence.writes.sources(&pair.key, Some(&pair.value))[..] else {
+        return;
+    };
+    let revocation = evidence.writes.iter().find(|write| {
+        matches!(write.effect, Effect::Revoke { lease } if has_lease(put, lease))
+            && put.interval().to < write.call.sent
+            && write.interval().to < call.sent
+    });
+    if let Some(revocation) = revocation {
+        let objection = format!(
+            "it returned {}, whose lease had been revoked",
+            words::pair(pair)
+        );
+        let related = [put.call.number, revocation.call.number];
+        findings.add_call(
+            evidence,
+            causes::LEASE_WRONG_KEYS,
+            call,
+            &objection,
+            &related,
+        );
+    }
+}
+
+/// Checks that no earlier holder still held the lock or the election when the successful `call` returned.
+fn check_sole_holder(evidence: &Evidence<'_>, call: &Call<'_>, findings: &mut Findings) {
+    // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
+    let held = |holder: &Call<'_>| -> Option<(Text, i64)> {
+        let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {
+            return None;
+        };
+        let interval = Interval {
+            from: holder.sent,
+            to: call.ended,
+        };
+        let may_be_released =
+            evidence
+                .writes
+                .may_detach(&place_key(name, *lease), *lease, interval, holder.number);
+        (holder.reply().is_some() && !may_be_released).then(|| (name.clone(), *lease))
+    };
+    let Some((name, lease)) = held(call) else {
+        return;
+    };
+    let mut earlier = evidence
+        .calls
+        .values()
+        .filter(|other| other.ended < call.ended);
+    if let Some(other) =
+        earlier.find(|other| held(other).is_some_and(|held| held.0 == name && held.1 != lease))
+    {
+        let objection = format!("{other} had succeeded too, and nothing had released its key");
+        findings.add_call(
+            evidence,
+            causes::QUEUE_WRONG_HOLDER,
+            call,
+            &objection,
+            &[other.number],
+        );
+    }
+}

@@ -1,0 +1,183 @@
+//! Runs the search for an order on the part of a history that the search supports: logins, auth calls, key-value calls
+//! and compactions.
+//!
+//! Lease, lock and election calls also write keys. Each such write is replaced by a plain key-value call with an unknown
+//! outcome, so that the search can use it to explain the revisions and values that other calls saw.
+
+use super::calls::Call;
+use super::causes::{self, Cause};
+use super::decisions::Decisions;
+use super::evidence::Evidence;
+use super::findings::Findings;
+use super::requirements::Service;
+use super::writes::Effect;
+use crate::record::{Compare, Event, History, Op, Operand, Outcome, What};
+use crate::search;
+use crate::text::Text;
+use crate::verdict::{Verdict, VerdictKind};
+use std::collections::BTreeSet;
+
+/// Checks that some order of the calls explains all responses that the other checks have not reported or tolerated.
+pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &mut Findings) {
+    let mut authorised = decisions.settled.clone();
+    let mut events = Vec::new();
+    for call in evidence.calls.values() {
+        let is_settled = decisions.settled.contains(&call.number);
+        let is_supported = matches!(
+            Service::of(call.op),
+            Service::KeyValue | Service::Auth | Service::Open
+        );
+        if !is_supported {
+            authorised.insert(call.number);
+        }
+        if !is_supported && !matches!(call.op, Op::Compact { .. }) {
+            let stand_ins = stand_ins(evidence, call).into_iter();
+            events.extend(stand_ins.map(|op| (call.sent, invoke(evidence, call, op))));
+        } else if !is_left_out(call, is_settled || !is_supported) {
+            events.push((call.sent, invoke(evidence, call, without_leases(call.op))));
+            events.extend(response(evidence, call).map(|event| (call.ended, event)));
+        }
+    }
+    events.sort_by_key(|(index, _)| *index);
+    let history = History {
+        header: evidence.history.header.clone(),
+        events: events.into_iter().map(|(_, event)| event).collect(),
+    };
+    let verdict = search::check_order(&history, &authorised);
+    match verdict.kind {
+        VerdictKind::Ok => {}
+        VerdictKind::Violation => {
+            let cause = blame_suspect(&history, &authorised, decisions);
+            findings.add(cause.unwrap_or_else(|| cause_of(&verdict)), verdict);
+        }
+        _ => findings.add_undecided(verdict),
+    }
+}
+
+/// Returns whether the search must not see `call`, because its response depends on something that the search ignores.
+/// `is_authorised` says whether the search ignores the call's token and permissions.
+fn is_left_out(call: &Call<'_>, is_authorised: bool) -> bool {
+    match call.op {
+        Op::RoleGet { .. } => is_authorised,
+        op => call.is_refused() && (is_authorised || op.is_about_leases()),
+    }
+}
+
+/// Returns the invoke event of `call`, with `op` as its request.
+fn invoke(evidence: &Evidence<'_>, call: &Call<'_>, op: Op) -> Event {
+    let mut event = evidence.history.events[call.sent].clone();
+    if let What::Invoke { op: request, .. } = &mut event.what {
+        **request = op;
+    }
+    event
+}
+
+/// Returns the return event of `call`. A compaction loses its revision, which a server may read after later writes.
+fn response(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<Event> {
+    let mut event = evidence.history.events.get(call.ended)?.clone();
+    if let (
+        Op::Compact { .. },
+        What::Return {
+            outcome: Outcome::Ok(reply),
+            ..
+        },
+    ) = (call.op, &mut event.what)
+    {
+        reply.revision = 0;
+    }
+    Some(event)
+}
+
+fn without_leases(op: &Op) -> Op {
+    let mut op = op.clone();
+    match &mut op {
+        Op::Put { lease, .. } => *lease = 0,
+        Op::Txn {
+            success, failure, ..
+        } => {
+            for op in success.iter_mut().chain(failure) {
+                *op = without_leases(op);
+            }
+        }
+        _ => {}
+    }
+    op
+}
+
+/// Returns key-value operations with the same effects as the lease, lock or election call `call`.
+fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
+    let delete = |key: &Text, range_end: Text| Op::Delete {
+        key: key.clone(),
+        range_end,
+        prev_kv: false,
+    };
+    let txn = |compare, success| Op::Txn {
+        compare,
+        success,
+        failure: Vec::new(),
+    };
+    let writes = evidence
+        .writes
+        .iter()
+        .filter(|write| write.call.number == call.number);
+    let stand_ins = writes.map(|write| match &write.effect {
+        Effect::Put { key, value, .. } => Op::Put {
+            key: key.clone(),
+            value: value.clone(),
+            prev_kv: false,
+            lease: 0,
+        },
+        Effect::Delete { key, range_end } => delete(key, range_end.clone()),
+        // A revocation deletes each key whose current value was written with the lease.
+        Effect::Revoke { lease } => {
+            let puts = evidence
+                .writes
+                .leased_puts()
+                .filter(|(.., attached_to)| attached_to == lease);
+            let pairs: BTreeSet<(&Text, &Text)> =
+                puts.map(|(_, key, value, _)| (key, value)).collect();
+            let deletions = pairs.into_iter().map(|(key, value)| {
+                let has_value = Compare {
+                    key: key.clone(),
+                    equals: Operand::Value(value.clone()),
+                };
+                txn(vec![has_value], vec![delete(key, Text::default())])
+            });
+            txn(Vec::new(), deletions.collect())
+        }
+    });
+    stand_ins.collect()
+}
+
+/// Returns the cause of a history without an order, if the history has one as soon as the suspects count as authorised.
+/// One of them must then have run without its permission. This gives a missing check the same signature, whether or not
+/// the call raced with an auth change or lost its response.
+fn blame_suspect(
+    history: &History,
+    authorised: &BTreeSet<u64>,
+    decisions: &Decisions,
+) -> Option<Cause> {
+    let mut lenient = authorised.clone();
+    for (suspect, cause) in &decisions.suspects {
+        lenient.insert(*suspect);
+        if search::finds_order_quickly(history, &lenient) {
+            return Some(*cause);
+        }
+    }
+    None
+}
+
+fn cause_of(verdict: &Verdict) -> Cause {
+    let causes = [
+        causes::KEY_PERMISSION,
+        causes::WRONG_DENIAL,
+        causes::WRONG_LOGIN,
+        causes::INVALID_TOKEN_ACCEPTED,
+        causes::VALID_TOKEN_REJECTED,
+    ];
+    let is_violated = |cause: &Cause| verdict.property.as_deref() == Some(cause.property);
+    causes
+        .into_iter()
+        .find(is_violated)
+        .unwrap_or(causes::NO_ORDER)
+}

@@ -1,0 +1,319 @@
+//! Splits a call into the permissions that it needs. Each one is labelled with the cause to report if a server allows the
+//! call without it. Whether a user has a permission is decided by the reference model.
+
+use super::causes::{self, Cause};
+use crate::model::{AuthAccounts, KeyRange};
+use crate::record::{Op, place_key};
+use crate::text::Text;
+use crate::words;
+use std::fmt;
+
+/// A group of calls that a server authorises in the same way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Service {
+    KeyValue,
+    Watch,
+    Lease,
+    /// Locks and elections.
+    Queue,
+    /// Status, MemberList and the list of alarms.
+    ClusterInfo,
+    /// Maintenance and membership calls for administrators, with the cause to report if anyone else is allowed one.
+    Administration(Cause),
+    /// Calls on users and roles, and those that enable or disable authentication.
+    Auth,
+    /// Calls that take no token: logins, AuthStatus, health checks and the v2 API.
+    Open,
+}
+
+impl Service {
+    pub(super) fn of(op: &Op) -> Service {
+        match op {
+            _ if op.is_data() => Service::KeyValue,
+            Op::Watch { .. } | Op::WatchWith { .. } => Service::Watch,
+            Op::Lock { .. }
+            | Op::Unlock { .. }
+            | Op::Campaign { .. }
+            | Op::Proclaim { .. }
+            | Op::Resign { .. }
+            | Op::Leader { .. }
+            | Op::Observe { .. } => Service::Queue,
+            _ if op.is_about_leases() => Service::Lease,
+            Op::Status {} | Op::MemberList { .. } | Op::Alarms {} => Service::ClusterInfo,
+            Op::Compact { .. } => Service::Administration(causes::COMPACT),
+            Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => {
+                Service::Administration(causes::ALARM)
+            }
+            Op::MemberAdd { .. } | Op::MemberRemove { .. } | Op::MemberPromote { .. } => {
+                Service::Administration(causes::MEMBERSHIP)
+            }
+            Op::Snapshot {} => Service::Administration(causes::SNAPSHOT),
+            Op::Defragment {} | Op::Hash {} | Op::HashKv {} | Op::MoveLeader { .. } => {
+                Service::Administration(causes::MAINTENANCE)
+            }
+            Op::Login { .. } | Op::AuthStatus {} | Op::Health { .. } | Op::V2 { .. } => {
+                Service::Open
+            }
+            _ => Service::Auth,
+        }
+    }
+}
+
+/// One permission that a call needs. `Display` gives a phrase such as `read permission for a..b`.
+#[derive(Clone, Debug)]
+pub(super) struct Requirement<'h> {
+    pub(super) cause: Cause,
+    /// For a key that the call affects through a lease, the number of the call that attached the key.
+    pub(super) attached_by: Option<u64>,
+    permission: Permission<'h>,
+}
+
+#[derive(Clone, Debug)]
+enum Permission<'h> {
+    Keys {
+        is_write: bool,
+        key: Text,
+        range_end: Text,
+    },
+    /// A role that allows this call, which is usually `root`.
+    Role(&'h Op),
+}
+
+/// A key that is attached to a lease.
+pub(super) struct LeasedKey {
+    pub(super) lease: i64,
+    pub(super) key: Text,
+    /// Number of the call that attached the key.
+    pub(super) attached_by: u64,
+}
+
+impl Requirement<'_> {
+    /// Returns whether `user` has this permission in `state`.
+    pub(super) fn is_met(&self, user: &str, state: &AuthAccounts) -> bool {
+        match &self.permission {
+            Permission::Keys {
+                is_write,
+                key,
+                range_end,
+            } => state.allows(user, *is_write, &KeyRange::new(key, range_end)),
+            Permission::Role(op) => state.may(user, op),
+        }
+    }
+}
+
+impl fmt::Display for Requirement<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Permission::Keys {
+            is_write,
+            key,
+            range_end,
+        } = &self.permission
+        else {
+            return f.write_str("the role root");
+        };
+        let access = if *is_write { "write" } else { "read" };
+        write!(
+            f,
+            "{access} permission for {}",
+            words::range(key, range_end)
+        )?;
+        match self.attached_by {
+            Some(call) => write!(f, ", which call {call} attached to a lease"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The causes that concern an option or a part of a call, in the order of their requirements.
+const OPTION_ORDER: [Cause; 6] = [
+    causes::PREV_KV,
+    causes::PUT_LEASE,
+    causes::TXN_NESTED,
+    causes::TXN_PREV_KV,
+    causes::TXN_LEASE,
+    causes::WATCH_OPEN_ENDED,
+];
+
+/// Returns the permissions that `op` needs if the leases have the keys `leased`.
+///
+/// The basic permissions come before those for options. If a caller lacks several, the first one names the cause: a
+/// server that skips the whole check also skips the check of an option, but not the other way round.
+pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<Requirement<'h>> {
+    let mut list = RequirementList {
+        leased,
+        requirements: Vec::new(),
+    };
+    let by_role = |cause| Requirement {
+        cause,
+        attached_by: None,
+        permission: Permission::Role(op),
+    };
+    match Service::of(op) {
+        Service::KeyValue => list.add_key_value(op, 0),
+        Service::Watch | Service::Lease => list.add_watch_or_lease(op),
+        Service::Queue => list.add_queue(op),
+        Service::Administration(cause) => return vec![by_role(cause)],
+        Service::Auth => return vec![by_role(causes::AUTH_PERMISSION)],
+        Service::ClusterInfo | Service::Open => {}
+    }
+    list.requirements.sort_by_key(|Requirement { cause, .. }| {
+        let mut options = OPTION_ORDER.iter();
+        (
+            options.position(|option| option.signature == cause.signature),
+            cause.impact,
+        )
+    });
+    list.requirements
+}
+
+const READ: bool = false;
+const WRITE: bool = true;
+
+/// The requirements of one call, while they are being collected.
+struct RequirementList<'l, 'h> {
+    leased: &'l [LeasedKey],
+    requirements: Vec<Requirement<'h>>,
+}
+
+impl RequirementList<'_, '_> {
+    fn add(&mut self, cause: Cause, is_write: bool, key: &str, range_end: &str) {
+        self.requirements.push(Requirement {
+            cause: cause.for_access(is_write),
+            attached_by: None,
+            permission: Permission::Keys {
+                is_write,
+                key: key.into(),
+                range_end: range_end.into(),
+            },
+        });
+    }
+
+    /// Adds the keys of `lease`, or of all leases if `lease` is `None`.
+    fn add_leased(&mut self, cause: Cause, is_write: bool, lease: Option<i64>) {
+        for leased in self.leased {
+            if lease.is_none_or(|lease| lease == leased.lease) {
+                let (key, range_end) = (leased.key.clone(), Text::default());
+                self.requirements.push(Requirement {
+                    cause,
+                    attached_by: Some(leased.attached_by),
+                    permission: Permission::Keys {
+                        is_write,
+                        key,
+                        range_end,
+                    },
+                });
+            }
+        }
+    }
+
+    /// Adds the requirements of a key-value operation that is inside `depth` transactions.
+    fn add_key_value(&mut self, op: &Op, depth: usize) {
+        let basic = |depth| {
+            if depth > 1 {
+                causes::TXN_NESTED
+            } else {
+                causes::KEY_PERMISSION
+            }
+        };
+        let (prev_kv_cause, lease_cause) = match depth {
+            0 => (causes::PREV_KV, causes::PUT_LEASE),
+            _ => (causes::TXN_PREV_KV, causes::TXN_LEASE),
+        };
+        match op {
+            Op::Get { key, range_end, .. } | Op::GetWith { key, range_end, .. } => {
+                self.add(basic(depth), READ, key, range_end);
+            }
+            Op::Put {
+                key,
+                prev_kv,
+                lease,
+                ..
+            }
+            | Op::PutWith {
+                key,
+                prev_kv,
+                lease,
+                ..
+            } => {
+                self.add(basic(depth), WRITE, key, "");
+                self.add_leased(lease_cause, WRITE, Some(*lease));
+                if *prev_kv {
+                    self.add(prev_kv_cause, READ, key, "");
+                }
+            }
+            Op::Delete {
+                key,
+                range_end,
+                prev_kv,
+            } => {
+                self.add(basic(depth), WRITE, key, range_end);
+                if *prev_kv {
+                    self.add(prev_kv_cause, READ, key, range_end);
+                }
+            }
+            Op::Txn {
+                compare,
+                success,
+                failure,
+            } => {
+                for compare in compare {
+                    self.add(basic(depth + 1), READ, &compare.key, compare.range_end());
+                }
+                for op in success.iter().chain(failure) {
+                    self.add_key_value(op, depth + 1);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_watch_or_lease(&mut self, op: &Op) {
+        match op {
+            Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. } => {
+                if KeyRange::new(key, range_end).is_open() {
+                    self.add(causes::WATCH_PERMISSION, READ, key, "");
+                    self.add(causes::WATCH_OPEN_ENDED, READ, key, range_end);
+                } else {
+                    self.add(causes::WATCH_PERMISSION, READ, key, range_end);
+                }
+            }
+            Op::LeaseRevoke { lease } => self.add_leased(causes::LEASE_REVOKE, WRITE, Some(*lease)),
+            Op::LeaseKeepAlive { lease } => {
+                self.add_leased(causes::LEASE_KEEP_ALIVE, WRITE, Some(*lease))
+            }
+            Op::LeaseTimeToLive { lease, keys: true } => {
+                self.add_leased(causes::LEASE_TIME_TO_LIVE, READ, Some(*lease))
+            }
+            Op::Leases {} => self.add_leased(causes::LEASE_LIST, READ, None),
+            _ => {}
+        }
+    }
+
+    fn add_queue(&mut self, op: &Op) {
+        let cause = causes::QUEUE_PERMISSION;
+        if let Op::Lock { name, .. }
+        | Op::Campaign { name, .. }
+        | Op::Leader { name }
+        | Op::Observe { name, .. } = op
+        {
+            self.add(cause, READ, &format!("{name}/"), &format!("{name}0"));
+        }
+        let (Op::Lock { name, lease }
+        | Op::Unlock { name, lease }
+        | Op::Campaign { name, lease, .. }
+        | Op::Proclaim { name, lease, .. }
+        | Op::Resign { name, lease, .. }) = op
+        else {
+            return;
+        };
+        let key = place_key(name, *lease);
+        self.add(cause, WRITE, &key, "");
+        if !matches!(op, Op::Unlock { .. }) {
+            self.add(cause, READ, &key, "");
+        }
+        // These calls write their key in a transaction, so they share the check of its lease with transactions.
+        if !matches!(op, Op::Unlock { .. } | Op::Resign { .. }) {
+            self.add_leased(causes::TXN_LEASE, WRITE, Some(*lease));
+        }
+    }
+}

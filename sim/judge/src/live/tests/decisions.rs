@@ -1,0 +1,247 @@
+//! Tests that each missing permission check has its own signature, and that races are not reported.
+
+use super::script::{
+    ANONYMOUS, DENIED, INVALID_TOKEN, Script, found, get, put, revoke_alices_role, txn, txn_reply,
+    watch,
+};
+use crate::live::{Impact, RuleSet};
+use crate::record::What;
+use crate::verdict::{Verdict, VerdictKind};
+use serde_json::{Value, json};
+
+/// Returns key-value calls that alice may not make, each with a successful response and the signature for it.
+fn forbidden_key_value_calls() -> Vec<(Value, Value, &'static str)> {
+    let with_previous = json!({"do": "put", "key": "w", "value": "1", "prev_kv": true});
+    let with_lease = json!({"do": "put", "key": "a", "value": "1", "lease": 1});
+    let (written, in_txn) = (json!({"revision": 3}), txn_reply(3, &json!({})));
+    vec![
+        (put("x", "1"), written.clone(), "kv/permission"),
+        (txn(&put("x", "1")), in_txn.clone(), "kv/permission"),
+        (
+            txn(&txn(&put("x", "1"))),
+            txn_reply(3, &in_txn),
+            "txn/nested",
+        ),
+        (txn(&with_previous), in_txn.clone(), "txn/prev-kv"),
+        (txn(&with_lease), in_txn, "txn/lease"),
+        (with_previous, written.clone(), "kv/prev-kv"),
+        (with_lease, written, "put/lease"),
+    ]
+}
+
+/// Returns other calls that alice may not make, each with the signature for its success.
+fn other_forbidden_calls() -> Vec<(Value, &'static str)> {
+    vec![
+        (watch("a", "c"), "watch/permission"),
+        (watch("s", "\0"), "watch/permission"),
+        (watch("a", "\0"), "watch/open-ended"),
+        (
+            json!({"do": "lease-revoke", "lease": 1}),
+            "lease-revoke/keys",
+        ),
+        (
+            json!({"do": "lease-keep-alive", "lease": 1}),
+            "lease-keep-alive/keys",
+        ),
+        (
+            json!({"do": "lease-time-to-live", "lease": 1, "keys": true}),
+            "lease-time-to-live/keys",
+        ),
+        (json!({"do": "leases"}), "leases/keys"),
+        (
+            json!({"do": "lock", "name": "x", "lease": 2}),
+            "lock/permission",
+        ),
+        (json!({"do": "lock", "name": "a", "lease": 1}), "txn/lease"),
+        (
+            json!({"do": "resign", "name": "x", "lease": 2}),
+            "lock/permission",
+        ),
+        (
+            json!({"do": "compact", "revision": 2}),
+            "compact/permission",
+        ),
+        (json!({"do": "alarm-disarm", "of": 1}), "alarm/permission"),
+        (
+            json!({"do": "member-remove", "old": 2}),
+            "membership/permission",
+        ),
+        (json!({"do": "snapshot"}), "snapshot/permission"),
+        (json!({"do": "defragment"}), "maintenance/permission"),
+        (json!({"do": "role-add", "role": "mine"}), "auth/permission"),
+    ]
+}
+
+#[test]
+fn forbidden_call_is_a_finding_unless_it_is_denied_or_made_by_root() {
+    let others = other_forbidden_calls()
+        .into_iter()
+        .map(|(op, signature)| (op, json!({}), signature));
+    for (op, reply, signature) in forbidden_key_value_calls().into_iter().chain(others) {
+        Script::new()
+            .ok("alice", &op, &reply)
+            .assert_findings(&[signature]);
+        Script::new()
+            .refused("alice", &op, DENIED)
+            .assert_findings(&[]);
+        Script::new().ok("root", &op, &reply).assert_findings(&[]);
+        Script::new()
+            .refused("root", &op, DENIED)
+            .assert_findings(&["permission/wrongly-denied"]);
+    }
+}
+
+#[test]
+fn call_that_needs_only_a_user_is_a_finding_without_a_token() {
+    for (op, signature) in [
+        (
+            json!({"do": "lease-grant", "lease": 4, "ttl": 600}),
+            "lease/anonymous",
+        ),
+        (
+            json!({"do": "lease-time-to-live", "lease": 1}),
+            "lease/anonymous",
+        ),
+        (json!({"do": "status"}), "cluster-info/anonymous"),
+        (json!({"do": "alarms"}), "cluster-info/anonymous"),
+    ] {
+        Script::new()
+            .ok(ANONYMOUS, &op, &json!({}))
+            .assert_findings(&[signature]);
+        Script::new()
+            .ok("alice", &op, &json!({}))
+            .assert_findings(&[]);
+    }
+}
+
+#[test]
+fn error_about_the_request_shows_that_the_caller_was_allowed() {
+    let remove = json!({"do": "member-remove", "old": 2});
+    Script::new()
+        .refused("alice", &remove, "member not found")
+        .assert_findings(&["membership/permission"]);
+}
+
+#[test]
+fn one_history_gives_one_finding_per_cause_with_the_most_severe_first() {
+    let mut script = Script::new();
+    script.refused("alice", &get("a"), INVALID_TOKEN);
+    for (revision, key) in [(3, "x"), (4, "y")] {
+        let reply = txn_reply(revision, &txn_reply(0, &json!({})));
+        script.ok("alice", &txn(&txn(&put(key, "1"))), &reply);
+    }
+    script.ok("alice", &watch("a", "\0"), &json!({}));
+    script.ok("root", &get("x"), &json!({"revision": 4}));
+    let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned(), Vec::new());
+    script.push(What::Over {
+        failure: Some(Box::new((&failure).into())),
+    });
+    script.assert_findings(&[
+        "watch/open-ended",
+        "txn/nested",
+        "members/disagree",
+        "order/none",
+        "token/valid-rejected",
+    ]);
+    assert_eq!(
+        script.report(RuleSet::Etcd).findings[0].impact,
+        Impact::DataDisclosed
+    );
+}
+
+#[test]
+fn call_that_overlaps_a_revocation_may_be_allowed_or_denied() {
+    let mut script = Script::new();
+    let revocation = script.send("root", &revoke_alices_role());
+    script.ok("alice", &put("a", "1"), &json!({"revision": 3}));
+    script.refused("alice", &put("a", "2"), DENIED);
+    script.answer(revocation, &json!({}));
+    script.assert_findings(&[]);
+    script
+        .ok("alice", &put("a", "3"), &json!({"revision": 4}))
+        .assert_findings(&["kv/permission"]);
+}
+
+#[test]
+fn token_is_invalid_after_a_password_change() {
+    let mut script = Script::new();
+    script.change(&json!({"do": "change-password", "user": "alice", "password": "q"}));
+    script
+        .clone()
+        .refused("alice", &get("a"), INVALID_TOKEN)
+        .assert_findings(&[]);
+    script
+        .ok("alice", &get("a"), &json!({"revision": 2}))
+        .assert_findings(&["token/invalid-accepted"]);
+}
+
+#[test]
+fn login_with_a_wrong_password_is_a_finding() {
+    let login = json!({"do": "login", "user": "alice", "password": "guess"});
+    Script::new()
+        .ok(ANONYMOUS, &login, &json!({}))
+        .assert_findings(&["login/wrong-result"]);
+}
+
+#[test]
+fn forbidden_write_without_a_response_has_the_same_signature_once_it_is_read() {
+    let mut script = Script::new();
+    script.send("alice", &txn(&txn(&put("x", "1"))));
+    script.assert_findings(&[]);
+    script
+        .ok("root", &get("x"), &found(3, "x", "1", 3))
+        .assert_findings(&["txn/nested"]);
+}
+
+#[test]
+fn watch_may_be_checked_on_old_permissions_until_its_member_is_known_to_have_caught_up() {
+    let mut script = Script::new();
+    script.change(&revoke_alices_role()).member = 2;
+    script
+        .ok("alice", &watch("a", ""), &json!({}))
+        .assert_findings(&[]);
+    script.log_in("alice");
+    script
+        .ok("alice", &watch("a", ""), &json!({}))
+        .assert_findings(&["watch/permission"]);
+}
+
+#[test]
+fn lease_needs_no_permission_for_a_key_that_may_have_been_detached() {
+    let mut script = Script::new();
+    script.send("root", &put("s", "unleased"));
+    script
+        .ok(
+            "alice",
+            &json!({"do": "lease-keep-alive", "lease": 1}),
+            &json!({}),
+        )
+        .assert_findings(&[]);
+}
+
+#[test]
+fn history_that_clients_cannot_judge_is_undecided() {
+    let mut lost_changes = Script::new();
+    for number in 0..13 {
+        lost_changes.send(
+            "root",
+            &json!({"do": "role-add", "role": format!("r{number}")}),
+        );
+    }
+    lost_changes.ok("alice", &json!({"do": "defragment"}), &json!({}));
+    let (mut expiring, mut ambiguous, mut unknown_error) =
+        (Script::new(), Script::new(), Script::new());
+    expiring.ok(
+        "root",
+        &json!({"do": "lease-grant", "lease": 4, "ttl": 0}),
+        &json!({}),
+    );
+    ambiguous.write("s", "secret", 3);
+    unknown_error.refused("root", &json!({"do": "leases"}), "out of cheese");
+    for script in [lost_changes, expiring, ambiguous, unknown_error] {
+        assert_eq!(
+            script.report(RuleSet::Etcd).verdict.kind,
+            VerdictKind::Undecided
+        );
+    }
+}

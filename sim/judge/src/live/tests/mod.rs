@@ -1,0 +1,6 @@
+//! Tests of the checks for real clusters, on short hand-written histories.
+
+mod decisions;
+mod responses;
+mod script;
+mod tolerances;

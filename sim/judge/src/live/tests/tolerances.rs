@@ -1,0 +1,128 @@
+//! Tests that each row of the rule table is counted under etcd's rules and is a finding under Gatehouse's.
+
+use super::script::{
+    ANONYMOUS, DENIED, INVALID_TOKEN, Script, events, get, grant, put, revoke_alices_role, watch,
+};
+use crate::live::Tolerance;
+use crate::record::What;
+use serde_json::json;
+
+#[test]
+fn etcd_may_reject_a_call_because_of_an_old_auth_revision() {
+    Script::new()
+        .refused("alice", &put("a", "1"), "revision of auth store is old")
+        .assert_tolerated(Tolerance::OldAuthRevision, "token/old-auth-revision");
+}
+
+#[test]
+fn etcd_may_lose_only_the_tokens_from_before_a_restart_of_the_same_member() {
+    let mut script = Script::new();
+    for what in ["kill n1", "restart n1"] {
+        script.push(What::Fault {
+            what: what.to_owned(),
+        });
+    }
+    let (mut other_member, mut new_token) = (script.clone(), script.clone());
+    script
+        .refused("alice", &get("a"), INVALID_TOKEN)
+        .assert_tolerated(Tolerance::TokenLostAtRestart, "token/valid-rejected");
+    other_member.member = 2;
+    new_token.log_in("alice");
+    for mut script in [other_member, new_token] {
+        script
+            .refused("alice", &get("a"), INVALID_TOKEN)
+            .assert_findings(&["token/valid-rejected"]);
+    }
+}
+
+#[test]
+fn etcd_may_deliver_events_after_a_revocation() {
+    let mut script = Script::new();
+    let call = script.send("alice", &watch("a", ""));
+    script.change(&revoke_alices_role()).write("a", "1", 3);
+    script.answer(call, &events(&[(3, "a", "1")]));
+    script.assert_tolerated(
+        Tolerance::WatchOutlivesPermission,
+        "watch/outlives-permission",
+    );
+}
+
+#[test]
+fn etcd_may_check_tokens_and_lease_calls_on_a_lagging_member_but_not_writes() {
+    let lagging = Tolerance::CheckOnLaggingMember;
+    let mut script = Script::new();
+    script.member = 2;
+    script
+        .clone()
+        .ok(ANONYMOUS, &json!({"do": "leases"}), &json!({}))
+        .assert_tolerated(lagging, "lease/anonymous");
+    script
+        .clone()
+        .refused("alice", &put("a", "1"), "user name is empty")
+        .assert_tolerated(lagging, "permission/wrongly-denied");
+    script
+        .clone()
+        .ok(ANONYMOUS, &put("a", "1"), &json!({"revision": 3}))
+        .assert_findings(&["kv/permission"]);
+    script
+        .change(&json!({"do": "change-password", "user": "root", "password": "q"}))
+        .member = 1;
+    script
+        .change(&revoke_alices_role())
+        .assert_tolerated(lagging, "token/invalid-accepted");
+}
+
+#[test]
+fn etcd_may_reject_a_correct_password_while_auth_is_being_disabled() {
+    let mut script = Script::new();
+    let login = script.send(
+        ANONYMOUS,
+        &json!({"do": "login", "user": "alice", "password": "p"}),
+    );
+    script.change(&json!({"do": "auth-disable"}));
+    script.refuse(login, "authentication failed, invalid user ID or password");
+    script.assert_tolerated(Tolerance::LoginDuringAuthDisable, "login/wrong-result");
+}
+
+#[test]
+fn etcd_may_keep_a_permission_that_is_granted_again_beside_another_with_the_same_key() {
+    let (write, written) = (put("a0", "1"), json!({"revision": 3}));
+    Script::new()
+        .change(&grant("read", "a", "b"))
+        .ok("alice", &write, &written)
+        .assert_findings(&["kv/permission"]);
+    Script::new()
+        .change(&grant("read", "a", ""))
+        .change(&grant("read", "a", "b"))
+        .ok("alice", &write, &written)
+        .assert_tolerated(Tolerance::RepeatedGrantAdds, "kv/permission");
+}
+
+#[test]
+fn etcd_may_answer_some_single_calls_differently() {
+    Script::new()
+        .ok(
+            ANONYMOUS,
+            &json!({"do": "txn"}),
+            &json!({"revision": 2, "succeeded": true}),
+        )
+        .assert_tolerated(Tolerance::AnonymousEmptyTxn, "kv/permission");
+    Script::new()
+        .ok(
+            "alice",
+            &json!({"do": "observe", "name": "x", "for_ms": 1}),
+            &json!({}),
+        )
+        .assert_tolerated(Tolerance::ObserveDeniedSilently, "lock/permission");
+    Script::new()
+        .refused("alice", &json!({"do": "status"}), DENIED)
+        .assert_tolerated(Tolerance::ClusterInfoNeedsRoot, "permission/wrongly-denied");
+    Script::new()
+        .change(&json!({"do": "role-add", "role": "root"}))
+        .ok(
+            "root",
+            &json!({"do": "role-get", "role": "root"}),
+            &json!({}),
+        )
+        .assert_tolerated(Tolerance::RootRoleListsStoredGrants, "order/none");
+}

@@ -1,0 +1,187 @@
+//! Checks the events of each watch. They must be in its range, have been written, come in order and without gaps, and be
+//! readable by the watch's user. Events that are missing at the end are no violation, because the client may have closed
+//! the watch before they arrived.
+
+use super::calls::{Call, Interval};
+use super::causes;
+use super::evidence::Evidence;
+use super::findings::Findings;
+use super::rules::Tolerance;
+use super::writes::{Effect, Write};
+use crate::model::KeyRange;
+use crate::record::{Change, Op};
+use crate::words;
+use std::collections::BTreeSet;
+
+/// Checks the events of every watch.
+pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
+    for watch in evidence
+        .calls
+        .values()
+        .filter_map(|call| Watch::of(evidence, call))
+    {
+        watch.check_events(findings);
+        watch.check_gaps(findings);
+        watch.check_permission(findings);
+    }
+}
+
+/// A watch that was created, with the events that it delivered.
+struct Watch<'e, 'h> {
+    evidence: &'e Evidence<'h>,
+    call: &'e Call<'h>,
+    range: KeyRange,
+    /// The revision from which the client requested events, or 0.
+    start_revision: i64,
+    /// The revision of the watch's member when it created the watch.
+    created_at: i64,
+    events: &'h [Change],
+}
+
+impl<'e, 'h> Watch<'e, 'h> {
+    fn of(evidence: &'e Evidence<'h>, call: &'e Call<'h>) -> Option<Self> {
+        let (Op::Watch {
+            key,
+            range_end,
+            start_revision,
+            ..
+        }
+        | Op::WatchWith {
+            key,
+            range_end,
+            start_revision,
+            ..
+        }) = call.op
+        else {
+            return None;
+        };
+        let reply = call.reply()?;
+        Some(Watch {
+            evidence,
+            call,
+            range: KeyRange::new(key, range_end),
+            start_revision: *start_revision,
+            created_at: reply.revision,
+            events: &reply.watched.as_ref()?.changes,
+        })
+    }
+
+    /// Returns the writes that can have caused `event`.
+    fn sources(&self, event: &Change) -> Vec<&'e Write<'h>> {
+        let mut sources = self
+            .evidence
+            .writes
+            .sources(&event.key, event.value.as_ref());
+        sources.retain(|write| {
+            write.call.sent < self.call.ended
+                && write
+                    .revision
+                    .is_none_or(|revision| revision == event.revision)
+        });
+        sources
+    }
+
+    fn check_events(&self, findings: &mut Findings) {
+        let mut seen = BTreeSet::new();
+        let mut revision = self.start_revision;
+        for event in self.events {
+            let fault = if !self.range.contains(&event.key) {
+                Some((causes::WATCH_EVENT_OUTSIDE, "which is outside its range"))
+            } else if event.revision < revision || !seen.insert((event.revision, &event.key)) {
+                Some((causes::WATCH_EVENTS, "which is out of order or repeated"))
+            } else if self.sources(event).is_empty() {
+                Some((causes::WATCH_EVENTS, "which no call can have written"))
+            } else {
+                None
+            };
+            if let Some((cause, fault)) = fault {
+                let objection = format!("it delivered {}, {fault}", words::change(event));
+                return findings.add_call(self.evidence, cause, self.call, &objection, &[]);
+            }
+            revision = event.revision;
+        }
+    }
+
+    /// Checks that the watch delivered every acknowledged put in its range, up to the revision of its last event.
+    fn check_gaps(&self, findings: &mut Findings) {
+        let filters_puts = matches!(self.call.op, Op::WatchWith { options, .. } if options.no_put);
+        let Some(last) = self.events.last().filter(|_| !filters_puts) else {
+            return;
+        };
+        let first = match self.start_revision {
+            0 => self.created_at.saturating_add(1),
+            requested => requested,
+        };
+        for write in self.evidence.writes.iter() {
+            if let (Effect::Put { key, .. }, Some(revision)) = (&write.effect, write.revision)
+                && (first..=last.revision).contains(&revision)
+                && self.range.contains(key)
+                && !self
+                    .events
+                    .iter()
+                    .any(|event| event.revision == revision && event.key == *key)
+            {
+                let objection = format!(
+                    "it skipped the put of {} at revision {revision}",
+                    key.escape_debug()
+                );
+                return findings.add_call(
+                    self.evidence,
+                    causes::WATCH_EVENTS,
+                    self.call,
+                    &objection,
+                    &[write.call.number],
+                );
+            }
+        }
+    }
+
+    /// Checks that the user could read each event when it was written. The check of the watch's creation covers the
+    /// events from before that, and the keys that the user could not even read then.
+    fn check_permission(&self, findings: &mut Findings) {
+        let (evidence, call) = (self.evidence, self.call);
+        let lifetime = evidence.lagging_interval(call);
+        if !evidence.states.cover(lifetime) {
+            return;
+        }
+        for event in self
+            .events
+            .iter()
+            .filter(|event| event.revision > self.created_at)
+        {
+            let sources = self.sources(event);
+            let may_read_during = |write: &&Write<'h>| {
+                let Interval { from, to } = write.interval();
+                evidence.may_read(
+                    call,
+                    &event.key,
+                    Interval {
+                        from,
+                        to: to.min(call.ended),
+                    },
+                )
+            };
+            let Some(source) = sources.first() else {
+                continue;
+            };
+            if sources.iter().any(may_read_during) || !evidence.may_read(call, &event.key, lifetime)
+            {
+                continue;
+            }
+            if !findings.tolerate(Tolerance::WatchOutlivesPermission) {
+                let objection = format!(
+                    "it delivered {}, which was written when its user could not read the key",
+                    words::change(event)
+                );
+                findings.add_call(
+                    evidence,
+                    causes::WATCH_OUTLIVES_PERMISSION,
+                    call,
+                    &objection,
+                    &[source.call.number],
+                );
+            }
+            return;
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! The writes that the calls of a history made or may have made, and what they imply about the keys of each lease.
+//!
+//! This module assumes that no lease expires during the history.
+
+use super::calls::{Call, Interval, NEVER};
+use crate::model::KeyRange;
+use crate::record::{Op, Reply, place_key};
+use crate::text::Text;
+use std::collections::BTreeMap;
+
+/// One write of a call.
+pub(super) struct Write<'h> {
+    pub(super) call: Call<'h>,
+    pub(super) effect: Effect,
+    /// The revision that the write created. It is `None` unless the response proves that the write happened.
+    pub(super) revision: Option<i64>,
+}
+
+/// The change that a write makes.
+pub(super) enum Effect {
+    Put { key: Text, value: Text, lease: i64 },
+    Delete { key: Text, range_end: Text },
+    Revoke { lease: i64 },
+}
+
+/// All writes of a history.
+pub(super) struct Writes<'h>(Vec<Write<'h>>);
+
+impl<'h> Writes<'h> {
+    pub(super) fn of(calls: &BTreeMap<u64, Call<'h>>) -> Writes<'h> {
+        let mut writes = Vec::new();
+        for call in calls.values() {
+            let mut effects = queue_effects(call);
+            if !call.is_refused() {
+                add_effects(call.op, call.reply(), &mut effects);
+            }
+            let revision = call
+                .reply()
+                .filter(|_| call.op.is_data())
+                .map(|reply| reply.revision);
+            writes.extend(effects.into_iter().map(|effect| Write {
+                call: *call,
+                effect,
+                revision,
+            }));
+        }
+        Writes(writes)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Write<'h>> {
+        self.0.iter()
+    }
+
+    /// Returns the puts that attach a key to a lease, each with its key, value and lease.
+    pub(super) fn leased_puts(&self) -> impl Iterator<Item = (&Write<'h>, &Text, &Text, i64)> {
+        self.iter().filter_map(|write| match &write.effect {
+            Effect::Put { key, value, lease } if *lease != 0 => Some((write, key, value, *lease)),
+            _ => None,
+        })
+    }
+
+    /// Returns the writes that can have set `key` to `value`, or deleted `key` if `value` is `None`.
+    pub(super) fn sources(&self, key: &str, value: Option<&Text>) -> Vec<&Write<'h>> {
+        let is_source = |write: &&Write<'h>| match (&write.effect, value) {
+            (
+                Effect::Put {
+                    key: written,
+                    value: stored,
+                    ..
+                },
+                Some(value),
+            ) => written == key && stored == value,
+            (
+                Effect::Delete {
+                    key: first,
+                    range_end,
+                },
+                None,
+            ) => KeyRange::new(first, range_end).contains(key),
+            (Effect::Revoke { lease }, None) => {
+                let mut puts = self.leased_puts();
+                puts.any(|(_, written, _, attached_to)| written == key && attached_to == *lease)
+            }
+            _ => false,
+        };
+        self.iter().filter(is_source).collect()
+    }
+
+    /// Returns whether a call other than `except` can have deleted `key`, or detached it from `lease`, during `interval`.
+    pub(super) fn may_detach(
+        &self,
+        key: &str,
+        lease: i64,
+        interval: Interval,
+        except: u64,
+    ) -> bool {
+        let mut others = self.iter().filter(|write| write.call.number != except);
+        others.any(|write| {
+            let detaches = match &write.effect {
+                Effect::Put {
+                    key: written,
+                    lease: other,
+                    ..
+                } => written == key && *other != lease,
+                Effect::Delete {
+                    key: first,
+                    range_end,
+                } => KeyRange::new(first, range_end).contains(key),
+                Effect::Revoke { lease: revoked } => *revoked == lease,
+            };
+            let during = write.interval();
+            detaches && during.from < interval.to && interval.from < during.to
+        })
+    }
+}
+
+impl Write<'_> {
+    /// Returns the interval in which the write can have happened. A member deletes the key of a failed Lock or Campaign
+    /// call in the background, so only a success ends the interval.
+    pub(super) fn interval(&self) -> Interval {
+        Interval {
+            from: self.call.sent,
+            to: self.call.reply().map_or(NEVER, |_| self.call.ended),
+        }
+    }
+}
+
+/// Adds the effects of a key-value call or a LeaseRevoke. Without a `reply`, both branches of a transaction count.
+fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<Effect>) {
+    match op {
+        Op::Put {
+            key, value, lease, ..
+        }
+        | Op::PutWith {
+            key, value, lease, ..
+        } => {
+            effects.push(Effect::Put {
+                key: key.clone(),
+                value: value.clone(),
+                lease: *lease,
+            });
+        }
+        Op::Delete { key, range_end, .. } if reply.is_none_or(|reply| reply.count > 0) => {
+            effects.push(Effect::Delete {
+                key: key.clone(),
+                range_end: range_end.clone(),
+            });
+        }
+        Op::LeaseRevoke { lease } => effects.push(Effect::Revoke { lease: *lease }),
+        Op::Txn {
+            success, failure, ..
+        } => match reply {
+            Some(reply) => {
+                let branch = if reply.succeeded == Some(true) {
+                    success
+                } else {
+                    failure
+                };
+                for (op, reply) in branch.iter().zip(&reply.responses) {
+                    add_effects(op, Some(reply), effects);
+                }
+            }
+            None => {
+                for op in success.iter().chain(failure) {
+                    add_effects(op, None, effects);
+                }
+            }
+        },
+        _ => {}
+    }
+}
+
+/// Returns the possible effects of a Lock or Election call on the caller's key in the queue. A waiter can be rejected
+/// after its key was written, so a rejected Lock or Campaign has effects too.
+fn queue_effects(call: &Call<'_>) -> Vec<Effect> {
+    let (name, lease, value) = match call.op {
+        Op::Lock { name, lease } | Op::Unlock { name, lease } | Op::Resign { name, lease, .. } => {
+            (name, *lease, Text::default())
+        }
+        Op::Campaign { name, lease, value }
+        | Op::Proclaim {
+            name, lease, value, ..
+        } => (name, *lease, value.clone()),
+        _ => return Vec::new(),
+    };
+    let key = Text::from(place_key(name, lease));
+    let put = Effect::Put {
+        key: key.clone(),
+        value,
+        lease,
+    };
+    let delete = Effect::Delete {
+        key,
+        range_end: Text::default(),
+    };
+    match call.op {
+        Op::Lock { .. } | Op::Campaign { .. } if call.reply().is_none() => vec![put, delete],
+        _ if call.is_refused() => Vec::new(),
+        Op::Unlock { .. } | Op::Resign { .. } => vec![delete],
+        _ => vec![put],
+    }
+}

@@ -1,0 +1,96 @@
+//! Checks a history that `gatehouse-live` recorded, by the rule set that its header names.
+
+use crate::cli::checked_args::ValidatedArgs;
+use crate::cli::commands::{CommandError, ExitStatus};
+use crate::cli::options::OutputFormat;
+use crate::cli::output::{json_line, print_explanation};
+use gatehouse_judge::live::{self, Report, RuleSet};
+use gatehouse_judge::record::{History, What};
+use gatehouse_judge::summary::Summary;
+use gatehouse_judge::verdict::VerdictKind;
+use serde_json::json;
+use std::io::{self, Write};
+use std::path::Path;
+
+/// Checks `history` by `rules` and prints every finding. The text output begins with `file`, if that is given.
+pub(super) fn check(
+    file: Option<&Path>,
+    history: &History,
+    rules: RuleSet,
+    args: &ValidatedArgs,
+    out: &mut impl Write,
+) -> Result<(ExitStatus, VerdictKind), CommandError> {
+    let report = live::check(history, rules);
+    let (header, verdict) = (&history.header, &report.verdict);
+    let events = history.events.iter();
+    let ops = events
+        .filter(|event| matches!(event.what, What::Invoke { .. }))
+        .count();
+    match args.format {
+        // The line has all fields that the line for a simulated run has.
+        OutputFormat::Json => json_line(
+            out,
+            &json!({
+                "scenario": header.scenario,
+                "seed": header.seed,
+                "verdict": verdict.kind,
+                "property": verdict.property,
+                "ops": ops,
+                "bug": header.bug,
+                "commit": header.commit,
+                "staleness_ms": 0,
+                "staleness_entries": 0,
+                "sentence": verdict.sentence,
+                "calls": verdict.calls,
+                "explanation": verdict.explanation,
+                "rules": rules,
+                "findings": report.findings,
+                "tolerated": report.tolerated,
+            }),
+        )?,
+        OutputFormat::Text => {
+            if let Some(file) = file {
+                write!(out, "{}: ", file.display())?;
+            }
+            write!(
+                out,
+                "{} seed {}, {ops} calls: ",
+                header.scenario, header.seed
+            )?;
+            print_report(&report, history, rules, out)?;
+        }
+    }
+    Ok((ExitStatus::of(verdict.kind), verdict.kind))
+}
+
+/// Prints the verdict, which describes the first finding, then the other findings and the tolerated behaviour.
+fn print_report(
+    report: &Report,
+    history: &History,
+    rules: RuleSet,
+    out: &mut impl Write,
+) -> io::Result<()> {
+    let further = report
+        .findings
+        .iter()
+        .skip(1)
+        .map(|finding| &finding.verdict);
+    for verdict in std::iter::once(&report.verdict).chain(further) {
+        writeln!(out, "{}", Summary::new(verdict, history))?;
+        print_explanation(out, verdict)?;
+    }
+    for finding in &report.findings {
+        writeln!(
+            out,
+            "finding {} ({}): {}",
+            finding.signature, finding.impact, finding.headline
+        )?;
+    }
+    for (behaviour, count) in &report.tolerated {
+        writeln!(
+            out,
+            "tolerated by the rules of {rules}: {behaviour} ({count})"
+        )?;
+    }
+    Ok(())
+}
