@@ -42,6 +42,7 @@ pub(super) enum GeneratedPlanPart {
     MaintenanceRoles = 47,
     KeyRotation = 57,
     Audit = 67,
+    WholeApi = 71,
 }
 
 pub(super) fn part_rng(profile: FuzzProfile, seed: u64, part: GeneratedPlanPart) -> Rng {

@@ -1,40 +1,147 @@
-//! Generates test plans for real clusters, which can be observed only through client responses. These plans omit calls
-//! whose results the checker cannot predict from the clients' calls alone, such as lease calls.
+//! Generates test plans for real clusters, which can be observed only through client responses, and adapts other plans to
+//! such clusters.
 
 use super::broad::broad_plan;
+use super::calls::whole_api::LEASE_TTL_S;
 use super::ops::plain_get;
 use super::profile::FuzzProfile;
+use super::whole_api;
 use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, SimpleTokenConfig};
 use gatehouse_judge::record::Op;
+use std::ops::RangeInclusive;
+
+/// The lease IDs that a plan may use on a real cluster. They have one hexadecimal digit, so that the keys of a lock sort in
+/// the same order after the IDs have been mapped to the cluster's.
+pub const LIVE_LEASE_IDS: RangeInclusive<i64> = 1..=15;
 
 /// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
 /// be shorter, because a real local network delivers a message about ten times as fast as the simulated network.
 const PAUSE_DIVISOR: u64 = 10;
 
+/// Number by which [`generate_live_plan`] divides the pauses of a [`live_plan`] once more, to run more plans a minute.
+const FURTHER_PAUSE_DIVISOR: u64 = 4;
+
+/// One in this many generated plans is a [`live_plan`]. The others call the whole API.
+const AUTH_RACE_INTERVAL: u64 = 3;
+
 /// Time limit of one plan, in milliseconds. It is many times the usual duration.
 const LIMIT_MS: u64 = 60_000;
 
-/// Generates the plan of `seed` for a real cluster. The result passes [`Plan::check`].
-pub fn live_plan(seed: u64) -> Plan {
-    let mut plan = broad_plan(FuzzProfile::Auth, seed);
-    plan.name = "live".to_owned();
-    plan.why = format!(
-        "Generated from seed {seed} for a real cluster, which is checked by its responses alone."
-    );
-    plan.limit_ms = LIMIT_MS;
-    plan.faults.clear();
-    for_real_members(&mut plan);
-    for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
-        shorten_pause(step);
+/// Says whether anyone else depends on a real cluster, which decides the calls that plans may make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClusterUse {
+    /// The cluster may hold other data. Plans stay within their own keys, users, roles and leases.
+    Shared,
+    /// The cluster was started for the test. Plans may also compact, defragment, use open-ended ranges, read all data,
+    /// and make calls about membership and alarms.
+    Disposable,
+}
+
+/// Generates the plan of `seed` for a real cluster: either a [`live_plan`], or a plan that calls the whole API. The result
+/// passes [`Plan::check`], and [`adapt_to_cluster`] leaves it unchanged.
+pub fn generate_live_plan(seed: u64, cluster_use: ClusterUse) -> Plan {
+    if seed.is_multiple_of(AUTH_RACE_INTERVAL) {
+        let mut plan = live_plan(seed);
+        shorten_pauses(&mut plan, FURTHER_PAUSE_DIVISOR);
+        return plan;
     }
+    let mut plan = as_live_plan(whole_api::plan(seed), seed);
+    adapt_to_cluster(&mut plan, cluster_use);
     plan
+}
+
+/// Generates a plan for a real cluster in which logins and key-value calls race with auth changes. The result passes
+/// [`Plan::check`].
+pub fn live_plan(seed: u64) -> Plan {
+    let mut plan = as_live_plan(broad_plan(FuzzProfile::Auth, seed), seed);
+    for_real_members(&mut plan);
+    shorten_pauses(&mut plan, PAUSE_DIVISOR);
+    plan
+}
+
+fn as_live_plan(plan: Plan, seed: u64) -> Plan {
+    Plan {
+        name: "live".to_owned(),
+        why: format!(
+            "Generated from seed {seed} for a real cluster, which is checked by its responses alone."
+        ),
+        limit_ms: LIMIT_MS,
+        faults: Vec::new(),
+        ..plan
+    }
 }
 
 /// Adapts `plan` to a real cluster, and returns the number of steps that were removed or replaced.
 ///
-/// Two things are removed. The first is every setting that only simulated members accept. The second is every call that
-/// the checker cannot verify from client requests and responses alone, such as a lease call.
+/// Unlike [`for_real_members`], this keeps the watches and the lease, lock, election and maintenance calls that
+/// [`gatehouse_judge::live::check`] can verify, as far as they are safe for `cluster_use`.
+pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
+    let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
+    let has_checkable_leases = plan
+        .setup
+        .iter()
+        .chain(client_steps)
+        .all(|step| has_checkable_leases(&step.op));
+    let (members, spares) = (plan.cluster.members, plan.cluster.spares);
+    let is_disposable = cluster_use == ClusterUse::Disposable;
+    let omitted = adapt(plan, |step| match &step.op {
+        // Revision 1 of a plan is the last revision before it, which belongs to other clients.
+        Op::Watch { start_revision, .. } => *start_revision != 1 && !step.when.resume,
+        Op::WatchWith {
+            start_revision,
+            options,
+            ..
+        } => {
+            let has_extras = options.progress || options.twin || options.twin_behind;
+            *start_revision != 1 && !step.when.resume && !has_extras
+        }
+        Op::Status {} | Op::MemberList { .. } | Op::Alarms {} => true,
+        Op::Compact { revision } => is_disposable && *revision > 1,
+        Op::Snapshot {} | Op::Hash {} | Op::HashKv {} | Op::Defragment {} => is_disposable,
+        // The machine must not be a member, so that the call changes nothing.
+        Op::MemberAdd { new: machine, .. }
+        | Op::MemberPromote { new: machine }
+        | Op::MemberRemove { old: machine }
+        | Op::MoveLeader { to: machine }
+        | Op::AlarmDisarm { of: machine } => is_disposable && *machine > members,
+        // The permission for this call depends on the leases of all clients.
+        Op::Leases {} => is_disposable && has_checkable_leases,
+        op => op.is_about_leases() && !op.has_options() && has_checkable_leases,
+    });
+    plan.cluster.spares = spares;
+    omitted
+}
+
+/// Returns whether every lease that `op` names is in [`LIVE_LEASE_IDS`], and no lease that it grants can expire.
+fn has_checkable_leases(op: &Op) -> bool {
+    match op {
+        Op::LeaseGrant { lease, ttl } => LIVE_LEASE_IDS.contains(lease) && *ttl >= LEASE_TTL_S,
+        Op::Put { lease, .. } => *lease == 0 || LIVE_LEASE_IDS.contains(lease),
+        Op::LeaseRevoke { lease }
+        | Op::LeaseKeepAlive { lease }
+        | Op::LeaseTimeToLive { lease, .. }
+        | Op::Lock { lease, .. }
+        | Op::Unlock { lease, .. }
+        | Op::Campaign { lease, .. }
+        | Op::Proclaim { lease, .. }
+        | Op::Resign { lease, .. } => LIVE_LEASE_IDS.contains(lease),
+        Op::Txn {
+            success, failure, ..
+        } => success.iter().chain(failure).all(has_checkable_leases),
+        _ => true,
+    }
+}
+
+/// Reduces `plan` to logins, auth calls and key-value calls without leases, which the search for a linearization can
+/// verify on its own. Returns the number of steps that were removed or replaced. Also removes every setting that only
+/// simulated members accept.
 pub fn for_real_members(plan: &mut Plan) -> usize {
+    adapt(plan, |_| false)
+}
+
+/// Does the work of [`for_real_members`], but leaves the operation of a step unchanged if `is_supported` accepts the step.
+fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.cluster = ClusterSpec {
         members: plan.cluster.members,
         ..ClusterSpec::default()
@@ -43,34 +150,24 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
     plan.expect = RunExpectations::default();
     plan.windows.clear();
     let mut omitted = 0;
-    let mut adapt = |step: &mut PlanStep| {
-        let (is_checkable, is_kept) = adapt_step(step);
-        omitted += usize::from(!is_checkable);
-        is_kept
+    let mut adapt_step = |step: &mut PlanStep| {
+        step.when.expect = None;
+        (step.when.in_flight, step.when.json) = (None, false);
+        if is_supported(step) || make_checkable(&mut step.op) && step.when.issue.is_none() {
+            return true;
+        }
+        omitted += 1;
+        // Other steps may wait for a step with a label, so such a step stays in the plan, as a plain read.
+        (step.when.issue, step.when.resume) = (None, false);
+        step.op = plain_get("a");
+        step.when.label.is_some()
     };
-    plan.setup.retain_mut(&mut adapt);
+    plan.setup.retain_mut(&mut adapt_step);
     for client in &mut plan.clients {
-        client.steps.retain_mut(&mut adapt);
+        client.steps.retain_mut(&mut adapt_step);
     }
     plan.clients.retain(|client| !client.steps.is_empty());
     omitted
-}
-
-/// Adapts `step` to a real cluster. Returns two flags: whether the checker can verify the step's result, and whether
-/// the step stays in the plan.
-///
-/// A step whose result cannot be verified is normally dropped. If such a step has a label, other steps may wait for it.
-/// The step then stays in the plan, and its operation is replaced by a plain read.
-fn adapt_step(step: &mut PlanStep) -> (bool, bool) {
-    step.when.expect = None;
-    (step.when.in_flight, step.when.json) = (None, false);
-    if make_checkable(&mut step.op) && step.when.issue.is_none() {
-        return (true, true);
-    }
-    step.when.issue = None;
-    step.when.resume = false;
-    step.op = plain_get("a");
-    (false, step.when.label.is_some())
 }
 
 /// Simplifies `op` for a real cluster, and returns whether the checker can verify the simplified operation from client
@@ -110,11 +207,12 @@ fn make_checkable(op: &mut Op) -> bool {
     }
 }
 
-fn shorten_pause(step: &mut PlanStep) {
-    if let Some(pause) = &mut step.when.after_ms {
+fn shorten_pauses(plan: &mut Plan, divisor: u64) {
+    let steps = plan.clients.iter_mut().flat_map(|client| &mut client.steps);
+    for pause in steps.filter_map(|step| step.when.after_ms.as_mut()) {
         *pause = RandomRange {
-            low: pause.low / PAUSE_DIVISOR,
-            high: pause.high / PAUSE_DIVISOR,
+            low: pause.low / divisor,
+            high: pause.high / divisor,
         };
     }
 }

@@ -26,11 +26,14 @@ mod recovery;
 mod steps;
 mod topics;
 mod transports;
+mod whole_api;
 
 #[cfg(test)]
 mod tests;
 
-pub use live::{for_real_members, live_plan};
+pub use live::{
+    ClusterUse, LIVE_LEASE_IDS, adapt_to_cluster, for_real_members, generate_live_plan, live_plan,
+};
 pub use profile::FuzzProfile;
 
 use crate::plan::{ClusterSpec, NetworkSpec, Plan};

@@ -3,6 +3,7 @@
 use super::*;
 use crate::plan::{ClientSpec, FaultKind};
 use gatehouse_judge::record::Op;
+use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=2_000;
@@ -131,5 +132,36 @@ fn generated_slow_clusters_without_faults_count_as_healthy() {
         assert!(plan.is_healthy(), "{}", plan.why);
         plan.cluster.election_ms = plan.suitable_election_ms() - 1;
         assert!(!plan.is_healthy(), "{}", plan.why);
+    }
+}
+
+#[test]
+fn live_plans_are_valid_and_unchanged_by_adaptation() {
+    for cluster_use in [ClusterUse::Shared, ClusterUse::Disposable] {
+        for seed in 1..=200 {
+            let generated = generate_live_plan(seed, cluster_use);
+            assert_eq!(generated.check(), Ok(()), "seed {seed}");
+            let mut adapted = generated.clone();
+            assert_eq!(adapt_to_cluster(&mut adapted, cluster_use), 0);
+            assert_eq!(adapted, generated, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn calls_that_affect_a_whole_cluster_are_generated_only_for_a_disposable_one() {
+    let names = |cluster_use| -> BTreeSet<&str> {
+        let clients = (1..=200).flat_map(|seed| generate_live_plan(seed, cluster_use).clients);
+        let steps = clients.flat_map(|client| client.steps);
+        steps.map(|step| op_name(&step.op)).collect()
+    };
+    let (shared, disposable) = (names(ClusterUse::Shared), names(ClusterUse::Disposable));
+    let only_disposable: Vec<&str> = disposable.difference(&shared).copied().collect();
+    assert_eq!(
+        only_disposable.join(" "),
+        "alarm-disarm compact defragment hash hash-kv leases member-add member-promote member-remove move-leader snapshot"
+    );
+    for name in ["watch", "lease-revoke", "lock", "campaign", "status"] {
+        assert!(shared.contains(name), "{name}");
     }
 }

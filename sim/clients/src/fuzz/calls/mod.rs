@@ -5,3 +5,4 @@ pub(super) mod auth;
 pub(super) mod key_value;
 pub(super) mod mix;
 pub(super) mod requests;
+pub(super) mod whole_api;

@@ -1,0 +1,266 @@
+//! Generates calls from the whole v3 API for plans that run on real clusters. The calls do not depend on who makes them,
+//! so each kind is made both with and without the permission.
+
+use super::admin::AdminCallGenerator;
+use super::key_value::KeyValueCallGenerator;
+use crate::fuzz::choices::WeightedChoices;
+use crate::fuzz::initial_state::{KEYS, RANGES};
+use crate::rng::Rng;
+use gatehouse_judge::record::{Op, WatchOptions};
+
+/// The lease IDs that the calls use.
+pub(in crate::fuzz) const LEASES: [i64; 4] = [1, 2, 3, 4];
+
+/// TTL of every lease, in seconds. Clients cannot see when a lease expires, so it must outlast the plan.
+pub(in crate::fuzz) const LEASE_TTL_S: i64 = 600;
+
+/// Names of the lock and of the election. Their keys begin with `a/` and `b/`, so the usual permissions cover them.
+const LOCK: &str = "a";
+const ELECTION: &str = "b";
+
+/// A kind of call, or of a short sequence of calls.
+#[derive(Clone, Copy)]
+enum CallKind {
+    KeyValue,
+    Put,
+    /// A single key-value call inside one to three transactions, so that one permission decides the whole call.
+    Wrapped,
+    Watch,
+    Lease,
+    Lock,
+    Election,
+    ClusterInfo,
+    Auth,
+    Maintenance,
+    Membership,
+}
+
+/// Relative weight of each kind of call.
+const KIND_WEIGHTS: [(u64, CallKind); 11] = [
+    (4, CallKind::KeyValue),
+    (4, CallKind::Put),
+    (6, CallKind::Wrapped),
+    (3, CallKind::Watch),
+    (6, CallKind::Lease),
+    (1, CallKind::Lock),
+    (1, CallKind::Election),
+    (1, CallKind::ClusterInfo),
+    (1, CallKind::Auth),
+    (2, CallKind::Maintenance),
+    (1, CallKind::Membership),
+];
+
+/// Generator of the calls of one plan. It uses a random subset of the kinds of calls.
+pub(in crate::fuzz) struct WholeApiCallGenerator {
+    kinds: WeightedChoices<CallKind>,
+    key_value: KeyValueCallGenerator,
+    admin: AdminCallGenerator,
+    /// Number of a machine that is not a member. Calls that name a member name this one, so that they change nothing.
+    spare: u64,
+    proclaimed_values: u64,
+}
+
+impl WholeApiCallGenerator {
+    pub(in crate::fuzz) fn new(spare: u64, rng: &mut Rng) -> WholeApiCallGenerator {
+        WholeApiCallGenerator {
+            kinds: WeightedChoices::random_subset(&KIND_WEIGHTS, rng),
+            key_value: KeyValueCallGenerator::new(rng),
+            admin: AdminCallGenerator::new(rng),
+            spare,
+            proclaimed_values: 0,
+        }
+    }
+
+    /// Generates one call, or a few calls that belong together.
+    pub(in crate::fuzz) fn generate(&mut self, rng: &mut Rng) -> Vec<Op> {
+        vec![match self.kinds.choose(rng) {
+            CallKind::KeyValue => self.key_value.generate(rng),
+            CallKind::Put => self.put(rng),
+            CallKind::Wrapped => self.wrapped(rng),
+            CallKind::Watch => watch(rng),
+            CallKind::Lease => lease_call(rng),
+            CallKind::Lock => return lock_calls(rng),
+            CallKind::Election => return self.election_calls(rng),
+            CallKind::ClusterInfo => cluster_info(rng),
+            CallKind::Auth => return self.auth_calls(rng),
+            CallKind::Maintenance => self.maintenance(rng),
+            CallKind::Membership => self.membership(rng),
+        }]
+    }
+
+    /// Generates the calls of one action on users or roles.
+    pub(in crate::fuzz) fn auth_calls(&self, rng: &mut Rng) -> Vec<Op> {
+        self.admin.generate(rng)
+    }
+
+    /// Generates a put whose value is unique within the plan. Some puts attach their key to a lease.
+    pub(in crate::fuzz) fn put(&mut self, rng: &mut Rng) -> Op {
+        let mut put = self.key_value.put(rng);
+        if let Op::Put { lease, .. } = &mut put
+            && rng.chance(0.4)
+        {
+            *lease = rng.one_of(&LEASES);
+        }
+        put
+    }
+
+    fn wrapped(&mut self, rng: &mut Rng) -> Op {
+        let mut op = if rng.chance(0.6) {
+            self.put(rng)
+        } else {
+            self.key_value.generate(rng)
+        };
+        if let Op::Get { in_parts, .. } = &mut op {
+            *in_parts = false;
+        }
+        for _ in 0..rng.one_of(&[1, 1, 1, 2, 2, 3]) {
+            let (success, failure) = match rng.chance(0.85) {
+                true => (vec![op], Vec::new()),
+                false => (Vec::new(), vec![op]),
+            };
+            op = Op::Txn {
+                compare: Vec::new(),
+                success,
+                failure,
+            };
+        }
+        op
+    }
+
+    fn election_calls(&mut self, rng: &mut Rng) -> Vec<Op> {
+        let (name, lease, elected) = (|| ELECTION.into(), rng.one_of(&LEASES), 0);
+        let mut value = || {
+            self.proclaimed_values += 1;
+            format!("e{}", self.proclaimed_values).into()
+        };
+        let mut calls = vec![
+            Op::Campaign {
+                name: name(),
+                lease,
+                value: value(),
+            },
+            Op::Proclaim {
+                name: name(),
+                lease,
+                value: value(),
+                elected,
+            },
+            Op::Leader { name: name() },
+            Op::Observe {
+                name: name(),
+                for_ms: 20,
+            },
+        ];
+        calls.retain(|_| rng.chance(0.5));
+        calls.push(Op::Resign {
+            name: name(),
+            lease,
+            elected,
+        });
+        calls
+    }
+
+    fn maintenance(&self, rng: &mut Rng) -> Op {
+        match rng.between(1, 10) {
+            1..=3 => Op::Compact {
+                revision: rng.between_i64(2, 12),
+            },
+            4 | 5 => Op::AlarmDisarm { of: self.spare },
+            6 => Op::MoveLeader { to: self.spare },
+            7 => Op::Hash {},
+            8 => Op::HashKv {},
+            9 => Op::Snapshot {},
+            _ => Op::Defragment {},
+        }
+    }
+
+    fn membership(&self, rng: &mut Rng) -> Op {
+        match rng.between(1, 3) {
+            1 => Op::MemberAdd {
+                new: self.spare,
+                learner: true,
+            },
+            2 => Op::MemberPromote { new: self.spare },
+            _ => Op::MemberRemove { old: self.spare },
+        }
+    }
+}
+
+/// Generates a watch on a key, a range, or all keys from some key onwards.
+fn watch(rng: &mut Rng) -> Op {
+    let (key, range_end) = match rng.between(1, 4) {
+        1 => (rng.one_of(&KEYS), ""),
+        2 => (rng.one_of(&KEYS), "\0"),
+        _ => rng.one_of(&RANGES),
+    };
+    let (key, range_end) = (key.into(), range_end.into());
+    let start_revision = if rng.chance(0.5) {
+        rng.between_i64(2, 10)
+    } else {
+        0
+    };
+    let for_ms = rng.between(20, 100);
+    let options = WatchOptions {
+        no_put: rng.chance(0.05),
+        no_delete: rng.chance(0.1),
+        prev_kv: rng.chance(0.3),
+        ..WatchOptions::default()
+    };
+    if options == WatchOptions::default() {
+        return Op::Watch {
+            key,
+            range_end,
+            start_revision,
+            for_ms,
+        };
+    }
+    Op::WatchWith {
+        key,
+        range_end,
+        start_revision,
+        for_ms,
+        options,
+    }
+}
+
+fn lease_call(rng: &mut Rng) -> Op {
+    let lease = rng.one_of(&LEASES);
+    match rng.between(1, 10) {
+        1 | 2 => Op::LeaseGrant {
+            lease,
+            ttl: LEASE_TTL_S,
+        },
+        3 => Op::LeaseRevoke { lease },
+        4 | 5 => Op::LeaseKeepAlive { lease },
+        6 => Op::Leases {},
+        _ => Op::LeaseTimeToLive {
+            lease,
+            keys: rng.chance(0.8),
+        },
+    }
+}
+
+fn lock_calls(rng: &mut Rng) -> Vec<Op> {
+    let (name, lease) = (|| LOCK.into(), rng.one_of(&LEASES));
+    let mut calls = vec![Op::Lock {
+        name: name(),
+        lease,
+    }];
+    if rng.chance(0.85) {
+        calls.push(Op::Unlock {
+            name: name(),
+            lease,
+        });
+    }
+    calls
+}
+
+fn cluster_info(rng: &mut Rng) -> Op {
+    match rng.between(1, 3) {
+        1 => Op::Status {},
+        2 => Op::Alarms {},
+        _ => Op::MemberList {
+            serializable: rng.chance(0.5),
+        },
+    }
+}
