@@ -9,7 +9,9 @@ use futures_util::stream::{self, StreamExt as _};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse_judge::live::RuleSet;
 use pb::auth_client::AuthClient;
+use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
+use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
@@ -89,6 +91,19 @@ impl AdminClient {
         Ok(())
     }
 
+    /// Returns the peer URL of one of the members.
+    pub(crate) async fn any_peer_url(&self) -> Result<String, LiveError> {
+        let request = pb::MemberListRequest::default();
+        let response = self.request("listing the members", request, |channel, request| async {
+            ClusterClient::new(channel).member_list(request).await
+        });
+        let members = response.await?.members.into_iter();
+        let url = members.flat_map(|member| member.peer_ur_ls).next();
+        url.ok_or_else(|| {
+            LiveError::Cluster("listing the members: no member has a peer URL".to_owned())
+        })
+    }
+
     /// Returns the cluster's current revision.
     pub(crate) async fn revision(&self) -> Result<i64, LiveError> {
         let response = self.request(
@@ -101,17 +116,22 @@ impl AdminClient {
 
     /// Finds the revisions after `base` that were written by clients outside the test plan. Such a revision is
     /// recognised by a changed key that lies outside the plan's namespace `names`.
+    ///
+    /// `compacted` is the highest revision up to which the plan may have compacted, or 0. Only a plan that has the
+    /// cluster to itself compacts, so the revisions up to that one count as its own.
     pub(crate) async fn revisions(
         &self,
         base: i64,
         names: &PlanNamespace,
+        compacted: i64,
     ) -> Result<ClusterToPlanRevisionMap, LiveError> {
         let newest = self.revision().await?;
+        let first = base.max(compacted) + 1;
         let mut foreign = Vec::new();
-        if newest > base {
+        if first <= newest {
             let watched = timeout(
                 WATCH_TIMEOUT,
-                self.collect_foreign_revisions((base + 1, newest), names, &mut foreign),
+                self.collect_foreign_revisions((first, newest), names, &mut foreign),
             )
             .await;
             let timed_out = |_| {
@@ -231,6 +251,17 @@ impl AdminClient {
             self.log_in().await?;
         }
         Ok(())
+    }
+
+    /// Revokes the lease with the ID `id`, if it exists.
+    pub(crate) async fn revoke_lease(&self, id: i64) -> Result<(), LiveError> {
+        let request = pb::LeaseRevokeRequest { id };
+        let done = self.request(
+            "revoking a plan's lease",
+            request,
+            |channel, request| async { LeaseClient::new(channel).lease_revoke(request).await },
+        );
+        ignore_not_found(done.await.map(drop), "requested lease not found")
     }
 
     async fn delete_user(&self, name: String) -> Result<(), LiveError> {

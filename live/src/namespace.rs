@@ -1,5 +1,8 @@
-//! Prefixes the keys, users and roles of a test plan, so that they cannot collide with other data in the cluster.
+//! Prefixes the keys, users and roles of a test plan, and moves its lease IDs, so that they cannot collide with other
+//! data in the cluster.
 
+use gatehouse::platform::random_u64;
+use gatehouse_clients::fuzz::LIVE_LEASE_IDS;
 use gatehouse_judge::record::{Compare, Grant, Op, Pair, Reply};
 use gatehouse_judge::text::Text;
 
@@ -13,6 +16,10 @@ pub(crate) struct PlanNamespace {
     key_prefix: String,
     /// Prefix of every user and role name.
     name_prefix: String,
+    /// Random number that is added to each of the plan's lease IDs. Its last hexadecimal digit is 0.
+    lease_base: i64,
+    /// Whether an open-ended range is sent as such. Otherwise it is cut off at the end of the namespace.
+    has_open_ranges: bool,
 }
 
 /// Prefix that starts every key, user name and role name that `gatehouse-live` creates, apart from `root`.
@@ -24,6 +31,8 @@ impl PlanNamespace {
         PlanNamespace {
             key_prefix: RUN_PREFIX.to_owned(),
             name_prefix: RUN_PREFIX.to_owned(),
+            lease_base: random_lease_base(),
+            has_open_ranges: false,
         }
     }
 
@@ -32,6 +41,24 @@ impl PlanNamespace {
         PlanNamespace {
             key_prefix: format!("{name}/"),
             name_prefix: format!("{name}:"),
+            lease_base: random_lease_base(),
+            has_open_ranges: false,
+        }
+    }
+
+    /// Lets open-ended ranges reach beyond the namespace. This is safe only in a cluster that holds no other keys.
+    pub(crate) fn with_open_ranges(self) -> PlanNamespace {
+        PlanNamespace {
+            has_open_ranges: true,
+            ..self
+        }
+    }
+
+    /// Returns the ID in the cluster of the plan's lease `lease`. The ID 0 stands for no lease, and stays 0.
+    pub(crate) fn lease(&self, lease: i64) -> i64 {
+        match lease {
+            0 => 0,
+            lease => self.lease_base | (lease & LIVE_LEASE_IDS.end()),
         }
     }
 
@@ -59,15 +86,20 @@ impl PlanNamespace {
         match key.as_str() {
             // Keep an empty key empty, so that the request still fails.
             "" => Text::default(),
-            key => format!("{}{key}", self.key_prefix).into(),
+            key => self.prefixed(key),
         }
+    }
+
+    fn prefixed(&self, key: &str) -> Text {
+        format!("{}{key}", self.key_prefix).into()
     }
 
     fn range_end(&self, end: &Text) -> Text {
         match end.as_str() {
             "" => Text::default(),
+            "\0" if self.has_open_ranges => end.clone(),
             "\0" => self.end().into(),
-            end => format!("{}{end}", self.key_prefix).into(),
+            end => self.prefixed(end),
         }
     }
 
@@ -111,10 +143,25 @@ impl PlanNamespace {
                 *role = self.name(role);
                 (*key, *range_end) = (self.key(key), self.range_end(range_end));
             }
-            Op::Put { key, .. } => *key = self.key(key),
-            Op::Get { key, range_end, .. } | Op::Delete { key, range_end, .. } => {
+            Op::Put { key, lease, .. } => (*key, *lease) = (self.key(key), self.lease(*lease)),
+            Op::Get { key, range_end, .. }
+            | Op::Delete { key, range_end, .. }
+            | Op::Watch { key, range_end, .. }
+            | Op::WatchWith { key, range_end, .. } => {
                 (*key, *range_end) = (self.key(key), self.range_end(range_end));
             }
+            Op::LeaseGrant { lease, .. }
+            | Op::LeaseRevoke { lease }
+            | Op::LeaseKeepAlive { lease }
+            | Op::LeaseTimeToLive { lease, .. } => *lease = self.lease(*lease),
+            Op::Lock { name, lease }
+            | Op::Unlock { name, lease }
+            | Op::Campaign { name, lease, .. }
+            | Op::Proclaim { name, lease, .. }
+            | Op::Resign { name, lease, .. } => {
+                (*name, *lease) = (self.prefixed(name), self.lease(*lease))
+            }
+            Op::Leader { name } | Op::Observe { name, .. } => *name = self.prefixed(name),
             Op::Txn {
                 compare,
                 success,
@@ -127,7 +174,7 @@ impl PlanNamespace {
                     self.rename(op);
                 }
             }
-            // No other operation is sent to a real cluster: see `gatehouse_clients::fuzz::for_real_members`.
+            // No other operation that `gatehouse_clients::fuzz::adapt_to_cluster` keeps has a key, a name or a lease.
             _ => {}
         }
     }
@@ -136,6 +183,13 @@ impl PlanNamespace {
     pub(crate) fn strip_prefixes(&self, op: &Op, mut reply: Reply) -> Reply {
         for Pair { key, .. } in &mut reply.kvs {
             *key = self.strip_key_prefix(key);
+        }
+        for change in reply
+            .watched
+            .iter_mut()
+            .flat_map(|watched| &mut watched.changes)
+        {
+            change.key = self.strip_key_prefix(&change.key);
         }
         for Grant { key, range_end, .. } in &mut reply.permissions {
             *key = self.strip_key_prefix(key);
@@ -159,19 +213,34 @@ impl PlanNamespace {
                 ours.sort();
                 ours
             }
+            Op::LeaseTimeToLive { .. } => reply
+                .names
+                .iter()
+                .map(|key| self.strip_key_prefix(key))
+                .collect(),
             _ => Vec::new(),
         };
         reply
     }
 
+    /// Returns the plan's name for a key. The key of a lock or an election ends with a lease ID in hexadecimal, which is
+    /// translated too.
     fn strip_key_prefix(&self, key: &Text) -> Text {
-        key.strip_prefix(&self.key_prefix).unwrap_or(key).into()
+        let key = key.strip_prefix(&self.key_prefix).unwrap_or(key);
+        key.replace(&format!("/{:x}", self.lease_base >> 4), "/")
+            .into()
     }
+}
+
+/// Returns a positive multiple of 16 with 58 random bits, so that a collision with another client's lease is negligible.
+fn random_lease_base() -> i64 {
+    ((random_u64() >> 6 << 4) | (1 << 62)).cast_signed()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use gatehouse_judge::record::place_key;
 
     #[test]
     fn namespace_confines_a_plan_to_its_own_keys_and_roles() {
@@ -196,6 +265,50 @@ mod tests {
         };
         let listed = names.strip_prefixes(&Op::RoleList {}, listed);
         assert_eq!(listed.names, ["root", "writer"].map(Text::from));
+    }
+
+    #[test]
+    fn open_ended_watch_leaves_the_namespace_only_if_that_is_allowed() {
+        let watch = Op::Watch {
+            key: "a".into(),
+            range_end: "\0".into(),
+            start_revision: 0,
+            for_ms: 1,
+        };
+        let names = PlanNamespace::new("live/x/1");
+        for (names, expected) in [
+            (names.clone(), "live/x/10"),
+            (names.with_open_ranges(), "\0"),
+        ] {
+            let Op::Watch { key, range_end, .. } = names.add_prefixes(&watch) else {
+                panic!("prefixing keeps the kind of operation");
+            };
+            assert_eq!((&*key, &*range_end), ("live/x/1/a", expected));
+        }
+    }
+
+    #[test]
+    fn lock_key_gets_the_lease_id_of_the_cluster_and_loses_it_in_replies() {
+        let names = PlanNamespace::new("live/x/1");
+        let Op::Lock { name, lease } = names.add_prefixes(&Op::Lock {
+            name: "a".into(),
+            lease: 11,
+        }) else {
+            panic!("prefixing keeps the kind of operation");
+        };
+        assert_ne!(lease, PlanNamespace::new("live/x/2").lease(11));
+        let reply = Reply {
+            names: vec![place_key(&name, lease).into()],
+            ..Reply::default()
+        };
+        let reply = names.strip_prefixes(
+            &Op::LeaseTimeToLive {
+                lease: 11,
+                keys: true,
+            },
+            reply,
+        );
+        assert_eq!(reply.names, ["a/b"]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub(crate) struct ClusterToPlanRevisionMap {
 /// The purpose for which a request contains a revision: to read at that revision, or to compare with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RequestRevisionFieldKind {
-    /// The operation reads at the revision.
+    /// The operation reads at the revision, watches from it, or compacts up to it.
     Read,
     /// The revision is the operand of a transaction's comparison with a key's create revision or mod revision.
     Compare,
@@ -31,9 +31,16 @@ enum RequestRevisionFieldKind {
 /// Calls `change` on every revision in an operation, including nested operations.
 fn for_each_revision(op: &mut Op, change: &mut impl FnMut(RequestRevisionFieldKind, &mut i64)) {
     match op {
-        Op::Get { revision, .. } if *revision != 0 => {
-            change(RequestRevisionFieldKind::Read, revision)
+        Op::Get { revision, .. }
+        | Op::Compact { revision }
+        | Op::Watch {
+            start_revision: revision,
+            ..
         }
+        | Op::WatchWith {
+            start_revision: revision,
+            ..
+        } if *revision != 0 => change(RequestRevisionFieldKind::Read, revision),
         Op::Txn {
             compare,
             success,
@@ -61,6 +68,19 @@ pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
     for_each_revision(op, &mut |_, revision| {
         *revision = ClusterToPlanRevisionMap::to_cluster(base, *revision);
     });
+}
+
+/// Returns the highest cluster revision up to which a call in `events` asked to compact, or 0 if none did. `base` is the
+/// cluster's revision when the plan began.
+pub(crate) fn highest_compaction(base: i64, events: &[Event]) -> i64 {
+    let requested = events.iter().filter_map(|event| match &event.what {
+        What::Invoke { op, .. } => match **op {
+            Op::Compact { revision } => Some(revision),
+            _ => None,
+        },
+        _ => None,
+    });
+    ClusterToPlanRevisionMap::to_cluster(base, requested.max().unwrap_or(0))
 }
 
 impl ClusterToPlanRevisionMap {
@@ -142,6 +162,13 @@ impl ClusterToPlanRevisionMap {
         for pair in &mut reply.kvs {
             pair.create_revision = self.to_plan(pair.create_revision);
             pair.mod_revision = self.to_plan(pair.mod_revision);
+        }
+        for change in reply
+            .watched
+            .iter_mut()
+            .flat_map(|watched| &mut watched.changes)
+        {
+            change.revision = self.to_plan(change.revision);
         }
         for reply in &mut reply.responses {
             self.convert_reply(reply);

@@ -7,14 +7,17 @@ use crate::interrupt::InterruptFlag;
 use crate::members::{AdminClient, RETRY_TIMEOUT};
 use crate::namespace::PlanNamespace;
 use crate::restarts;
-use crate::site::LiveClusterEnvironment;
+use crate::revisions::{ClusterToPlanRevisionMap, highest_compaction};
+use crate::site::{LiveClusterEnvironment, PlanStart};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
+use gatehouse_clients::fuzz::ClusterUse;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::live::{self, Finding, Report, RuleSet, Tolerance};
-use gatehouse_judge::record::{Event, Header, History};
+use gatehouse_judge::record::{Event, Header, History, Op};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -57,6 +60,7 @@ pub(crate) struct PlanRunner {
     pub(crate) commands: FaultCommands,
     pub(crate) interrupt: InterruptFlag,
     pub(crate) rules: RuleSet,
+    pub(crate) cluster_use: ClusterUse,
 }
 
 impl PlanRunner {
@@ -69,38 +73,53 @@ impl PlanRunner {
         names: PlanNamespace,
     ) -> Result<PlanResult, LiveError> {
         let start = Instant::now();
-        let (members, initial) = (Arc::clone(&self.members), &self.initial);
-        let base = self.prepare(&names).await?;
-        let site = LiveClusterEnvironment::new(
-            (Arc::clone(&plan), seed),
-            Arc::clone(&members),
-            names.clone(),
-            (base, initial.has_root),
-        );
+        let is_disposable = self.cluster_use == ClusterUse::Disposable;
+        let names = if is_disposable {
+            names.with_open_ranges()
+        } else {
+            names
+        };
+        let before = self.prepare(&plan, &names).await?;
+        let base = before.revision;
+        let members = Arc::clone(&self.members);
+        let site =
+            LiveClusterEnvironment::new((Arc::clone(&plan), seed), members, names.clone(), before);
         let site = Arc::new(site);
         let outcome = self.execute(&site).await;
         let recorded = site.take_recorded();
-        let is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
+        let mut is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
         // Remove the plan's data even if the run failed.
+        let compacted = highest_compaction(base, &recorded.events);
         let revision_map = match &outcome {
-            Ok(_) => Some(members.revisions(base, &names).await),
+            Ok(_) => Some(self.members.revisions(base, &names, compacted).await),
             Err(_) => None,
         };
-        match self.clean(&names).await {
-            Err(failure) if is_cluster_down => eprintln!("{failure}"),
+        match self.clean(&plan, &names).await {
+            Err(failure) if is_cluster_down || is_disposable => {
+                eprintln!("{failure}");
+                is_cluster_down = true;
+            }
             cleaned => cleaned?,
         }
         let run_failure = outcome?.map(|run_failure| run_failure.verdict);
         let mut events = recorded.events;
         match revision_map {
+            // No other client writes to a disposable cluster, so the history can still be checked.
+            Some(Err(failure)) if is_disposable => {
+                eprintln!("{failure}");
+                is_cluster_down = true;
+                ClusterToPlanRevisionMap {
+                    base,
+                    foreign: Vec::new(),
+                }
+                .convert_events(&mut events);
+            }
             // Responses cannot be compared with each other without knowing which revisions other clients wrote.
             Some(Err(_)) if is_cluster_down => restarts::discard_all_outcomes(&mut events),
-            Some(revisions) => {
-                revisions?.convert_events(&mut events);
-                restarts::discard_stale_local_reads(&mut events);
-            }
+            Some(revisions) => revisions?.convert_events(&mut events),
             None => {}
         }
+        restarts::discard_stale_local_reads(&mut events);
         let history = self.history(&plan, seed, events, run_failure.as_ref());
         let (report, history) = check_history(history, self.rules).await?;
         Ok(PlanResult {
@@ -134,28 +153,48 @@ impl PlanRunner {
         })
     }
 
-    /// Prepares the cluster for a test plan, and returns the cluster's current revision. Disables authentication,
+    /// Prepares the cluster for a test plan, and returns the cluster's state. Disables authentication,
     /// unless the cluster has users other than root, and waits until every member is up to date. If that fails,
     /// restores the original authentication setting.
-    async fn prepare(&self, names: &PlanNamespace) -> Result<i64, LiveError> {
+    async fn prepare(&self, plan: &Plan, names: &PlanNamespace) -> Result<PlanStart, LiveError> {
         let prepared = async {
             self.members
                 .disable_auth_unless_shared(&self.initial)
                 .await?;
             self.members.catch_up().await?;
-            self.members.revision().await
+            let adds_member = operations(plan).any(|op| matches!(op, Op::MemberAdd { .. }));
+            Ok(PlanStart {
+                revision: self.members.revision().await?,
+                has_root: self.initial.has_root,
+                taken_peer_url: match adds_member {
+                    true => self.members.any_peer_url().await?,
+                    false => String::new(),
+                },
+            })
         };
         let prepared = prepared.await;
         if prepared.is_err() {
-            self.clean(names).await?;
+            self.clean(plan, names).await?;
         }
         prepared
     }
 
     /// Removes a plan's data. On failure, tells the user how to clean up manually.
-    async fn clean(&self, names: &PlanNamespace) -> Result<(), LiveError> {
-        let cleaned = self.members.clean(&self.initial, names).await;
-        if cleaned.is_err() {
+    async fn clean(&self, plan: &Plan, names: &PlanNamespace) -> Result<(), LiveError> {
+        let granted = operations(plan).filter_map(|op| match op {
+            Op::LeaseGrant { lease, .. } => Some(names.lease(*lease)),
+            _ => None,
+        });
+        let granted: BTreeSet<i64> = granted.collect();
+        let cleaned = async {
+            self.members.clean(&self.initial, names).await?;
+            for lease in granted {
+                self.members.revoke_lease(lease).await?;
+            }
+            Ok(())
+        };
+        let cleaned = cleaned.await;
+        if cleaned.is_err() && self.cluster_use == ClusterUse::Shared {
             let initial_state = if self.initial.is_auth_enabled {
                 "on"
             } else {
@@ -263,6 +302,12 @@ impl PlanRunner {
     }
 }
 
+/// Returns the operations of all steps of `plan`.
+fn operations(plan: &Plan) -> impl Iterator<Item = &Op> {
+    let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
+    plan.setup.iter().chain(client_steps).map(|step| &step.op)
+}
+
 fn run_failure(kind: VerdictKind, property: &str, sentence: String) -> RunFailure {
     RunFailure {
         verdict: Verdict {
@@ -276,11 +321,16 @@ fn run_failure(kind: VerdictKind, property: &str, sentence: String) -> RunFailur
     }
 }
 
-/// Runs the checker on a thread whose stack is large enough for the recursive search for a linearization.
+/// Runs the checker on a thread whose stack is large enough for the recursive search for a linearization. If the
+/// checker panics, the verdict is `Undecided`, so that the history is kept.
 async fn check_history(history: History, rules: RuleSet) -> Result<(Report, History), LiveError> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let check = move || {
-        let report = live::check(&history, rules);
+        let report = catch_unwind(AssertUnwindSafe(|| live::check(&history, rules)));
+        let report = report.unwrap_or_else(|_| {
+            let sentence = "the checker panicked; see stderr".to_owned();
+            Report::new(run_failure(VerdictKind::Undecided, "judge", sentence).verdict)
+        });
         // Sending cannot fail while the caller awaits the receiver.
         let _ = sender.send((report, history));
     };

@@ -9,7 +9,7 @@ use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::results::SessionResults;
 use crate::runner::PlanRunner;
 use gatehouse::platform::random_u64;
-use gatehouse_clients::fuzz::{for_real_members, live_plan};
+use gatehouse_clients::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
 use gatehouse_clients::plan::{Plan, PlanStep, scenarios};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
@@ -49,6 +49,7 @@ pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
     });
     let runner = PlanRunner {
         rules: members.detect_rules().await?,
+        cluster_use: ClusterUse::Shared,
         members,
         initial,
         commands,
@@ -165,7 +166,7 @@ fn ensure_cluster_is_usable(
 /// Generates the test plan for `seed`. The plan contains only the kinds of faults for which the user has given a shell
 /// command with `--on`.
 fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
-    let mut plan = live_plan(seed);
+    let mut plan = generate_live_plan(seed, runner.cluster_use);
     plan.faults = runner.commands.generate_faults(seed);
     if !runner.initial.other_users.is_empty() {
         // The cluster's other users need authentication to stay enabled.
@@ -234,5 +235,5 @@ fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
             );
         }
     }
-    Ok(for_real_members(plan))
+    Ok(adapt_to_cluster(plan, ClusterUse::Shared))
 }

@@ -17,6 +17,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use tonic::metadata::AsciiMetadataValue;
 
+/// The raft ID that plans use for a machine that is not a member. Real IDs are 64-bit hashes or random numbers.
+const NON_MEMBER_ID: u64 = 1;
+
+/// The state of the cluster before a plan's first step.
+pub(crate) struct PlanStart {
+    pub(crate) revision: i64,
+    /// Whether the user `root` exists.
+    pub(crate) has_root: bool,
+    /// The peer URL of a member, or an empty string if the plan adds no member. A plan's MemberAdd names this URL, so
+    /// that the call fails after its permission check and the membership stays unchanged.
+    pub(crate) taken_peer_url: String,
+}
+
 /// The history events that were recorded during a test plan, and the number of calls among them.
 #[derive(Default)]
 pub(crate) struct RecordedEvents {
@@ -32,10 +45,7 @@ pub(crate) struct LiveClusterEnvironment {
     labels: StepLabels,
     members: Arc<AdminClient>,
     names: PlanNamespace,
-    /// The cluster's revision before the plan's first step.
-    base: i64,
-    /// Whether the cluster already had a root user before the plan.
-    has_root: bool,
+    before: PlanStart,
     /// Whether the plan's setup has finished.
     is_setup_done: AtomicBool,
     passwords: Mutex<BTreeMap<String, String>>,
@@ -48,7 +58,7 @@ impl LiveClusterEnvironment {
         (plan, seed): (Arc<Plan>, u64),
         members: Arc<AdminClient>,
         names: PlanNamespace,
-        (base, has_root): (i64, bool),
+        before: PlanStart,
     ) -> LiveClusterEnvironment {
         let root_password_id = plan.setup.iter().find_map(|step| match &step.op {
             Op::UserAdd { user, password } if user == ROOT => Some(password.to_string()),
@@ -61,8 +71,7 @@ impl LiveClusterEnvironment {
             seed,
             members,
             names,
-            base,
-            has_root,
+            before,
             is_setup_done: AtomicBool::new(false),
             passwords: Mutex::new(passwords.into_iter().collect()),
             start: Instant::now(),
@@ -100,7 +109,7 @@ impl LiveClusterEnvironment {
             Op::GrantRole { user, role } => user == ROOT && role == ROOT,
             _ => false,
         };
-        is_about_root && self.has_root && !self.is_setup_done.load(Ordering::Relaxed)
+        is_about_root && self.before.has_root && !self.is_setup_done.load(Ordering::Relaxed)
     }
 
     fn followers(&self) -> Vec<u64> {
@@ -180,11 +189,14 @@ impl ClientEnvironment for LiveClusterEnvironment {
     }
 
     fn id_of(&self, member: u64) -> Option<u64> {
+        if member > self.plan.cluster.members {
+            return Some(NON_MEMBER_ID);
+        }
         self.members.id_of(member)
     }
 
-    fn peer_url(&self, member: u64) -> String {
-        self.members.url(member).to_owned()
+    fn peer_url(&self, _member: u64) -> String {
+        self.before.taken_peer_url.clone()
     }
 
     fn password(&self, id: &str) -> String {
@@ -232,7 +244,7 @@ impl ClientEnvironment for LiveClusterEnvironment {
             return Cow::Owned(Op::UserGet { user: ROOT.into() });
         }
         let mut op = self.names.add_prefixes(op);
-        revisions::convert_op_to_cluster(self.base, &mut op);
+        revisions::convert_op_to_cluster(self.before.revision, &mut op);
         Cow::Owned(op)
     }
 
