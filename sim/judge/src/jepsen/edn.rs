@@ -135,6 +135,11 @@ impl<'t> EdnReader<'t> {
         }
     }
 
+    /// Returns the text that has not been consumed yet.
+    pub(super) fn rest(&self) -> &'t str {
+        &self.text[self.at..]
+    }
+
     /// Consumes the byte that [`peek`](EdnReader::peek) returned.
     pub(super) fn skip_one(&mut self) {
         self.at += 1;

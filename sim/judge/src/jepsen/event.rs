@@ -22,6 +22,8 @@ pub(super) struct JepsenEvent<'t> {
     pub(super) version: Option<u64>,
     /// The event's `:index` field, which is the event's position in the history that Jepsen recorded.
     pub(super) index: Option<u64>,
+    /// Keyword or number at the start of the event's `:error` field, such as `:net-timeout`.
+    pub(super) error_code: Option<&'t str>,
 }
 
 /// The `:type` of a Jepsen event.
@@ -98,7 +100,7 @@ impl<'t> JepsenEvent<'t> {
             );
             return Err(JepsenParseError::new(at, what));
         };
-        const NAMES: [&str; 6] = ["process", "type", "f", "key", "value", "index"];
+        const NAMES: [&str; 7] = ["process", "type", "f", "key", "value", "index", "error"];
         let mut fields = [const { None }; NAMES.len()];
         for (key, value) in pairs {
             let key_at = key.at;
@@ -111,7 +113,7 @@ impl<'t> JepsenEvent<'t> {
                 ));
             }
         }
-        let [process, stage, f, key, value, index] = fields;
+        let [process, stage, f, key, value, index, error] = fields;
         let missing = |name: &str| JepsenParseError::new(at, format!("the event has no `:{name}`"));
         let process = name(process.ok_or_else(|| missing("process"))?, ":process")?;
         if process == "nemesis" {
@@ -130,8 +132,24 @@ impl<'t> JepsenEvent<'t> {
             value,
             version: None,
             index,
+            error_code: error.and_then(|error| {
+                let first = match &error.kind {
+                    EdnValue::List(forms) => forms.first()?,
+                    _ => &error,
+                };
+                match first.kind {
+                    EdnValue::Word(word) => as_error_code(word),
+                    _ => None,
+                }
+            }),
         }))
     }
+}
+
+/// Returns `word` if it is a keyword or a number, and so can be an error code. Free text is never used as a code,
+/// because an error message may hold private data.
+pub(super) fn as_error_code(word: &str) -> Option<&str> {
+    (word.starts_with(':') || word.parse::<u32>().is_ok()).then_some(word)
 }
 
 /// Escapes a text and truncates it for use in an error message.

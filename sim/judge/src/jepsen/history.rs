@@ -2,6 +2,7 @@
 
 use super::calls::build_history;
 use super::data_model::DataModel;
+use super::error_codes::summarise_errors;
 use super::format::HistoryFormat;
 use super::key_value::KeyValueEventDecoder;
 use super::keys::split_keys;
@@ -11,7 +12,7 @@ use super::parse_error::JepsenParseError;
 use super::register::RegisterEventDecoder;
 use super::versions::{self, VersionedRegisterEventDecoder};
 use crate::history_file::HistoryError;
-use crate::linearizability::{BUDGET, History, Model, check, check_briefly};
+use crate::linearizability::{BUDGET, History, Model, NO_RESPONSES, check, check_briefly};
 use crate::objects::{KeyValue, MultiRegister, Mutex, Register, VersionedRegister};
 use crate::verdict::{Verdict, VerdictKind};
 use std::io::Read;
@@ -29,6 +30,8 @@ pub struct JepsenHistory {
     /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub model: DataModel,
     calls: Box<dyn CheckableCalls>,
+    /// A line that lists the most frequent error codes in the history, if it has any.
+    error_summary: Option<String>,
 }
 
 /// The calls of a history together with their model, whatever its type.
@@ -85,7 +88,11 @@ impl JepsenHistory {
 
     /// Checks the history for linearizability.
     pub fn judge(&self) -> Verdict {
-        self.calls.check()
+        let mut verdict = self.calls.check();
+        if verdict.property.as_deref() == Some(NO_RESPONSES) {
+            verdict.explanation.extend(self.error_summary.clone());
+        }
+        verdict
     }
 
     /// Checks the history for linearizability, and returns only the kind of the verdict, without an explanation.
@@ -164,5 +171,6 @@ fn parse(text: &str, model: Option<DataModel>) -> Result<JepsenHistory, JepsenPa
         format,
         model,
         calls,
+        error_summary: summarise_errors(&events),
     })
 }

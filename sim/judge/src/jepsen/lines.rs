@@ -2,7 +2,7 @@
 //! between the words, and its log, in which a prefix such as `INFO  jepsen.util - ` precedes the same text.
 
 use super::edn::EdnReader;
-use super::event::{JepsenEvent, JepsenEventType, abbreviate, name};
+use super::event::{JepsenEvent, JepsenEventType, abbreviate, as_error_code, name};
 use super::parse_error::JepsenParseError;
 use std::ops::Range;
 
@@ -100,6 +100,9 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
     // A failure with a trailing reason was not caused by a failed comparison, so its value is dropped.
     let has_reason = stage == JepsenEventType::Fail && reader.peek()?.is_some();
     let value = value.filter(|_| !has_reason);
+    // The error is printed without quotes, so it may not be valid EDN.
+    let mut error_words = reader.rest().split(['[', ']', ' ', '\t']);
+    let error_code = error_words.find(|word| !word.is_empty());
     Ok(Some(JepsenEvent {
         at,
         process,
@@ -110,5 +113,6 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         value,
         version: None,
         index: None,
+        error_code: error_code.and_then(as_error_code),
     }))
 }

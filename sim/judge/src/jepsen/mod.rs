@@ -17,6 +17,7 @@
 mod calls;
 mod data_model;
 mod edn;
+mod error_codes;
 mod event;
 mod format;
 mod history;

@@ -6,7 +6,7 @@ use super::history::{CallOutcome, History, RecordedCall};
 use super::minimise::{Counterexample, minimise};
 use super::model::Model;
 use super::partition::HistoryPartition;
-use super::search::{HistoryPartitionSearch, REJECTING_STATES_MAX};
+use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult, REJECTING_STATES_MAX};
 use crate::verdict::Verdict;
 
 /// Maximum number of calls that the explanation of a violation lists. Each call takes one line.
@@ -24,12 +24,12 @@ pub(super) fn explain<M: Model>(
     let id = part.calls[blocked].id;
     let call = &history.calls[id];
     let mut search = HistoryPartitionSearch::new(model, part, budget).watching(blocked);
-    search.run();
-    let states_seen: Vec<String> = search
-        .rejecting_states()
-        .iter()
-        .map(|state| model.tell_state(state))
-        .collect();
+    // A search that gives up has seen only some of the states, and listing those would mislead.
+    let states = match search.run() {
+        HistoryPartitionSearchResult::OverBudget => &[],
+        _ => search.rejecting_states(),
+    };
+    let states_seen: Vec<String> = states.iter().map(|state| model.tell_state(state)).collect();
     // Calls sent after the blocked call returned cannot matter.
     let end = match call.end {
         CallOutcome::Answered { event, .. } => event,
@@ -38,10 +38,7 @@ pub(super) fn explain<M: Model>(
     let ids = part.calls.iter().map(|entry| entry.id);
     let ids: Vec<usize> = ids.filter(|id| history.calls[*id].sent < end).collect();
     let counterexample = minimise(model, history, &ids, id);
-    let of_part = match model.part(&call.call) {
-        "" => String::new(),
-        part => format!(" to {}", part.escape_debug()),
-    };
+    let of_part = part.name_suffix(model);
     let sentence = format!(
         "no order of the calls{of_part} explains the responses: {}",
         describe_blocked_call(&describe_call(model, history, call), &states_seen)

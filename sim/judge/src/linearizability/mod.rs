@@ -7,14 +7,18 @@
 //! The checker works with any object that is described as a [`Model`], and knows nothing else about it.
 //! [`objects`](crate::objects) provides several models.
 
+mod beam;
 mod budget;
+mod configuration;
 mod explain;
 mod history;
 mod list;
 mod minimise;
 mod model;
 mod partition;
+mod schedule;
 mod search;
+mod undecided;
 
 #[cfg(test)]
 mod tests;
@@ -23,12 +27,13 @@ pub use budget::Budget;
 pub use history::{History, Pending};
 pub(crate) use list::IndexLinkedList;
 pub use model::Model;
+pub(crate) use undecided::NO_RESPONSES;
 
 use crate::verdict::{Verdict, VerdictKind};
 use explain::explain;
 use minimise::find_impossible_response;
 use partition::{HistoryPartition, group_by_part};
-use search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
+use schedule::{NonLinearizablePartition, search_in_rounds};
 
 /// Default limits on the work that [`check`] does for one history. They allow a few seconds of searching and a few
 /// hundred megabytes of memory.
@@ -37,20 +42,10 @@ pub const BUDGET: Budget = Budget {
     states: 2_000_000,
 };
 
-/// Step limit for each partition in the first round of the search. A partition holds the calls to one independent
-/// object, such as one key.
-///
-/// Most violations are found quickly. The limit is therefore small, so that one expensive partition cannot use up the
-/// whole budget before the other partitions are searched.
-const FIRST_ROUND_STEPS: u64 = 4_000;
-/// Factor by which the step limit grows after each round of the linearizability search. In each round, every unfinished
-/// partition of the history is searched up to that limit.
-const STEP_GROWTH_FACTOR: u64 = 4;
-
 /// Checks whether a history is linearizable and, if it is not, reports the calls that cannot be ordered.
 ///
 /// The same history always gets the same verdict. The verdict is [`Undecided`](VerdictKind::Undecided) if the search
-/// exhausts its budget or no call has a known outcome.
+/// exhausts its budget, or if the history has no response to check. The verdict then says which of the two it was.
 pub fn check<M: Model>(model: &M, history: &History<M>) -> Verdict {
     check_within(model, history, BUDGET)
 }
@@ -65,23 +60,12 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
             let blocked = ids.iter().position(|other| *other == id);
             explain(model, history, &part, blocked.unwrap_or_default(), budget)
         }
-        LinearizabilityOutcome::NotLinearizable { part, blocked } => {
-            explain(model, history, part, blocked, budget)
+        LinearizabilityOutcome::NotLinearizable(found) => {
+            explain(model, history, found.part, found.blocked, found.budget)
         }
-        LinearizabilityOutcome::NoResponses => {
-            let sentence = "no call has a known outcome";
-            undecided("history", sentence.to_owned())
-        }
-        LinearizabilityOutcome::OverBudget(part) => {
-            let of_part = match model.part(part.calls[0].call) {
-                "" => String::new(),
-                part => format!(" to {}", part.escape_debug()),
-            };
-            let sentence = format!(
-                "the search ran out of budget: {} calls{of_part} have too many possible orders",
-                part.calls.len()
-            );
-            undecided("search", sentence)
+        LinearizabilityOutcome::NoResponses => undecided::no_responses(history),
+        LinearizabilityOutcome::OverBudget(left) => {
+            undecided::over_budget(model, left[0], parts.len() - left.len(), parts.len())
         }
     }
 }
@@ -91,7 +75,7 @@ pub fn check_within<M: Model>(model: &M, history: &History<M>, budget: Budget) -
 pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) -> VerdictKind {
     match search_partitions(model, history, &partitions(model, history), budget) {
         LinearizabilityOutcome::Linearizable => VerdictKind::Ok,
-        LinearizabilityOutcome::NotLinearizable { .. }
+        LinearizabilityOutcome::NotLinearizable(_)
         | LinearizabilityOutcome::ImpossibleResponse { .. } => VerdictKind::Violation,
         LinearizabilityOutcome::NoResponses | LinearizabilityOutcome::OverBudget(_) => {
             VerdictKind::Undecided
@@ -104,18 +88,15 @@ pub fn check_briefly<M: Model>(model: &M, history: &History<M>, budget: Budget) 
 enum LinearizabilityOutcome<'p, 'h, M: Model> {
     /// Every partition of the history can be linearized.
     Linearizable,
-    /// The calls in the history partition `part` cannot be linearized. `blocked` is the index of the call that cannot
-    /// be put anywhere in the order.
-    NotLinearizable {
-        part: &'p HistoryPartition<'h, M>,
-        blocked: usize,
-    },
+    /// The calls of one partition cannot be linearized.
+    NotLinearizable(NonLinearizablePartition<'p, 'h, M>),
     /// The call `id` returned a response that no order of the calls can produce. For example, it read a value that was
     /// never written. The calls `ids`, which include this call, therefore cannot be linearized.
     ImpossibleResponse { ids: Vec<usize>, id: usize },
-    /// The search hit its work limit before it could tell whether this partition is linearizable.
-    OverBudget(&'p HistoryPartition<'h, M>),
-    /// No call has a known outcome.
+    /// The search hit its work limit before it could tell whether these partitions are linearizable. The list is not
+    /// empty.
+    OverBudget(Vec<&'p HistoryPartition<'h, M>>),
+    /// Every call either failed without effect or has an unknown outcome.
     NoResponses,
 }
 
@@ -127,7 +108,7 @@ fn partitions<'h, M: Model>(model: &M, history: &'h History<M>) -> Vec<HistoryPa
 }
 
 fn search_partitions<'p, 'h, M: Model>(
-    model: &M,
+    model: &'p M,
     history: &'h History<M>,
     parts: &'p [HistoryPartition<'h, M>],
     budget: Budget,
@@ -135,27 +116,11 @@ fn search_partitions<'p, 'h, M: Model>(
     if parts.iter().all(|part| part.events.is_empty()) {
         return LinearizabilityOutcome::NoResponses;
     }
-    let mut steps_left = budget.steps;
-    let mut undecided_parts: Vec<&HistoryPartition<'h, M>> = parts.iter().collect();
-    let mut step_limit = FIRST_ROUND_STEPS;
-    while !undecided_parts.is_empty() && steps_left > 0 {
-        let mut hard = Vec::new();
-        for part in undecided_parts {
-            let steps = step_limit.min(steps_left);
-            let mut search = HistoryPartitionSearch::new(model, part, Budget { steps, ..budget });
-            let result = search.run();
-            steps_left = steps_left.saturating_sub(search.steps());
-            match result {
-                HistoryPartitionSearchResult::Linearizable => {}
-                HistoryPartitionSearchResult::NotLinearizable { blocked } => {
-                    return LinearizabilityOutcome::NotLinearizable { part, blocked };
-                }
-                HistoryPartitionSearchResult::OverBudget => hard.push(part),
-            }
-        }
-        undecided_parts = hard;
-        step_limit = step_limit.saturating_mul(STEP_GROWTH_FACTOR);
-    }
+    let undecided_parts = match search_in_rounds(model, parts, budget) {
+        Ok(left) if left.is_empty() => return LinearizabilityOutcome::Linearizable,
+        Ok(left) => left,
+        Err(found) => return LinearizabilityOutcome::NotLinearizable(found),
+    };
     // A response that no call can have caused, such as a value that was never written, is provably wrong without a full
     // search.
     for part in &undecided_parts {
@@ -164,19 +129,5 @@ fn search_partitions<'p, 'h, M: Model>(
             return LinearizabilityOutcome::ImpossibleResponse { ids, id };
         }
     }
-    undecided_parts
-        .first()
-        .map_or(LinearizabilityOutcome::Linearizable, |part| {
-            LinearizabilityOutcome::OverBudget(part)
-        })
-}
-
-fn undecided(layer: &str, sentence: String) -> Verdict {
-    Verdict {
-        kind: VerdictKind::Undecided,
-        property: Some(layer.to_owned()),
-        sentence,
-        calls: Vec::new(),
-        explanation: Vec::new(),
-    }
+    LinearizabilityOutcome::OverBudget(undecided_parts)
 }

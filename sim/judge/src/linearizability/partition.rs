@@ -155,6 +155,44 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
         part
     }
 
+    /// Returns the words that name this partition's object after the word "calls" in a message, such as ` to key1`. The
+    /// result is empty if the object has no name.
+    pub(super) fn name_suffix(&self, model: &M) -> String {
+        match self
+            .calls
+            .first()
+            .map_or("", |entry| model.part(entry.call))
+        {
+            "" => String::new(),
+            name => format!(" to {}", name.escape_debug()),
+        }
+    }
+
+    /// Returns the largest number of calls with a known outcome that are in progress at the same time.
+    pub(super) fn concurrency(&self) -> usize {
+        let in_progress = self.events.iter().scan(0, |count, event| {
+            *count = if event.is_end { *count - 1 } else { *count + 1 };
+            Some(*count)
+        });
+        in_progress.max().unwrap_or(0)
+    }
+
+    /// Groups the calls that have an unknown outcome and may change the state, so that each group holds identical
+    /// requests. The calls of a group, and the first calls of the groups, are in the order in which they were sent.
+    pub(super) fn identical_optional_calls(&self) -> Vec<Vec<usize>> {
+        let mut groups: Vec<Vec<usize>> = Vec::new();
+        let mut group_of = vec![0; self.calls.len()];
+        for &call in &self.optional {
+            let earlier = self.calls[call].identical_earlier;
+            group_of[call] = earlier.map_or(groups.len(), |earlier| group_of[earlier]);
+            match groups.get_mut(group_of[call]) {
+                Some(group) => group.push(call),
+                None => groups.push(vec![call]),
+            }
+        }
+        groups
+    }
+
     /// Looks for an earlier call that has the same request as `call` and whose outcome is unknown. Returns the index of
     /// the most recent such call.
     fn find_identical_earlier(&self, call: usize) -> Option<usize> {

@@ -156,3 +156,47 @@ fn multi_register_transactions_are_atomic() {
             .contains("completes with other registers")
     );
 }
+
+/// Returns the verdict for `text` with its explanation, one line each.
+fn verdict_lines(text: &str) -> Vec<String> {
+    let history = JepsenHistory::read(Path::new("file"), text.as_bytes(), None);
+    let verdict = history.unwrap().judge();
+    [vec![verdict.to_string()], verdict.explanation].concat()
+}
+
+#[test]
+fn verdict_on_a_run_without_a_successful_call_gives_counts_and_error_codes() {
+    let calls = [
+        (":read", "[0 nil]", ":fail", ":net-timeout"),
+        (":write", "[0 4]", ":info", ":net-timeout"),
+        (":cas", "[1 [2 3]]", ":fail", "[:crash \"secret\"]"),
+        (":read", "[1 nil]", ":fail", "\"secret\""),
+    ];
+    let (mut text, mut edn) = (String::new(), String::new());
+    for (process, (f, value, end, error)) in calls.into_iter().enumerate() {
+        let unquoted = error.replace('"', "");
+        text += &format!(
+            "{process}\t:invoke\t{f}\t{value}\n{process}\t{end}\t{f}\t{value}\t{unquoted}\n"
+        );
+        let call = format!(":process {process}, :f {f}, :value {value}");
+        edn += &format!("{{:type :invoke, {call}}}\n{{:type {end}, {call}, :error {error}}}\n");
+    }
+    let expected = [
+        "undecided history: no informative responses: no call succeeded (3 failed, 1 with an unknown outcome)",
+        "the search budget is not the cause: correct and faulty systems alike can produce this history",
+        "find out why the calls failed or timed out, and run the test again",
+        "most frequent errors: :net-timeout (2), :crash (1)",
+    ];
+    assert_eq!(verdict_lines(&text), expected);
+    assert_eq!(verdict_lines(&edn), expected);
+    text += "9\t:invoke\t:read\t[0 nil]\n9\t:ok\t:read\t[0 4]\n";
+    assert_eq!(verdict_lines(&text), ["ok"]);
+}
+
+#[test]
+fn verdict_on_a_log_without_events_says_that_there_are_no_calls() {
+    assert_eq!(
+        verdict_lines("INFO jepsen.util: Relative time begins now")[0],
+        "undecided history: no informative responses: the history has no calls"
+    );
+}

@@ -1,5 +1,6 @@
 //! Tests of the linearizability checker.
 
 mod brute_force;
+mod maelstrom_histories;
 mod random_histories;
 mod verdicts;

@@ -1,7 +1,10 @@
 //! Compares the search with brute force on thousands of small random histories, both valid and invalid.
 
+use super::super::beam::BeamSearch;
 use super::super::history::{History, Pending};
-use super::super::{check, model::Model};
+use super::super::partition::{HistoryPartition, group_by_part};
+use super::super::search::HistoryPartitionSearchResult;
+use super::super::{BUDGET, check, model::Model};
 use super::brute_force::has_order;
 use crate::objects::{
     Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall, Register, RegisterAct,
@@ -90,6 +93,16 @@ fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
     history
 }
 
+/// Returns whether the beam search alone finds the history linearizable. `check` would not use it on a small history.
+fn beam_search_accepts<M: Model>(model: &M, history: &History<M>) -> bool {
+    group_by_part(model, history).iter().all(|ids| {
+        let part = HistoryPartition::new(model, history, ids, |_| true);
+        let result = BeamSearch::new(model, &part).unwrap().run(BUDGET);
+        assert_ne!(result, HistoryPartitionSearchResult::OverBudget);
+        result == HistoryPartitionSearchResult::Linearizable
+    })
+}
+
 fn compare_with_brute_force<M: RandomCallGenerator + Default>() {
     let model = M::default();
     let (mut right, mut wrong) = (0, 0);
@@ -101,6 +114,11 @@ fn compare_with_brute_force<M: RandomCallGenerator + Default>() {
         }
         let expected = has_order(&model, &history);
         assert_eq!(kind == VerdictKind::Ok, expected, "seed {seed}");
+        assert_eq!(
+            beam_search_accepts(&model, &history),
+            expected,
+            "seed {seed}"
+        );
         if expected { right += 1 } else { wrong += 1 }
     }
     assert!(right > 300 && wrong > 300, "{right} right, {wrong} wrong");
@@ -114,4 +132,22 @@ fn search_agrees_with_brute_force_on_register_histories() {
 #[test]
 fn search_agrees_with_brute_force_on_key_value_histories() {
     compare_with_brute_force::<KeyValue>();
+}
+
+#[test]
+fn beam_search_lets_a_timed_out_write_restore_the_value_after_another_write() {
+    // The only valid order is: write 1, write 2, the timed-out write 1, the compare-and-set, the read.
+    let mut history = History::new();
+    let first = history.invoke("a", RegisterCall::write("", "1"));
+    history.answer(first, RegisterAnswer::Done);
+    let _timed_out = history.invoke("a", RegisterCall::write("", "1"));
+    let second = history.invoke("b", RegisterCall::write("", "2"));
+    let (key, from, to) = (Text::default(), "1".into(), "3".into());
+    let act = RegisterAct::Cas { from, to };
+    let cas = history.invoke("c", RegisterCall { key, act });
+    history.answer(cas, RegisterAnswer::Done);
+    history.answer(second, RegisterAnswer::Done);
+    let read = history.invoke("c", RegisterCall::read(""));
+    history.answer(read, RegisterAnswer::Value("3".into()));
+    assert!(beam_search_accepts(&Register::default(), &history));
 }

@@ -79,3 +79,21 @@ fn reading_a_never_written_value_is_detected_with_a_tiny_search_budget() {
     ];
     assert_eq!(verdict.explanation, expected);
 }
+
+#[test]
+fn violation_after_many_concurrent_writes_is_found_within_the_default_budget() {
+    let mut history = History::new();
+    let write = |value: u8| history.invoke("writer", RegisterCall::write("", value.to_string()));
+    for call in Vec::from_iter((0..20).map(write)) {
+        history.answer(call, RegisterAnswer::Done);
+    }
+    // All writes have returned, so the value cannot change between the two reads.
+    for value in ["1", "2"] {
+        let call = history.invoke("reader", RegisterCall::read(""));
+        history.answer(call, RegisterAnswer::Value(value.into()));
+    }
+    let verdict = check(&Register::default(), &history);
+    assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict}");
+    let suffix = "reader: read 2 (events 43 to 44) has no place in the order";
+    assert!(verdict.sentence.ends_with(suffix), "{verdict}");
+}

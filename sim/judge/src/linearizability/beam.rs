@@ -1,0 +1,341 @@
+//! Beam search for a linearization of one partition (Lowe's just-in-time linearization, with a bounded number of
+//! configurations).
+//!
+//! The depth-first search does badly if calls time out. It can hide a wrong choice by using up a timed-out write, and
+//! it notices the mistake only much later, when another response needs that write. This search instead goes through the
+//! responses in real-time order and keeps several [`Configuration`]s, preferring those that have used the fewest calls
+//! with an unknown outcome.
+//!
+//! Every configuration stands for a valid order of the calls so far, so reaching the last response proves that the
+//! partition is linearizable. Running out of configurations proves a violation only if none was dropped to keep the
+//! beam narrow. Otherwise the search returns to a checkpoint and tries again with a wider beam.
+
+use super::budget::Budget;
+use super::configuration::{Configuration, ConfigurationSet, SlotSet, keep_best};
+use super::model::Model;
+use super::partition::HistoryPartition;
+use super::search::HistoryPartitionSearchResult;
+
+/// Number of configurations that the beam search keeps, unless it is recovering from a dead end.
+const WIDTH_MIN: usize = 4;
+
+/// Number of events between two checkpoints of the beam search.
+const CHECKPOINT_EVENTS: usize = 32;
+
+/// Beam search for a linearization of the calls to one independent object, such as one key. A search that has run out
+/// of budget can be continued.
+pub(super) struct BeamSearch<'p, 'h, M: Model> {
+    model: &'p M,
+    part: &'p HistoryPartition<'h, M>,
+    /// The calls that have an unknown outcome, in groups of identical calls. Each group is in the order of sending.
+    groups: Vec<Vec<usize>>,
+    beam: Beam<M::State>,
+    /// Earlier copies of the beam, oldest first, from which the search can start again.
+    checkpoints: Vec<Beam<M::State>>,
+    /// Index of the latest event at which the search has run out of configurations.
+    dead_end: usize,
+    /// Number of times that the search has returned to a checkpoint to get past the event `dead_end`.
+    retries: u32,
+    steps: u64,
+}
+
+/// The configurations that the beam search holds at one point of the history, and the calls in progress at that point.
+#[derive(Clone)]
+struct Beam<S> {
+    /// Index of the next event to process.
+    event: usize,
+    configurations: Vec<Configuration<S>>,
+    /// Whether no configuration has been dropped so far to limit the width of the beam.
+    is_exhaustive: bool,
+    /// The call in each slot. A call with a known outcome occupies a slot from its invocation to its response.
+    calls: Vec<usize>,
+    /// Slots that hold a read-only call.
+    reads: SlotSet,
+    /// Slots that hold a blind write.
+    writes: SlotSet,
+    /// Slots that hold a call that is neither read-only nor a blind write, such as a successful compare-and-set.
+    updates: SlotSet,
+}
+
+impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
+    /// Creates a beam search for a linearization of the calls in `part`. Returns `None` if more calls are in progress
+    /// at once than a [`SlotSet`] can hold.
+    pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>) -> Option<Self> {
+        if part.concurrency() > SlotSet::CAPACITY {
+            return None;
+        }
+        let groups = part.identical_optional_calls();
+        let beam = Beam {
+            event: 0,
+            configurations: vec![Configuration::initial(model.begin(), groups.len())],
+            is_exhaustive: true,
+            calls: Vec::new(),
+            reads: SlotSet::default(),
+            writes: SlotSet::default(),
+            updates: SlotSet::default(),
+        };
+        Some(BeamSearch {
+            model,
+            part,
+            groups,
+            checkpoints: vec![beam.clone()],
+            beam,
+            dead_end: 0,
+            retries: 0,
+            steps: 0,
+        })
+    }
+
+    /// Returns the number of steps that the most recent call of `run` took.
+    pub(super) fn steps(&self) -> u64 {
+        self.steps
+    }
+
+    /// Continues the search until it has a result or exhausts `budget`.
+    pub(super) fn run(&mut self, budget: Budget) -> HistoryPartitionSearchResult {
+        self.steps = 0;
+        while let Some(event) = self.part.events.get(self.beam.event) {
+            if !event.is_end {
+                self.process_invocation(event.call);
+            } else if self.process_response(event.call, budget).is_none() {
+                return HistoryPartitionSearchResult::OverBudget;
+            }
+            if !self.beam.configurations.is_empty() {
+                self.beam.event += 1;
+                if self.beam.event.is_multiple_of(CHECKPOINT_EVENTS) {
+                    self.checkpoints.push(self.beam.clone());
+                }
+            } else if self.beam.is_exhaustive {
+                return HistoryPartitionSearchResult::NotLinearizable {
+                    blocked: event.call,
+                };
+            } else {
+                self.return_to_checkpoint();
+            }
+        }
+        HistoryPartitionSearchResult::Linearizable
+    }
+
+    /// Restores an earlier beam after the search has run out of configurations. Each further failure at the same point
+    /// of the history goes back four times as far.
+    fn return_to_checkpoint(&mut self) {
+        if self.beam.event > self.dead_end + CHECKPOINT_EVENTS {
+            self.retries = 0;
+        }
+        self.dead_end = self.dead_end.max(self.beam.event);
+        self.retries += 1;
+        let kept = self
+            .checkpoints
+            .len()
+            .saturating_sub(4_usize.saturating_pow(self.retries - 1));
+        self.checkpoints.truncate(kept.max(1));
+        self.beam = self.checkpoints[self.checkpoints.len() - 1].clone();
+    }
+
+    /// Returns the number of configurations to keep. It doubles with each retry, until the search is past its dead end.
+    fn width(&self) -> usize {
+        if self.beam.event > self.dead_end + CHECKPOINT_EVENTS {
+            return WIDTH_MIN;
+        }
+        WIDTH_MIN.saturating_mul(2_usize.saturating_pow(self.retries))
+    }
+
+    /// Gives a slot to the newly invoked `call`, and adds the call to every configuration.
+    fn process_invocation(&mut self, call: usize) {
+        let (beam, entry) = (&mut self.beam, &self.part.calls[call]);
+        let slot = (beam.reads | beam.writes | beam.updates).first_absent();
+        beam.calls.resize(beam.calls.len().max(slot + 1), call);
+        beam.calls[slot] = call;
+        match (entry.is_read, entry.is_write) {
+            (true, _) => beam.reads.insert(slot),
+            (false, true) => beam.writes.insert(slot),
+            (false, false) => beam.updates.insert(slot),
+        }
+        for configuration in &mut beam.configurations {
+            self.steps += 1;
+            let state = &configuration.state;
+            let is_valid = || self.model.step(state, entry.call, entry.answer).is_some();
+            if !(entry.is_read && is_valid()) {
+                configuration.required.insert(slot);
+            }
+            if !entry.is_read {
+                configuration.available.insert(slot);
+            }
+        }
+    }
+
+    /// Processes the response to `call`: extends the order of each configuration until it includes `call`, and keeps
+    /// the best results. Returns `None`, and leaves the beam unchanged, if the budget runs out.
+    fn process_response(&mut self, call: usize, budget: Budget) -> Option<()> {
+        let mut occupied = (self.beam.reads | self.beam.writes | self.beam.updates).iter();
+        let slot = occupied
+            .find(|slot| self.beam.calls[*slot] == call)
+            .expect("a call occupies a slot until its response");
+        let mut finished = ConfigurationSet::new(self.beam.updates);
+        let mut visited = ConfigurationSet::new(self.beam.updates);
+        let mut is_exhaustive = self.beam.is_exhaustive;
+        let mut layer = self.beam.configurations.clone();
+        let mut is_first_layer = true;
+        while !layer.is_empty() {
+            let mut unfinished = Vec::new();
+            for configuration in layer {
+                // In a later layer, a write is no longer required only because another write was appended. That other
+                // write can just as well be appended after this response.
+                if is_first_layer || self.beam.reads.contains(slot) {
+                    self.finish_without_placing(&configuration, slot, &mut finished);
+                }
+                if configuration.available.contains(slot)
+                    && let Some(mut after) = self.place_answered(&configuration, slot)
+                {
+                    after.is_last_call_unobserved = false;
+                    finished.insert(after, &mut self.steps);
+                }
+                let is_open = (configuration.required | configuration.available).contains(slot);
+                if is_open && visited.insert(configuration.clone(), &mut self.steps) {
+                    unfinished.push(configuration);
+                }
+                if self.steps > budget.steps || visited.size() + finished.size() > budget.states {
+                    return None;
+                }
+            }
+            is_exhaustive &= keep_best(&mut unfinished, self.width(), self.beam.writes);
+            (layer, is_first_layer) = (Vec::new(), false);
+            for configuration in &unfinished {
+                self.extend(configuration, slot, &mut layer);
+                if self.steps > budget.steps || layer.len() * configuration.size() > budget.states {
+                    return None;
+                }
+            }
+        }
+        let mut configurations = finished.into_vec();
+        is_exhaustive &= keep_best(&mut configurations, self.width(), self.beam.writes);
+        let beam = &mut self.beam;
+        (beam.configurations, beam.is_exhaustive) = (configurations, is_exhaustive);
+        for slots in [&mut beam.reads, &mut beam.writes, &mut beam.updates] {
+            slots.remove(slot);
+        }
+        Some(())
+    }
+
+    /// Adds the configuration `from` to `finished` if the call in `slot` does not have to be appended to it.
+    fn finish_without_placing(
+        &mut self,
+        from: &Configuration<M::State>,
+        slot: usize,
+        finished: &mut ConfigurationSet<M::State>,
+    ) {
+        if !from.required.contains(slot) {
+            let mut unchanged = from.clone();
+            unchanged.available.remove(slot);
+            unchanged.is_last_call_unobserved = false;
+            finished.insert(unchanged, &mut self.steps);
+        }
+    }
+
+    /// Adds to `layer` every configuration that results from appending one call to `from`, other than the call in the
+    /// slot `returning`.
+    fn extend(
+        &mut self,
+        from: &Configuration<M::State>,
+        returning: usize,
+        layer: &mut Vec<Configuration<M::State>>,
+    ) {
+        // If only blind writes are required, no call depends on what is appended before it.
+        if (from.required - self.beam.writes).is_empty() {
+            return;
+        }
+        let others = from.available.iter().filter(|slot| *slot != returning);
+        layer.extend(others.filter_map(|slot| self.place_answered(from, slot)));
+        for group in 0..self.groups.len() {
+            if self.part.calls[self.groups[group][0]].sent > self.beam.event {
+                break;
+            }
+            layer.extend(self.place_optional(from, group));
+        }
+    }
+
+    /// Returns the configuration after appending the call in `slot` to `from`. Returns `None` if the call is invalid
+    /// there, or if it would overwrite the effect of a call that nothing has observed.
+    fn place_answered(
+        &mut self,
+        from: &Configuration<M::State>,
+        slot: usize,
+    ) -> Option<Configuration<M::State>> {
+        let call = self.beam.calls[slot];
+        let state = self.state_after(from, call)?;
+        let mut after = self.successor(from, call, state);
+        after.required.remove(slot);
+        after.available.remove(slot);
+        Some(after)
+    }
+
+    /// Returns the configuration after appending the first unused call of `group` to `from`. `group` is an index into
+    /// the groups of identical calls with an unknown outcome. Returns `None` if the group has no unused call that has
+    /// been sent yet, or if that call is invalid or cannot help to explain any response.
+    fn place_optional(
+        &mut self,
+        from: &Configuration<M::State>,
+        group: usize,
+    ) -> Option<Configuration<M::State>> {
+        let unused = self.groups[group].get(from.used_in_group(group)).copied();
+        let Some(call) = unused.filter(|call| self.part.calls[*call].sent <= self.beam.event)
+        else {
+            self.steps += 1;
+            return None;
+        };
+        let state = self.state_after(from, call)?;
+        // A blind write of the current value is still useful if it hides another write.
+        let is_write = self.part.calls[call].is_write;
+        let hides_write = is_write && !(from.required & self.beam.writes).is_empty();
+        if state == from.state && !hides_write {
+            return None;
+        }
+        let mut after = self.successor(from, call, state);
+        after.use_optional(group, is_write);
+        self.steps += after.size() as u64;
+        Some(after)
+    }
+
+    /// Returns the state after `call` takes effect in the configuration `from`. Returns `None` if the call is invalid
+    /// there, or if it would overwrite the effect of a call that nothing has observed.
+    fn state_after(&mut self, from: &Configuration<M::State>, call: usize) -> Option<M::State> {
+        if from.is_last_call_unobserved && self.part.calls[call].is_write {
+            return None;
+        }
+        self.step(&from.state, call)
+    }
+
+    /// Returns a copy of `from` in which `call` has led to `state`, and in which every read that is valid in `state`
+    /// has taken effect. The caller still has to record that `call` itself is used.
+    fn successor(
+        &mut self,
+        from: &Configuration<M::State>,
+        call: usize,
+        state: M::State,
+    ) -> Configuration<M::State> {
+        let entry = &self.part.calls[call];
+        let mut after = from.with_state(state);
+        after.is_last_call_unobserved = entry.is_write || entry.answer.is_none();
+        for slot in (from.required & self.beam.reads).iter() {
+            if self.step(&after.state, self.beam.calls[slot]).is_some() {
+                after.required.remove(slot);
+                after.is_last_call_unobserved = false;
+            }
+        }
+        if entry.is_write {
+            // Any other blind write in progress can have taken effect unnoticed, just before this one.
+            for slot in (from.required & self.beam.writes).iter() {
+                if self.step(&from.state, self.beam.calls[slot]).is_some() {
+                    after.required.remove(slot);
+                }
+            }
+        }
+        after
+    }
+
+    fn step(&mut self, state: &M::State, call: usize) -> Option<M::State> {
+        self.steps += 1;
+        let entry = &self.part.calls[call];
+        self.model.step(state, entry.call, entry.answer)
+    }
+}

@@ -1,0 +1,131 @@
+//! Divides the search budget among the partitions of a history, and between the depth-first search and the beam search.
+
+use super::beam::BeamSearch;
+use super::budget::Budget;
+use super::model::Model;
+use super::partition::HistoryPartition;
+use super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
+
+/// Step limit for each partition in the first round of the search. A partition holds the calls to one independent
+/// object, such as one key.
+///
+/// Most violations are found quickly. The limit is therefore small, so that one expensive partition cannot use up the
+/// whole budget before the other partitions are searched.
+const FIRST_ROUND_STEPS: u64 = 4_000;
+
+/// Factor by which the step limit grows after each round of the linearizability search. In each round, every unfinished
+/// partition of the history is searched up to that limit.
+const STEP_GROWTH_FACTOR: u64 = 4;
+
+/// Number of steps per call that the depth-first search must have spent before the beam search is tried too. The
+/// depth-first search is the faster of the two on an easy history.
+const EASY_STEPS_PER_CALL: u64 = 8;
+
+/// A partition whose calls cannot be linearized. A partition holds the calls to one independent object, such as a key.
+pub(super) struct NonLinearizablePartition<'p, 'h, M: Model> {
+    pub(super) part: &'p HistoryPartition<'h, M>,
+    /// Index, among the partition's calls, of the call that cannot be put anywhere in the order.
+    pub(super) blocked: usize,
+    /// Limits within which the violation was found.
+    pub(super) budget: Budget,
+}
+
+/// Searches all `parts` in rounds with a growing step limit. Returns the partitions that are still undecided when the
+/// budget is exhausted. The list is empty if the history is linearizable.
+///
+/// # Errors
+/// Returns the first partition that is found not to be linearizable.
+pub(super) fn search_in_rounds<'p, 'h, M: Model>(
+    model: &'p M,
+    parts: &'p [HistoryPartition<'h, M>],
+    budget: Budget,
+) -> Result<Vec<&'p HistoryPartition<'h, M>>, NonLinearizablePartition<'p, 'h, M>> {
+    let mut undecided = Vec::from_iter(parts.iter().map(|part| UndecidedPartition {
+        part,
+        depth_first_steps: Some(0),
+        beam: BeamSearch::new(model, part),
+    }));
+    let mut steps_left = budget.steps;
+    let mut round = Budget {
+        steps: FIRST_ROUND_STEPS,
+        ..budget
+    };
+    while !undecided.is_empty() && steps_left > 0 {
+        let steps_before = steps_left;
+        for mut search in std::mem::take(&mut undecided) {
+            match search.run(model, round, &mut steps_left) {
+                HistoryPartitionSearchResult::Linearizable => {}
+                HistoryPartitionSearchResult::NotLinearizable { blocked } => {
+                    return Err(NonLinearizablePartition {
+                        part: search.part,
+                        blocked,
+                        budget: round,
+                    });
+                }
+                HistoryPartitionSearchResult::OverBudget => undecided.push(search),
+            }
+        }
+        if steps_left == steps_before {
+            break;
+        }
+        round.steps = round.steps.saturating_mul(STEP_GROWTH_FACTOR);
+    }
+    Ok(undecided.into_iter().map(|search| search.part).collect())
+}
+
+/// A partition that has no result yet, with the progress of the two searches for its linearization. A partition holds
+/// the calls to one independent object, such as one key.
+struct UndecidedPartition<'p, 'h, M: Model> {
+    part: &'p HistoryPartition<'h, M>,
+    /// Highest step limit at which the depth-first search has given up. `None` if it has reached the memory limit, so
+    /// that more steps cannot help it.
+    depth_first_steps: Option<u64>,
+    /// The beam search. `None` if it does not support this many concurrent calls, or has reached the memory limit.
+    beam: Option<BeamSearch<'p, 'h, M>>,
+}
+
+impl<M: Model> UndecidedPartition<'_, '_, M> {
+    /// Continues the beam search and then restarts the depth-first search, each within the limits `round`. The steps
+    /// that they take are subtracted from `steps_left`.
+    fn run(
+        &mut self,
+        model: &M,
+        round: Budget,
+        steps_left: &mut u64,
+    ) -> HistoryPartitionSearchResult {
+        let steps = round.steps.min(*steps_left);
+        // The depth-first search starts from the beginning, so it can get further only with more steps than before.
+        let can_restart = self.depth_first_steps.is_some_and(|tried| steps > tried);
+        let easy_steps = EASY_STEPS_PER_CALL * self.part.calls.len() as u64;
+        if !can_restart || self.depth_first_steps >= Some(easy_steps) {
+            let reserved = if can_restart { steps } else { 0 };
+            let steps = round.steps.min(*steps_left - reserved);
+            let result = self.continue_beam_search(Budget { steps, ..round }, steps_left);
+            if result != HistoryPartitionSearchResult::OverBudget || !can_restart {
+                return result;
+            }
+        }
+        let mut search = HistoryPartitionSearch::new(model, self.part, Budget { steps, ..round });
+        let result = search.run();
+        *steps_left = steps_left.saturating_sub(search.steps());
+        self.depth_first_steps = (search.steps() > steps).then_some(steps);
+        result
+    }
+
+    fn continue_beam_search(
+        &mut self,
+        budget: Budget,
+        steps_left: &mut u64,
+    ) -> HistoryPartitionSearchResult {
+        let Some(beam) = &mut self.beam else {
+            return HistoryPartitionSearchResult::OverBudget;
+        };
+        let result = beam.run(budget);
+        *steps_left = steps_left.saturating_sub(beam.steps());
+        if beam.steps() <= budget.steps {
+            // The search has a result or has reached the memory limit, so more steps cannot help it.
+            self.beam = None;
+        }
+        result
+    }
+}
