@@ -27,7 +27,7 @@ fn register_events(read: u8) -> String {
 }
 
 #[test]
-fn history_txt_is_checked() {
+fn history_txt_is_parsed_and_gets_the_expected_verdict() {
     assert_eq!(
         check(&register_events(2)),
         "Jepsen's text, cas-register: ok"
@@ -47,7 +47,7 @@ fn history_txt_is_checked() {
 }
 
 #[test]
-fn log_with_multi_line_messages_is_checked() {
+fn events_in_a_log_are_read_and_other_multi_line_messages_are_skipped() {
     for prefix in [
         "10:00:00{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ",
         "INFO [10:00] jepsen worker 0 - jepsen.print ",
@@ -68,13 +68,13 @@ fn log_with_multi_line_messages_is_checked() {
 }
 
 #[test]
-fn edn_that_mentions_the_logger_is_not_taken_for_a_log() {
+fn edn_history_that_contains_a_jepsen_logger_name_is_detected_as_edn() {
     let text = r#"{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 1 :note "jepsen.util"}"#;
     assert_eq!(check(text), "EDN, register: violation");
 }
 
 #[test]
-fn json_is_checked_as_an_array_or_as_lines() {
+fn json_events_are_read_from_an_array_or_from_one_object_per_line() {
     let events = |read: &str| {
         [
             r#"{"process":0,"type":"invoke","f":"read","value":null}"#.to_owned(),
@@ -102,7 +102,7 @@ fn json_is_checked_as_an_array_or_as_lines() {
 }
 
 #[test]
-fn mutex_has_one_holder_at_a_time() {
+fn mutex_model_rejects_a_second_holder_and_a_release_of_a_free_mutex() {
     let with_release = |end: &str| {
         format!(
             "0 :invoke :acquire nil\n0 :ok :acquire nil\n0 :invoke :release nil\n0 {end} :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil"
@@ -123,7 +123,7 @@ fn mutex_has_one_holder_at_a_time() {
 }
 
 #[test]
-fn multi_register_transactions_are_atomic() {
+fn multi_register_model_rejects_a_read_of_a_partly_applied_transaction() {
     let history = |x: &str, y: &str| {
         format!(
             "0 :invoke :txn [[:w :x 1] [:w :y 1]]\n1 :invoke :txn [[:r :x nil] [:r :y nil]]\n1 :ok :txn [[:r :x {x}] [:r :y {y}]]"
