@@ -28,7 +28,8 @@ pub(super) trait JepsenEventDecoder<M: Model> {
     ) -> Result<JepsenCallResult<M::Answer>, JepsenParseError>;
 }
 
-/// Builds a history from the events, which were parsed from `text`.
+/// Builds the linearizability checker's history from Jepsen events, by pairing each `:invoke` with its completion.
+/// `text` is the file that the events were parsed from, and is used to find their line numbers.
 pub(super) fn build_history<M: Model>(
     text: &str,
     events: &[JepsenEvent<'_>],

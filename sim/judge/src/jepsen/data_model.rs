@@ -16,7 +16,7 @@ pub enum DataModel {
     KeyValue,
     /// A mutex with `:acquire` and `:release`.
     Mutex,
-    /// A group of registers whose operations are transactions of reads and writes.
+    /// Several registers that are read and written in atomic transactions, such as `[[:r :x nil] [:w :y 1]]`.
     MultiRegister,
 }
 
@@ -52,8 +52,9 @@ impl DataModel {
         }
     }
 
-    /// Guesses which kind of data object the events test. Returns the kind that supports the largest number of the
-    /// events' operations. If several kinds tie, the one that comes first in `ALL` is returned.
+    /// Guesses which kind of data object the events test. If every call is a transaction, the result is
+    /// `MultiRegister`. Otherwise it is the kind that supports the operations of the most events. If several kinds tie,
+    /// the one that comes first in `ALL` is returned.
     pub(super) fn guess(events: &[JepsenEvent<'_>]) -> DataModel {
         let mut invoked = events
             .iter()

@@ -72,7 +72,8 @@ fn normalise_number(word: &str) -> &str {
     if is_number(digits) { digits } else { word }
 }
 
-/// Decodes the text that follows `\u` in a string. A character above U+FFFF is written as two such escapes.
+/// Decodes a `\uXXXX` escape in a string. `chars` must start just after the `\u`. For a surrogate pair, the second
+/// escape is consumed too. Returns `None` if the escape is invalid.
 fn unicode_escape(chars: &mut impl Iterator<Item = char>) -> Option<char> {
     let mut take = |count| String::from_iter(chars.take(count));
     let mut units = vec![u16::from_str_radix(&take(4), 16).ok()?];
@@ -112,8 +113,8 @@ impl<'t> EdnReader<'t> {
         }
     }
 
-    /// Returns the byte offset and the value of the next significant byte, without consuming that byte. To get there,
-    /// the method skips whitespace, comments, and any value that follows EDN's discard marker `#_`.
+    /// Skips whitespace, comments, and any value that follows EDN's discard marker `#_`. Then returns the offset and
+    /// the value of the next byte, without consuming that byte. Returns `None` at the end of the text.
     ///
     /// # Errors
     /// Returns an error if `#_` is not followed by a valid EDN value.

@@ -53,7 +53,7 @@ pub(super) fn name<'t>(
         EdnValue::Text(text) => Ok(text),
         _ => Err(JepsenParseError::new(
             form.at,
-            format!("`{of}` must be a keyword, symbol, number or string"),
+            format!("{of} must be a keyword, symbol, number or string"),
         )),
     }
 }
@@ -62,7 +62,7 @@ impl JepsenEventType {
     /// Parses the value of `:type`.
     pub(super) fn of(form: EdnValueWithOffset<'_>) -> Result<JepsenEventType, JepsenParseError> {
         let at = form.at;
-        let name = name(form, ":type")?;
+        let name = name(form, "`:type`")?;
         match name.as_ref() {
             "invoke" => Ok(JepsenEventType::Invoke),
             "ok" => Ok(JepsenEventType::Ok),
@@ -104,7 +104,7 @@ impl<'t> JepsenEvent<'t> {
         let mut fields = [const { None }; NAMES.len()];
         for (key, value) in pairs {
             let key_at = key.at;
-            let key = name(key, "event key")?;
+            let key = name(key, "a key of an event")?;
             let field = NAMES.iter().position(|name| *name == key);
             if field.is_some_and(|field| fields[field].replace(value).is_some()) {
                 return Err(JepsenParseError::new(
@@ -115,7 +115,7 @@ impl<'t> JepsenEvent<'t> {
         }
         let [process, stage, f, key, value, index, error] = fields;
         let missing = |name: &str| JepsenParseError::new(at, format!("the event has no `:{name}`"));
-        let process = name(process.ok_or_else(|| missing("process"))?, ":process")?;
+        let process = name(process.ok_or_else(|| missing("process"))?, "`:process`")?;
         if process == "nemesis" {
             return Ok(None);
         }
@@ -127,7 +127,7 @@ impl<'t> JepsenEvent<'t> {
             process,
             stage,
             f_at: f.at,
-            f: name(f, ":f")?,
+            f: name(f, "`:f`")?,
             key,
             value,
             version: None,

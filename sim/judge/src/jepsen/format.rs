@@ -15,12 +15,12 @@ pub enum HistoryFormat {
     Log,
     /// The file is Jepsen's `history.txt`, with one event on each line.
     Text,
-    /// The file contains one JSON object for each event, with the keys of the EDN maps.
+    /// The file contains one JSON object for each event, with keys such as `process`, `type`, `f` and `value`.
     Json,
 }
 
 impl HistoryFormat {
-    /// Detects the format of a text. Returns `None` if the text has none of the formats.
+    /// Detects the format of the Jepsen history in `text`. Returns `None` if the text is in no supported format.
     pub fn of(text: &str) -> Option<HistoryFormat> {
         let start = EdnReader::new(text, 0).peek().ok().flatten();
         let rest = &text[start.map_or(0, |(at, _)| at)..];
@@ -58,7 +58,8 @@ impl HistoryFormat {
     }
 }
 
-/// Reads events that are maps. They follow one another, or are enclosed in a list.
+/// Reads Jepsen events that are written as EDN maps or JSON objects. The events either follow one another or are
+/// enclosed in a vector or list.
 fn map_events(mut reader: EdnReader<'_>) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
     let mut events = Vec::new();
     // Start offset and closing bracket of the list that holds the events, if there is one.

@@ -34,7 +34,8 @@ pub struct JepsenHistory {
     error_summary: Option<String>,
 }
 
-/// The calls of a history together with their model, whatever its type.
+/// A history paired with the model that it is checked against. The trait hides the model's type, so that
+/// `JepsenHistory` needs no type parameter.
 trait CheckableCalls: Send + Sync + UnwindSafe + RefUnwindSafe {
     fn check(&self) -> Verdict;
     fn check_briefly(&self) -> VerdictKind;

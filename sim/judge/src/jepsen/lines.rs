@@ -6,10 +6,10 @@ use super::event::{JepsenEvent, JepsenEventType, abbreviate, as_error_code, name
 use super::parse_error::JepsenParseError;
 use std::ops::Range;
 
-/// Names of the loggers that write the events. The name depends on the release of Jepsen.
+/// Names of the loggers that write history events to `jepsen.log`. Each release of Jepsen uses one of them.
 pub(super) const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// Whether `line` begins like an event: with a process and then a type.
+/// Returns whether `line` begins like a Jepsen event: with a process followed by an event type, as in `3 :invoke`.
 pub(super) fn is_event(line: &str) -> bool {
     let mut words = line.split_whitespace();
     let Some((process, stage)) = words.next().zip(words.next()) else {
@@ -32,7 +32,8 @@ fn line_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
     ranges.filter(|range| !range.is_empty())
 }
 
-/// Parses `text` as a Jepsen log. Other messages are skipped, including those that span several lines.
+/// Parses `text` as a Jepsen log and returns its history events. Log messages that are not events are skipped, even if
+/// they span several lines.
 pub(super) fn log_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenParseError> {
     let mut events = Vec::new();
     let mut follows_event = false;
@@ -82,9 +83,8 @@ pub(super) fn text_events(text: &str) -> Result<Vec<JepsenEvent<'_>>, JepsenPars
     Ok(events)
 }
 
-/// Parses one event from a line. Parsing starts at byte offset `begin` of `text`. `at` is the byte
-/// offset that is stored as the event's position. Returns `None` if the event comes from Jepsen's fault injector, the
-/// nemesis.
+/// Parses the Jepsen event that runs from byte offset `begin` to the end of `text`. The event records the byte offset
+/// `at` as its position, for use in messages. Returns `None` for an event of the nemesis, Jepsen's fault injector.
 fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>, JepsenParseError> {
     let mut reader = EdnReader::new(text, begin);
     let process = name(reader.form()?, "the process")?;
@@ -108,7 +108,7 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         process,
         stage,
         f_at: f.at,
-        f: name(f, "the function")?,
+        f: name(f, "the operation")?,
         key: None,
         value,
         version: None,

@@ -25,19 +25,20 @@ impl JepsenEventDecoder<MultiRegister> for MultiRegisterEventDecoder {
         }
         let (completed, values) = transaction(ended)?;
         if completed != transaction(begun)?.0 {
-            let what = "the transaction completes with other registers or written values than it was invoked with";
+            let what = "the completion of this transaction differs from its `:invoke` in the operations, registers or written values";
             return Err(JepsenParseError::new(ended.at, what));
         }
         Ok(JepsenCallResult::Answer(values))
     }
 }
 
-/// Whether the value of `event` is a transaction with at least one read or write.
+/// Returns whether the `:value` of `event` is a transaction with at least one read or write.
 pub(super) fn is_transaction(event: &JepsenEvent<'_>) -> bool {
     transaction(event).is_ok_and(|(call, _)| !call.accesses.is_empty())
 }
 
-/// Returns the transaction in the value of `event`, and the value of each of its reads and writes.
+/// Decodes the `:value` of `event` as a transaction. Returns the call, and the value that the event gives for each read
+/// and write of the transaction.
 fn transaction(
     event: &JepsenEvent<'_>,
 ) -> Result<(MultiRegisterCall, Vec<Text>), JepsenParseError> {
@@ -88,7 +89,7 @@ fn text(form: &EdnValueWithOffset<'_>) -> Text {
 fn malformed(form: &EdnValueWithOffset<'_>) -> JepsenParseError {
     let found = abbreviate(&form.canonical());
     let what = format!(
-        "a transaction must be a list of reads and writes such as [[:r :x nil] [:w :y 1]], but has `{found}`"
+        "a transaction must be a list of reads and writes such as [[:r :x nil] [:w :y 1]]; found `{found}`"
     );
     JepsenParseError::new(form.at, what)
 }

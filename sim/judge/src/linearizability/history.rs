@@ -105,8 +105,8 @@ impl<M: Model> History<M> {
         };
     }
 
-    /// Records that a call definitely had no effect, for a reason unrelated to the object's state, such as an
-    /// unreachable server.
+    /// Records that a call definitely had no effect, for example because the server was unreachable. The checker then
+    /// ignores the call.
     ///
     /// # Panics
     /// Panics if `call` comes from another history and is out of range for this one.

@@ -22,8 +22,8 @@ const TRIAL_BUDGET: Budget = Budget {
 /// Maximum total number of search steps spent on minimising one counterexample.
 const STEPS_MAX: u64 = 5_000_000;
 
-/// Largest size at which a counterexample counts as small. The minimiser shrinks a small counterexample by removing one
-/// call at a time. For a larger counterexample, it first tries to remove several calls at once.
+/// Largest counterexample, in calls, from which the minimiser removes one call at a time. From a larger counterexample,
+/// it first tries to remove several calls at once.
 const SMALL_SET_MAX: usize = 16;
 
 /// A set of calls whose responses cannot be linearized.

@@ -22,8 +22,8 @@ pub trait Model {
     /// Executes `call` in `state` and returns the resulting state. Returns `None` if `answer` is not a possible
     /// response to the call in `state`.
     ///
-    /// If `answer` is `None`, the call's outcome is unknown. The method must then assume that the call takes effect,
-    /// and return the resulting state.
+    /// If `answer` is `None`, the call's outcome is unknown. The method must then assume that the call is executed, and
+    /// return the resulting state. It may return `None` if the call cannot take effect in `state`.
     fn step(
         &self,
         state: &Self::State,
@@ -52,8 +52,8 @@ pub trait Model {
         false
     }
 
-    /// Returns whether a read can still get the given response, starting from the given state. The response may be
-    /// possible in this state or in a later one. Assume that no blind write happens in between (see `is_write`).
+    /// Returns whether a read can return the given response in the given state, or in any state that can follow it
+    /// without a blind write (see `is_write`).
     ///
     /// If the method returns `false`, the search backtracks immediately. For example, an append never changes the start
     /// of a string. If the state is `ab`, no sequence of appends lets a read return `xy`.

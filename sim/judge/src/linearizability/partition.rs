@@ -18,8 +18,8 @@ pub(super) struct HistoryPartition<'h, M: Model> {
     /// may leave them out. Each element is an index into `calls`. The list is in the order in which the calls were
     /// sent.
     pub(super) optional: Vec<usize>,
-    /// The point at which the first write with an unknown outcome was sent. The value is an index into `events`, and
-    /// names the first event after that point. It is `usize::MAX` if there is no such write.
+    /// Index, in `events`, of the first event after the earliest blind write with an unknown outcome was sent. It is
+    /// `usize::MAX` if there is no such write.
     pub(super) first_optional_write: usize,
     /// The calls that have an unknown outcome and whose effect depends on the previous state. An append is an example
     /// of such a call. Each element is an index into `calls`.
@@ -37,16 +37,15 @@ pub(super) struct CallInHistoryPartition<'h, M: Model> {
     pub(super) is_read: bool,
     /// Whether the call is a blind write. The state after a blind write does not depend on the state before it.
     pub(super) is_write: bool,
-    /// The point at which the call was sent, as an index into the partition's `events` list. Normally this is the index
-    /// of the call's invocation event. A call with an unknown outcome has no events in this list. For such a call, it
-    /// is the index of the first event after the call was sent.
+    /// Index of the call's invocation in the partition's `events` list. A call with an unknown outcome has no events in
+    /// that list, so for such a call this is the index of the first event after the call was sent.
     pub(super) sent: usize,
     /// Position of this call in the bit set with which the search tracks the calls that it has linearized. The position
     /// equals the call's index in the partition's `optional` list. The field is used only if the call's outcome is
     /// unknown.
     pub(super) bit: usize,
-    /// Index of an earlier call that has the same request as this call, if any. The field is set only if both calls
-    /// have an unknown outcome. The search linearizes such identical calls only in the order in which they were sent.
+    /// Index of the latest earlier call with the same request as this call, if both have an unknown outcome. Such calls
+    /// are interchangeable, so the search linearizes them only in the order in which they were sent.
     pub(super) identical_earlier: Option<usize>,
 }
 

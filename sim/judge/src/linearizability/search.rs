@@ -41,10 +41,10 @@ pub(super) enum HistoryPartitionSearchResult {
     OverBudget,
 }
 
-/// Maximum number of call sets that the search remembers for one visited state.
+/// Maximum number of visits that the search remembers for one state.
 ///
-/// Each time the search visits a state, it remembers one set: the calls that have an unknown outcome and are already in
-/// the linearization. Later visits are compared with these sets. Comparing with more sets is not worth the time.
+/// For each visit, the search stores which calls with an unknown outcome were in the linearization. It compares later
+/// visits with these sets of calls, in order to skip redundant ones. Comparing with more sets is not worth the time.
 const SETS_MAX: usize = 16;
 
 /// Number of 64-bit words that use about as much memory as one stored state. The search stores bit sets with its
@@ -74,14 +74,14 @@ enum NextCandidateCallCursor {
     /// The search continues with the calls that have a known outcome. The value is the index of the next event to look
     /// at, in the partition's list of events.
     KnownOutcome(usize),
-    /// The search continues with the calls that have an unknown outcome. The first value is the position of the next
-    /// call to try in the list of these calls. The second value is the index of an event. The search may try only calls
-    /// that were sent before this event.
+    /// The search continues with the calls that have an unknown outcome. The first field is the position of the next
+    /// call to try in the list of these calls. The second field is the event index of the earliest response whose call
+    /// is not yet in the linearization. Only calls that were sent before that response may be tried.
     UnknownOutcome(usize, usize),
 }
 
-/// A search for a linearization of one partition of a history. A partition holds the calls to one independent object,
-/// such as one key.
+/// Depth-first search for a linearization of one partition of a history. A partition holds the calls to one independent
+/// object, such as one key.
 pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     model: &'p M,
     part: &'p HistoryPartition<'h, M>,
@@ -104,9 +104,8 @@ pub(super) struct HistoryPartitionSearch<'p, 'h, M: Model> {
     visited_size: usize,
     steps: u64,
     budget: Budget,
-    /// Furthest point that the search has reached, as the index of a response event. The search had to backtrack at
-    /// this event. If no linearization exists, the call with this response is reported as the call that cannot be
-    /// ordered.
+    /// Index of the latest response event that the search has reached. If no linearization exists, the search cannot
+    /// get past this response, and reports its call as the one that cannot be ordered.
     furthest: usize,
     /// Index of a call for which the search collects details, if any. The search records each state in which this
     /// call's response is impossible. The explanation of a violation lists these states.

@@ -13,8 +13,8 @@ use std::sync::Arc;
 /// characters, because they hold the most recent appends.
 const DISPLAY_CHARS_MAX: usize = 60;
 
-/// An immutable string that is cheap to clone, to compare and to extend. Appending creates a new string that shares its
-/// memory with the original.
+/// The string value of a key in the `KeyValue` model. It is immutable, and cheap to clone, to compare and to append to.
+/// Appending creates a new string that shares its memory with the original.
 #[derive(Clone, Debug, Default)]
 pub struct Content {
     last: Option<Arc<AppendedStringFragment>>,
@@ -152,9 +152,8 @@ impl fmt::Display for Content {
 struct RollingHash {
     /// The two hash values of the string, one for each base of the polynomial hash.
     values: [u64; 2],
-    /// The factor by which another string's hash is multiplied when this string is appended to it. There is one factor
-    /// for each of the two bases of the polynomial hash. Each factor is the base raised to the power of this string's
-    /// length.
+    /// Each of the hash's two bases, raised to the power of this string's length. When this string is appended to
+    /// another one, the other string's hash values are multiplied by these factors.
     shift: [u64; 2],
 }
 

@@ -1,5 +1,5 @@
-//! Models of common objects for the linearizability checker, [`check`](crate::linearizability::check): read/write
-//! registers and a key-value store.
+//! Models of common objects for the linearizability checker, [`check`](crate::linearizability::check): registers, a
+//! key-value store and a mutex.
 
 mod content;
 mod key_value;

@@ -7,15 +7,18 @@ use std::collections::BTreeMap;
 /// The value of a register that has not been written.
 const EMPTY: &str = "nil";
 
-/// Model of independent groups of registers. The state holds the registers that are not empty.
+/// Linearizability model of registers that are read and written in atomic transactions (Jepsen's `multi-register`).
+/// Each transaction stays within one group of registers, and groups are checked separately. The state maps the name of
+/// each register in a group to its value, and omits registers that hold `nil`.
 pub(crate) struct MultiRegister;
 
 /// A transaction on one group of registers.
 #[derive(PartialEq)]
 pub(crate) struct MultiRegisterCall {
-    /// Key of the group, or the empty string if there is only one.
+    /// Key that identifies the group of registers on which the transaction runs. It is the empty string if the history
+    /// has only one group.
     pub(crate) group: Text,
-    /// The reads and writes, in order.
+    /// The reads and writes of the transaction, in the order in which they execute.
     pub(crate) accesses: Vec<RegisterAccess>,
 }
 
@@ -29,7 +32,7 @@ pub(crate) struct RegisterAccess {
 
 impl Model for MultiRegister {
     type Call = MultiRegisterCall;
-    /// The value that each access has read or written.
+    /// The response to a transaction: for each of its reads and writes, in order, the value that was read or written.
     type Answer = Vec<Text>;
     type State = BTreeMap<String, String>;
 

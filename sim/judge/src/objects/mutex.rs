@@ -3,16 +3,16 @@
 use crate::linearizability::Model;
 use crate::text::Text;
 
-/// Model of independent mutexes. The state is whether the mutex is held. A call that was refused has no effect and is
-/// not part of the history.
+/// Linearizability model of a set of independent mutexes. The state of a mutex is `true` while it is held. The model
+/// has no response for a failed acquire or release, because such a call has no effect and the checker ignores it.
 pub(crate) struct Mutex;
 
-/// A successful or unanswered call to a mutex.
+/// A call that acquires or releases a mutex.
 #[derive(PartialEq)]
 pub(crate) struct MutexCall {
-    /// Key of the mutex, or the empty string if there is only one.
+    /// Key that identifies the mutex. It is the empty string if the history has only one mutex.
     pub(crate) key: Text,
-    /// Whether the call acquires the mutex. Otherwise it releases it.
+    /// `true` if the call acquires the mutex, and `false` if it releases the mutex.
     pub(crate) acquires: bool,
 }
 

@@ -15,7 +15,7 @@ pub struct VersionedRegister {
 /// A response of a versioned register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionedAnswer {
-    /// The register's response, apart from the version.
+    /// The part of the response that a register without versions would also give, such as the value that was read.
     pub told: RegisterAnswer,
     /// The register's version after this call, which is the number of times that the register has been changed. `None`
     /// if the response did not report a version.

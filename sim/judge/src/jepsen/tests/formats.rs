@@ -3,7 +3,8 @@
 use crate::jepsen::JepsenHistory;
 use std::path::Path;
 
-/// Returns the detected format, the detected model and the verdict for `text`, or the error.
+/// Checks the Jepsen history in `text`. Returns a line with the detected format, the detected model and the kind of
+/// verdict, or the error message if the history cannot be read.
 fn check(text: &str) -> String {
     match JepsenHistory::read(Path::new("file"), text.as_bytes(), None) {
         Ok(history) => format!(
@@ -16,7 +17,8 @@ fn check(text: &str) -> String {
     }
 }
 
-/// Returns a history in which register 0 is set to 1 and then 2, and is then read as `read`.
+/// Returns a history in the format of `history.txt`. Register 0 is set to 1 and then to 2, and a final read returns the
+/// value of the parameter `read`.
 fn register_events(read: u8) -> String {
     format!(
         "0\t:invoke\t:write\t[0 1]\n0\t:ok\t:write\t[0 1]\n:nemesis\t:info\t:start\tnil\n\
@@ -152,12 +154,11 @@ fn multi_register_model_rejects_a_read_of_a_partly_applied_transaction() {
             .starts_with("file:1:17: a transaction must be a list")
     );
     assert!(
-        check("0 :invoke :txn [[:r 1 nil]]\n0 :ok :txn []")
-            .contains("completes with other registers")
+        check("0 :invoke :txn [[:r 1 nil]]\n0 :ok :txn []").contains("differs from its `:invoke`")
     );
 }
 
-/// Returns the verdict for `text` with its explanation, one line each.
+/// Checks the Jepsen history in `text`, and returns the verdict followed by the lines of its explanation.
 fn verdict_lines(text: &str) -> Vec<String> {
     let history = JepsenHistory::read(Path::new("file"), text.as_bytes(), None);
     let verdict = history.unwrap().judge();
