@@ -16,6 +16,7 @@
 //!
 //! - `plan`: the plan format;
 //! - `fuzz`: generates random plans;
+//! - `reduce`: derives smaller plans from a failing plan;
 //! - `client`: runs a client's steps in order;
 //! - `calls`: sends each step to a member through the real gRPC client and records the call;
 //! - `environment`: the clients' interface to the cluster and the history, which both programs implement.
@@ -31,6 +32,8 @@ pub mod rng;
 
 #[doc(hidden)]
 pub mod fuzz;
+#[doc(hidden)]
+pub mod reduce;
 #[doc(hidden)]
 pub mod token;
 

@@ -7,15 +7,14 @@
 //! still exists. Each candidate plan is therefore tried with one seed at first, and with several once runs are short.
 //! The minimised plan stores the seed with which it fails.
 
-mod removal;
 mod signature;
-mod simplification;
 
 #[cfg(test)]
 mod tests;
 
 use crate::run::{self, FinishedRun, RunOptions, RunSpec, run_each};
 use gatehouse_clients::plan::{Plan, RunExpectations};
+use gatehouse_clients::reduce::{removal, simplification};
 use gatehouse_judge::verdict::VerdictKind;
 use signature::FailureSignature;
 use std::ops::ControlFlow;

@@ -186,6 +186,7 @@ const CLIENTS: &ModuleLayerTable = &[
     ("calls", &["plan", "environment", "token"]),
     ("client", &["calls", "rng", "plan", "environment", "token"]),
     ("fuzz", &["rng", "plan"]),
+    ("reduce", &["plan"]),
 ];
 
 /// Allowed dependencies between the simulator's modules. The `cli` module is part of the simulator's binary, so it

@@ -1,23 +1,27 @@
 //! Simplifications that the minimiser tries on a plan, one at a time: fewer members, shorter times and default
 //! settings.
 
-use gatehouse_clients::plan::{
+use crate::plan::{
     ClientSpec, ClusterSpec, Fault, NetworkSpec, Plan, PlanStep, Race, RandomRange,
     SimpleTokenConfig, Variation,
 };
 use gatehouse_judge::record::Op;
 
 /// Function that returns candidate plans, each of which differs from the given plan by one simplification.
-type PlanSimplifier = fn(&Plan) -> Vec<Plan>;
+pub type PlanSimplifier = fn(&Plan) -> Vec<Plan>;
 
 /// All functions that simplify a plan, in the order in which the minimiser tries them.
-pub(super) const SIMPLIFIERS: [PlanSimplifier; 5] = [
+pub const SIMPLIFIERS: [PlanSimplifier; 5] = [
     simplify_settings,
     halve_all_times,
     simplify_clients,
     simplify_steps,
     simplify_faults,
 ];
+
+/// The functions that simplify a plan for a real cluster, whose settings do not come from the plan.
+pub const REAL_CLUSTER_SIMPLIFIERS: [PlanSimplifier; 3] =
+    [simplify_clients, simplify_steps, simplify_faults];
 
 /// Returns one copy of `plan` per element of `changes`, with only that change applied.
 fn with_each_change(plan: &Plan, changes: &[&dyn Fn(&mut Plan)]) -> Vec<Plan> {

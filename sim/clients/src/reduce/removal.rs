@@ -1,24 +1,30 @@
 //! Removes ranges of elements from the lists in a plan. References to removed steps are removed too, so that the plan
 //! stays valid.
 
-use gatehouse_clients::plan::{Plan, PlanStep};
+use crate::plan::{Plan, PlanStep};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// One of the lists in a test plan, such as its faults or its clients. The minimiser makes a failing plan smaller by
 /// removing elements from these lists.
 #[derive(Clone, Copy)]
-pub(super) enum ShrinkablePlanSection {
+#[non_exhaustive]
+pub enum ShrinkablePlanSection {
+    /// The faults.
     Faults,
+    /// The delays at named points in the server's code.
     Windows,
+    /// The clients, each with all its steps.
     Clients,
+    /// The steps of all clients, as one list.
     Steps,
+    /// The set-up steps.
     Setup,
 }
 
 /// The lists in a plan from which the minimiser removes elements, in the order in which it tries them. A list comes
 /// earlier if removing one of its elements shortens the run more.
-pub(super) const SECTIONS: [ShrinkablePlanSection; 5] = [
+pub const SECTIONS: [ShrinkablePlanSection; 5] = [
     ShrinkablePlanSection::Clients,
     ShrinkablePlanSection::Faults,
     ShrinkablePlanSection::Windows,
@@ -29,7 +35,7 @@ pub(super) const SECTIONS: [ShrinkablePlanSection; 5] = [
 impl ShrinkablePlanSection {
     /// Returns the length of the list in `plan` that `self` selects. For `Steps`, this is the total number of steps of
     /// all clients.
-    pub(super) fn len(self, plan: &Plan) -> usize {
+    pub fn len(self, plan: &Plan) -> usize {
         match self {
             ShrinkablePlanSection::Faults => plan.faults.len(),
             ShrinkablePlanSection::Windows => plan.windows.len(),
@@ -43,7 +49,7 @@ impl ShrinkablePlanSection {
 
     /// Returns smaller variants of `plan` for the minimiser to try. The list that `self` selects is split into chunks
     /// of `size` elements. Each variant lacks one of these chunks.
-    pub(super) fn without_each_chunk(self, plan: &Plan, size: usize) -> Vec<Plan> {
+    pub fn without_each_chunk(self, plan: &Plan, size: usize) -> Vec<Plan> {
         let starts = (0..self.len(plan)).step_by(size.max(1));
         starts
             .map(|start| self.without(plan, &(start..start + size)))
