@@ -1,41 +1,94 @@
 //! Command-line arguments of `gatehouse-live`.
 
+use crate::cluster::ClusterChoice;
 use crate::error::LiveError;
-use crate::faults::{FAULT_KINDS, FaultCommands};
+use crate::faults::{FAULT_KINDS, FaultCommands, LocalFaultKind};
+use crate::local::{RESERVED_FLAGS, ServerConfig};
 use crate::members::{AdminClient, MemberEndpoint};
 use crate::namespace::ROOT;
 use clap::{Parser, ValueEnum};
 use gatehouse::platform::{ClientTls, TlsFiles, TlsRules, address_in};
+use gatehouse_clients::plan::MEMBERS_MAX;
+use gatehouse_judge::live::RuleSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Exit codes, for the help text.
 const EXIT_CODES: &str = "Exit codes: 0 no violation; 1 safety violation; 2 usage, bad input or a cluster that cannot be \
                           used; 3 no progress; 5 undecided";
 
-/// Runs concurrent clients against a running Gatehouse or etcd cluster, and uses the responses to check that every call
+/// Number of members of a local cluster, unless `--members` is given.
+const DEFAULT_MEMBERS: u64 = 3;
+
+/// Time for shrinking a generated plan, in seconds, unless `--shrink-seconds` is given.
+const DEFAULT_SHRINK_SECONDS: u64 = 30;
+
+/// Runs concurrent clients against a Gatehouse or etcd cluster, and uses the responses to check that every call
 /// was correctly allowed or denied.
 ///
-/// Without scenarios, it generates plans until the time limit or Ctrl-C, then reports the results so far. It writes
-/// only keys, users and roles with its own prefix, and removes them afterwards. It enables authentication while it
-/// runs, and some plans disable and re-enable it, so use a dedicated cluster.
+/// With --server, it runs the cluster itself, injects faults, and shrinks each failing plan. With --endpoints, it uses a
+/// running cluster. There it writes only keys, users and roles with its own prefix, and removes them afterwards. It
+/// enables authentication while it runs, and some plans disable and re-enable it, so use a dedicated cluster.
+///
+/// Without scenarios, it generates plans until the time limit or Ctrl-C. It ends with a table that has one finding for
+/// each cause of failure.
 #[derive(Debug, Parser)]
 #[command(name = "gatehouse-live", version, after_help = EXIT_CODES)]
 pub(crate) struct Args {
     /// Simulator scenarios to run, by name or file
-    scenarios: Vec<PathBuf>,
-    /// Members of the cluster, comma-separated
-    #[arg(long, value_name = "URLS", required = true, value_delimiter = ',')]
+    pub(crate) scenarios: Vec<PathBuf>,
+    /// etcd or Gatehouse program to test. Its members run on loopback, with their data in a temporary directory
+    #[arg(
+        long,
+        value_name = "PATH",
+        required_unless_present = "endpoints",
+        conflicts_with_all = ["endpoints", "cacert", "cert", "key", "on", "beside_others", "clean"]
+    )]
+    server: Option<PathBuf>,
+    /// Number of members that --server starts [default: 3]
+    #[arg(
+        long,
+        value_name = "N",
+        conflicts_with = "endpoints",
+        value_parser = clap::value_parser!(u64).range(1..=MEMBERS_MAX)
+    )]
+    members: Option<u64>,
+    /// Extra flag for every member that --server starts, such as --server-flag=--snapshot-count=100. May be given
+    /// several times
+    #[arg(
+        long,
+        value_name = "FLAG",
+        conflicts_with = "endpoints",
+        allow_hyphen_values = true,
+        value_parser = parse_server_flag
+    )]
+    server_flag: Vec<String>,
+    /// Kinds of faults in the plans that are generated for --server, comma-separated [default: all]
+    #[arg(
+        long,
+        value_name = "KINDS",
+        conflicts_with = "endpoints",
+        value_delimiter = ','
+    )]
+    faults: Vec<LocalFaultKind>,
+    /// Time that --server may spend on shrinking the first plan of each finding. It does not count towards --minutes. 0
+    /// turns shrinking off [default: 30 for generated plans, 0 for scenarios]
+    #[arg(long, value_name = "S", conflicts_with = "endpoints")]
+    shrink_seconds: Option<u64>,
+    /// Members of a running cluster, comma-separated
+    #[arg(long, value_name = "URLS", requires = "user", value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// Name and password of the root user. If authentication is off, the root user is created for the run and removed
-    /// at the end. Prefer the environment variable to this flag, because other local users can see the command line
+    /// Name and password of the root user at --endpoints. If authentication is off, the root user is created for the
+    /// run and removed at the end. Prefer the environment variable to this flag, because other local users can see the
+    /// command line
     #[arg(
         long,
         env = "GATEHOUSE_USER",
         hide_env_values = true,
         value_name = "root:PASSWORD"
     )]
-    user: String,
+    user: Option<String>,
     /// CA certificates that verify the members
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
@@ -48,6 +101,12 @@ pub(crate) struct Args {
     /// Time limit in minutes. Scenarios repeat until the limit is reached. Without a limit, each scenario runs once
     #[arg(long, value_name = "M", value_parser = parse_minutes)]
     pub(crate) minutes: Option<Duration>,
+    /// Stop after this many plans. Scenarios repeat until the number is reached
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) plans: Option<u64>,
+    /// Rules by which responses are checked: etcd or gatehouse [default: those of the server that answers]
+    #[arg(long, value_name = "RULES")]
+    pub(crate) rules: Option<RuleSet>,
     /// Seed of the first plan. Each further plan uses the next number
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) seed: u64,
@@ -63,9 +122,9 @@ pub(crate) struct Args {
     pub(crate) beside_others: bool,
     /// Only clean up, without running a test. Removes the keys, users and roles that were left behind when earlier runs
     /// of this program were killed. The root user and the authentication setting are not changed
-    #[arg(long, conflicts_with_all = ["scenarios", "minutes", "beside_others"])]
+    #[arg(long, conflicts_with_all = ["scenarios", "minutes", "plans", "beside_others"])]
     pub(crate) clean: bool,
-    /// Directory in which to save the history of the first plan and of every failed plan
+    /// Directory in which to save the findings, and the histories of the first plan and of every failed plan
     #[arg(long, value_name = "DIR", default_value = "reports/live")]
     pub(crate) report: PathBuf,
     /// Output format on stdout: human-readable lines, or one JSON object per plan
@@ -103,22 +162,75 @@ fn parse_fault_command(text: &str) -> Result<(String, String), String> {
     Ok((fault.to_owned(), command.to_owned()))
 }
 
-impl Args {
-    /// Returns the scenario files and the fault commands.
-    pub(crate) fn scenarios_and_commands(&self) -> (&[PathBuf], FaultCommands) {
-        (
-            &self.scenarios,
-            FaultCommands(self.on.iter().cloned().collect()),
-        )
+fn parse_server_flag(text: &str) -> Result<String, String> {
+    let name = text.trim_start_matches('-').split('=').next();
+    match name.filter(|name| text.starts_with('-') && RESERVED_FLAGS.contains(name)) {
+        Some(name) => Err(format!(
+            "--{name} cannot be set, because gatehouse-live chooses the members' names, addresses and directories"
+        )),
+        None => Ok(text.to_owned()),
     }
+}
 
-    /// Builds the admin client for the cluster that the flags describe.
+impl Args {
+    /// Returns the cluster that the flags describe.
     ///
     /// # Errors
     /// Returns [`LiveError::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
-    pub(crate) fn members(&self) -> Result<AdminClient, LiveError> {
+    pub(crate) fn cluster(&self) -> Result<ClusterChoice, LiveError> {
+        let Some(program) = &self.server else {
+            let commands = FaultCommands(self.on.iter().cloned().collect());
+            let members = Arc::new(self.admin_client()?);
+            return Ok(ClusterChoice::Endpoints(members, commands));
+        };
+        let config = ServerConfig {
+            program: program.clone(),
+            members: self.members.unwrap_or(DEFAULT_MEMBERS),
+            extra_flags: self.server_flag.clone(),
+        };
+        let kinds = match self.faults.as_slice() {
+            [] => LocalFaultKind::value_variants(),
+            kinds => kinds,
+        };
+        Ok(ClusterChoice::Server(config, kinds.to_vec()))
+    }
+
+    /// Returns the time for shrinking the first plan of a finding, or `None` if plans are not to be shrunk.
+    pub(crate) fn shrink_budget(&self) -> Option<Duration> {
+        let is_default = self.server.is_some() && self.scenarios.is_empty();
+        let default = is_default.then_some(DEFAULT_SHRINK_SECONDS);
+        let seconds = self.shrink_seconds.or(default);
+        seconds
+            .filter(|seconds| *seconds > 0)
+            .map(Duration::from_secs)
+    }
+
+    /// Returns the flags that select the cluster and the rules, for a command that repeats a plan. `--user` and `--on`
+    /// are left out, because they can contain passwords.
+    pub(crate) fn cluster_flags(&self) -> Vec<String> {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let endpoints = (!self.endpoints.is_empty()).then(|| self.endpoints.join(","));
+        let valued = [
+            ("--server", path(&self.server)),
+            ("--members", self.members.map(|count| count.to_string())),
+            ("--endpoints", endpoints),
+            ("--cacert", path(&self.cacert)),
+            ("--cert", path(&self.cert)),
+            ("--key", path(&self.key)),
+            ("--rules", self.rules.map(|rules| rules.to_string())),
+        ];
+        let extra = self.server_flag.iter();
+        let extra = extra.map(|flag| ("--server-flag", Some(flag.clone())));
+        let all = valued.into_iter().chain(extra);
+        let all = all.filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
+        let beside_others = self.beside_others.then(|| "--beside-others".to_owned());
+        all.flatten().chain(beside_others).collect()
+    }
+
+    /// Builds the admin client for the cluster at `--endpoints`.
+    fn admin_client(&self) -> Result<AdminClient, LiveError> {
         let usage = |text: String| LiveError::Usage(text);
-        let password = match self.user.split_once(':') {
+        let password = match self.user.as_deref().and_then(|user| user.split_once(':')) {
             Some((ROOT, password)) if !password.is_empty() => password.to_owned(),
             Some((ROOT, _)) | None => {
                 return Err(usage("--user: expected root:PASSWORD".to_owned()));

@@ -3,6 +3,7 @@
 use gatehouse_clients::plan::scenarios::ScenarioError;
 use gatehouse_judge::history_file::HistoryError;
 use std::io;
+use std::path::PathBuf;
 use tonic::Status;
 
 /// An error that ends the program before the checker has reached a verdict.
@@ -14,6 +15,12 @@ pub(crate) enum LiveError {
     /// An admin request to the cluster failed before or after a test plan.
     #[error("cluster error: {0}")]
     Cluster(String),
+    /// The program that `--server` names cannot be started.
+    #[error("--server: {0}")]
+    Server(String),
+    /// A file in the report directory cannot be written.
+    #[error("cannot write {}: {cause}", file.display())]
+    Report { file: PathBuf, cause: io::Error },
     /// A scenario cannot be read.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),

@@ -2,21 +2,29 @@
 //! the same test plans and client code as the simulator. `docs/live.md` describes its flags.
 //!
 //! ```console
+//! $ gatehouse-live --server /usr/bin/etcd --minutes 2
 //! $ gatehouse-live --endpoints 127.0.0.1:2379 --minutes 2
 //! ```
 
 mod admin;
+mod agreement;
 mod args;
+mod cluster;
 mod error;
+mod etcdctl;
 mod faults;
+mod findings;
 mod interrupt;
+mod local;
 mod members;
 mod namespace;
+mod reproduction;
 mod restarts;
 mod results;
 mod revisions;
 mod runner;
 mod session;
+mod shrink;
 mod site;
 
 use args::Args;
@@ -33,6 +41,9 @@ fn main() -> ExitCode {
         gatehouse::manual::generate_if_requested(<Args as clap::CommandFactory>::command())
     {
         return written;
+    }
+    if let Some(code) = local::cleaner::run_if_requested() {
+        return code;
     }
     let args = Args::parse();
     let result = tokio::runtime::Builder::new_multi_thread()

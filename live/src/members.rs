@@ -6,6 +6,7 @@ use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, ChannelOptions, ClientTls, with_deadline};
 use pb::auth_client::AuthClient;
 use pb::maintenance_client::MaintenanceClient;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -26,9 +27,9 @@ pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Delay between two attempts of a request.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 
-/// A member's URL from `--endpoints`, and the `host:port` address in it.
+/// A member's client URL, and the `host:port` address in it.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberEndpoint {
     pub(crate) url: String,
@@ -52,6 +53,7 @@ pub(crate) struct AdminClient {
     password: String,
     token: Mutex<Option<AsciiMetadataValue>>,
     leader_info: Mutex<LeaderInfo>,
+    is_abandoned: AtomicBool,
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -79,7 +81,23 @@ impl AdminClient {
             tls,
             password,
             token: Mutex::default(),
+            is_abandoned: AtomicBool::new(false),
         }
+    }
+
+    /// Makes all requests stop retrying, because a member is known to be gone for good.
+    pub(crate) fn abandon(&self) {
+        self.is_abandoned.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether [`AdminClient::abandon`] has been called.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.is_abandoned.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether a failed request that was first sent at `start` may be sent again.
+    fn may_retry(&self, start: Instant, timeout: Duration) -> bool {
+        start.elapsed() < timeout && !self.is_abandoned()
     }
 
     /// Returns the number of members. Members are numbered from 1.
@@ -169,7 +187,7 @@ impl AdminClient {
                 if matches!(status.code(), Code::InvalidArgument | Code::Unauthenticated) {
                     break;
                 }
-                if start.elapsed() >= timeout {
+                if !self.may_retry(start, timeout) {
                     return Err(member);
                 }
                 sleep(RETRY_DELAY).await;
@@ -204,7 +222,7 @@ impl AdminClient {
                 Err(status) if status.message().contains("authentication is not enabled") => {
                     return Ok(false);
                 }
-                Err(status) if is_transient(&status) && start.elapsed() < RETRY_TIMEOUT => {
+                Err(status) if is_transient(&status) && self.may_retry(start, RETRY_TIMEOUT) => {
                     sleep(RETRY_DELAY).await;
                 }
                 Err(status) => {
@@ -255,7 +273,7 @@ impl AdminClient {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => status,
             };
-            if start.elapsed() > RETRY_TIMEOUT {
+            if !self.may_retry(start, RETRY_TIMEOUT) {
                 return Err(LiveError::request_failed(what, &status));
             }
             if needs_login(&status) {
@@ -277,7 +295,11 @@ fn open_channel(endpoint: &MemberEndpoint, tls: Option<ClientTls>) -> Channel {
     Channel::secured(endpoint.address.as_str(), options, tls)
 }
 
-fn with_token<M>(mut request: Request<M>, token: Option<AsciiMetadataValue>) -> Request<M> {
+/// Attaches an auth token to `request`, if there is one.
+pub(crate) fn with_token<M>(
+    mut request: Request<M>,
+    token: Option<AsciiMetadataValue>,
+) -> Request<M> {
     if let Some(token) = token {
         request.metadata_mut().insert("token", token);
     }

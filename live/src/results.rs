@@ -1,13 +1,17 @@
-//! Prints the results of plans and saves their histories.
+//! Counts and prints the results of plans, and saves their histories and the table of findings.
 
 use crate::args::OutputFormat;
 use crate::error::LiveError;
+use crate::findings::{FindingRow, FindingTable, PlanFailure, Reproduction};
 use crate::runner::PlanResult;
 use gatehouse_judge::history_file::{HistoryError, save_history};
+use gatehouse_judge::live::{RuleSet, Tolerance};
+use gatehouse_judge::record::{Header, History};
 use gatehouse_judge::summary::Summary;
-use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -16,6 +20,9 @@ use std::time::{Duration, Instant};
 
 /// Refresh interval of the progress line on a terminal.
 const PROGRESS_REFRESH_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Name of the file in the report directory that holds the final table as JSON.
+const FINDINGS_FILE: &str = "findings.json";
 
 /// Result of one plan in the JSON output.
 #[derive(Serialize)]
@@ -30,6 +37,22 @@ struct JsonResult<'a> {
     calls: &'a [u64],
     explanation: &'a [String],
     history: Option<String>,
+    /// Signatures of the plan's findings.
+    findings: Vec<&'a str>,
+    tolerated: &'a BTreeMap<Tolerance, u64>,
+}
+
+/// Contents of [`FINDINGS_FILE`].
+#[derive(Serialize)]
+struct JsonSummary<'a> {
+    rules: Option<RuleSet>,
+    plans: u64,
+    calls: u64,
+    /// Time spent on running plans, without the time for shrinking.
+    wall_ms: u128,
+    undecided: u64,
+    tolerated: &'a BTreeMap<Tolerance, u64>,
+    findings: Vec<&'a FindingRow>,
 }
 
 /// Accumulated results of the plans that have run so far.
@@ -37,12 +60,18 @@ pub(crate) struct SessionResults {
     format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
+    /// Start of the session, moved forward by the time that shrinking has taken.
     start: Instant,
     plans: u64,
     calls: u64,
     /// Numbers of plans that have failed so far. The three elements count the verdicts `violation`, `stuck` and
     /// `undecided`, in that order.
     failed: [u64; 3],
+    /// The rule set by which the plans were checked, or `None` before the first plan.
+    rules: Option<RuleSet>,
+    /// Number of calls that showed each behaviour which the rule set tolerates.
+    tolerated: BTreeMap<Tolerance, u64>,
+    findings: FindingTable,
 }
 
 impl SessionResults {
@@ -66,35 +95,51 @@ impl SessionResults {
             plans: 0,
             calls: 0,
             failed: [0; 3],
+            rules: None,
+            tolerated: BTreeMap::new(),
+            findings: FindingTable::default(),
         })
     }
 
-    /// Shows on the progress line that a plan has started.
-    pub(crate) fn begin(&self, name: &str, seed: u64) {
-        let message = format!("{name} {seed}; {}", self.summary());
+    /// Returns the time that the session has spent on running plans, without the time for shrinking.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.start.elapsed()
+    }
+
+    /// Returns whether any plan has shown a finding.
+    pub(crate) fn has_findings(&self) -> bool {
+        !self.findings.ranked().is_empty()
+    }
+
+    /// Shows the current activity on the progress line.
+    pub(crate) fn show_progress(&self, activity: &str) {
+        let message = format!("{activity}; {}", self.summary());
         self.progress.set_message(message);
     }
 
-    /// Counts and prints the result of a finished plan. Saves the plan's history if the plan failed or was the first
-    /// one to run.
-    pub(crate) fn add(&mut self, result: &PlanResult) -> Result<(), LiveError> {
+    /// Returns the file in which [`SessionResults::add`] saves the history with this header.
+    pub(crate) fn history_file(&self, header: &Header) -> PathBuf {
+        let name = format!("{}-{}.jsonl", header.scenario, header.seed);
+        self.directory.join(name)
+    }
+
+    /// Counts and prints the result of a finished plan, whose failures are `failures`. Saves the plan's history if the
+    /// plan failed or was the first one to run. Returns the failures whose cause no earlier plan has shown.
+    pub(crate) fn add<'f>(
+        &mut self,
+        result: &PlanResult,
+        failures: &'f [PlanFailure],
+    ) -> Result<Vec<&'f PlanFailure>, LiveError> {
         let (verdict, header) = (&result.verdict, &result.history.header);
         let is_saved = self.plans == 0 || verdict.kind != VerdictKind::Ok;
-        self.plans += 1;
-        self.calls += result.calls;
-        match verdict.kind {
-            VerdictKind::Ok => {}
-            VerdictKind::Violation => self.failed[0] += 1,
-            VerdictKind::Stuck => self.failed[1] += 1,
-            VerdictKind::Undecided | VerdictKind::Nondeterminism => self.failed[2] += 1,
-        }
-        let file = self
-            .directory
-            .join(format!("{}-{}.jsonl", header.scenario, header.seed));
+        self.count(result);
+        let (plan, at_ms) = ((&*header.scenario, header.seed), self.elapsed().as_millis());
+        let is_new = |failure: &&PlanFailure| self.findings.count(failure, plan, at_ms);
+        let new: Vec<&PlanFailure> = failures.iter().filter(is_new).collect();
+        let file = self.history_file(header);
         if is_saved {
             save_history(&file, &result.history)?;
         }
-        let mut out = io::stdout().lock();
         if self.format == OutputFormat::Json {
             let line = JsonResult {
                 scenario: &header.scenario,
@@ -107,30 +152,102 @@ impl SessionResults {
                 calls: &verdict.calls,
                 explanation: &verdict.explanation,
                 history: is_saved.then(|| file.display().to_string()),
+                findings: failures.iter().map(|each| &*each.signature).collect(),
+                tolerated: &result.tolerated,
             };
+            let mut out = io::stdout().lock();
             serde_json::to_writer(&mut out, &line).map_err(io::Error::from)?;
             writeln!(out)?;
-        } else if verdict.kind != VerdictKind::Ok {
-            self.progress.suspend(|| -> io::Result<()> {
-                let summary = Summary::new(verdict, &result.history);
-                writeln!(out, "{} {}: {summary}", header.scenario, header.seed)?;
-                for line in &verdict.explanation {
-                    writeln!(out, "    {line}")?;
-                }
-                writeln!(out, "    history: {}", file.display())
-            })?;
+            out.flush()?;
         }
-        out.flush()?;
+        for failure in &new {
+            let label = format!("new finding {} in ", failure.signature);
+            self.print_verdict(&label, &failure.verdict, &result.history)?;
+        }
+        if failures.is_empty() && verdict.kind != VerdictKind::Ok {
+            self.print_verdict("", verdict, &result.history)?;
+        }
+        Ok(new)
+    }
+
+    /// Stores how to repeat the finding with this signature. `took` is the time that shrinking its plan has taken.
+    pub(crate) fn add_reproduction(
+        &mut self,
+        signature: &str,
+        reproduction: Reproduction,
+        took: Duration,
+    ) {
+        self.start += took;
+        self.findings.set_reproduction(signature, reproduction);
+    }
+
+    /// Prints `text` above the progress line. Does nothing if the output format is JSON.
+    pub(crate) fn print_text(&self, text: &str) -> Result<(), LiveError> {
+        if self.format == OutputFormat::Text {
+            let write = || io::stdout().write_all(text.as_bytes());
+            self.progress.suspend(write)?;
+        }
         Ok(())
     }
 
-    /// Clears the progress line and, in text format, prints the summary.
+    /// Clears the progress line and saves the findings as JSON. In text format, prints the summary and the findings.
     pub(crate) fn finish(&self) -> Result<(), LiveError> {
         self.progress.finish_and_clear();
-        if self.format == OutputFormat::Text {
-            writeln!(io::stdout(), "{}", self.summary())?;
+        let summary = JsonSummary {
+            rules: self.rules,
+            plans: self.plans,
+            calls: self.calls,
+            wall_ms: self.elapsed().as_millis(),
+            undecided: self.failed[2],
+            tolerated: &self.tolerated,
+            findings: self.findings.ranked(),
+        };
+        let json = serde_json::to_string_pretty(&summary).map_err(io::Error::from)?;
+        write_file(&self.directory.join(FINDINGS_FILE), &(json + "\n"))?;
+        let mut lines = Vec::new();
+        if let Some(rules) = self.rules {
+            lines.push(format!("checked by the rules of {rules}"));
+        }
+        let tolerated = self.tolerated.iter();
+        lines.extend(
+            tolerated.map(|(what, count)| format!("    tolerated in {count} calls: {what}")),
+        );
+        lines.push(self.summary());
+        self.print_text(&(lines.join("\n") + "\n"))?;
+        if !summary.findings.is_empty() {
+            self.print_text(&format!("\n{}", self.findings))?;
         }
         Ok(())
+    }
+
+    fn count(&mut self, result: &PlanResult) {
+        self.plans += 1;
+        self.calls += result.calls;
+        self.rules = result.history.header.rules;
+        for (behaviour, count) in &result.tolerated {
+            *self.tolerated.entry(*behaviour).or_default() += count;
+        }
+        match result.verdict.kind {
+            VerdictKind::Ok => {}
+            VerdictKind::Violation => self.failed[0] += 1,
+            VerdictKind::Stuck => self.failed[1] += 1,
+            VerdictKind::Undecided | VerdictKind::Nondeterminism => self.failed[2] += 1,
+        }
+    }
+
+    /// Prints `label`, the plan's name and seed, and `verdict` with its calls.
+    fn print_verdict(
+        &self,
+        label: &str,
+        verdict: &Verdict,
+        history: &History,
+    ) -> Result<(), LiveError> {
+        let (header, summary) = (&history.header, Summary::new(verdict, history));
+        let mut text = format!("{label}{} {}: {summary}\n", header.scenario, header.seed);
+        let file = format!("history: {}", self.history_file(header).display());
+        let details = verdict.explanation.iter().chain([&file]);
+        text.extend(details.map(|line| format!("    {line}\n")));
+        self.print_text(&text)
     }
 
     fn summary(&self) -> String {
@@ -140,7 +257,7 @@ impl SessionResults {
             "{} plans, {} calls in {} s: {ok} ok",
             self.plans,
             self.calls,
-            self.start.elapsed().as_secs()
+            self.elapsed().as_secs()
         );
         for (count, what) in [
             (violations, "violation"),
@@ -163,4 +280,12 @@ impl SessionResults {
             _ => ExitCode::from(1),
         }
     }
+}
+
+/// Writes `text` to a file in the report directory.
+pub(crate) fn write_file(file: &Path, text: &str) -> Result<(), LiveError> {
+    fs::write(file, text).map_err(|cause| LiveError::Report {
+        file: file.to_owned(),
+        cause,
+    })
 }

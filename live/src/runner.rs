@@ -2,7 +2,7 @@
 
 use crate::admin::InitialAuthState;
 use crate::error::LiveError;
-use crate::faults::{FaultCommands, inject};
+use crate::faults::{FaultInjector, inject};
 use crate::interrupt::InterruptFlag;
 use crate::members::{AdminClient, RETRY_TIMEOUT};
 use crate::namespace::PlanNamespace;
@@ -57,7 +57,7 @@ struct RunFailure {
 pub(crate) struct PlanRunner {
     pub(crate) members: Arc<AdminClient>,
     pub(crate) initial: InitialAuthState,
-    pub(crate) commands: FaultCommands,
+    pub(crate) faults: FaultInjector,
     pub(crate) interrupt: InterruptFlag,
     pub(crate) rules: RuleSet,
     pub(crate) cluster_use: ClusterUse,
@@ -85,35 +85,39 @@ impl PlanRunner {
         let site =
             LiveClusterEnvironment::new((Arc::clone(&plan), seed), members, names.clone(), before);
         let site = Arc::new(site);
-        let outcome = self.execute(&site).await;
+        let mut outcome = self.execute(&site).await;
+        if matches!(outcome, Ok(None))
+            && let Some(verdict) = self.members.find_disagreement(&names).await
+        {
+            let is_down = true;
+            outcome = Ok(Some(RunFailure { verdict, is_down }));
+        }
         let recorded = site.take_recorded();
         let mut is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
         // Remove the plan's data even if the run failed.
         let compacted = highest_compaction(base, &recorded.events);
         let revision_map = match &outcome {
+            // No other client writes to a disposable cluster.
+            Ok(_) if is_disposable => Some(Ok(ClusterToPlanRevisionMap {
+                base,
+                foreign: Vec::new(),
+            })),
             Ok(_) => Some(self.members.revisions(base, &names, compacted).await),
             Err(_) => None,
         };
-        match self.clean(&plan, &names).await {
-            Err(failure) if is_cluster_down || is_disposable => {
-                eprintln!("{failure}");
-                is_cluster_down = true;
+        // A disposable cluster that is down is replaced, not cleaned.
+        if !(is_disposable && is_cluster_down) {
+            match self.clean(&plan, &names).await {
+                Err(failure) if is_cluster_down || is_disposable => {
+                    eprintln!("{failure}");
+                    is_cluster_down = true;
+                }
+                cleaned => cleaned?,
             }
-            cleaned => cleaned?,
         }
         let run_failure = outcome?.map(|run_failure| run_failure.verdict);
         let mut events = recorded.events;
         match revision_map {
-            // No other client writes to a disposable cluster, so the history can still be checked.
-            Some(Err(failure)) if is_disposable => {
-                eprintln!("{failure}");
-                is_cluster_down = true;
-                ClusterToPlanRevisionMap {
-                    base,
-                    foreign: Vec::new(),
-                }
-                .convert_events(&mut events);
-            }
             // Responses cannot be compared with each other without knowing which revisions other clients wrote.
             Some(Err(_)) if is_cluster_down => restarts::discard_all_outcomes(&mut events),
             Some(revisions) => revisions?.convert_events(&mut events),
@@ -255,12 +259,12 @@ impl PlanRunner {
         let mut faults = JoinSet::new();
         let (finished_tx, finished_rx) = watch::channel(false);
         for (number, fault) in (1..).zip(&plan.faults) {
-            let (members, commands) = (Arc::clone(&self.members), self.commands.clone());
+            let (members, injector) = (Arc::clone(&self.members), self.faults.clone());
             let fault = (fault.clone(), number);
             faults.spawn(inject(
                 site(),
                 members,
-                commands,
+                injector,
                 fault,
                 finished_rx.clone(),
             ));

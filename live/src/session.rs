@@ -2,131 +2,145 @@
 
 use crate::admin::InitialAuthState;
 use crate::args::Args;
+use crate::cluster::TestCluster;
 use crate::error::LiveError;
-use crate::faults::{FaultCommands, unsupported_faults};
+use crate::faults::FaultInjector;
+use crate::findings::PlanFailure;
 use crate::interrupt::InterruptFlag;
 use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
+use crate::reproduction::{self, FirstFailure};
 use crate::results::SessionResults;
 use crate::runner::PlanRunner;
-use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
-use gatehouse_clients::plan::{Plan, PlanStep, scenarios};
+use gatehouse_clients::plan::scenarios::{self, Scenario};
+use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
 use gatehouse_judge::verdict::VerdictKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Source of the plans to run.
-enum PlanSource {
-    Scenarios(Vec<Arc<Plan>>),
-    Generated,
-}
-
 /// Runs the plans that the command line selects, and returns their results.
 pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
-    let (files, commands) = args.scenarios_and_commands();
-    let source = load_plans(files, &commands)?;
-    let members = Arc::new(args.members()?);
+    let choice = args.cluster()?;
+    let scenarios = load_scenarios(&args.scenarios, choice.cluster_use())?;
     let interrupt = InterruptFlag::listen();
     let mut results = SessionResults::new(args.format, &args.report)?;
-    let initial = tokio::select! {
+    let mut cluster = tokio::select! {
         biased;
         () = interrupt.wait() => {
             results.finish()?;
             return Ok(results);
         }
-        initial = members.read_auth_state() => initial?,
+        cluster = TestCluster::open(choice, args.rules, interrupt.clone()) => cluster?,
     };
+    let PlanRunner {
+        members, initial, ..
+    } = &cluster.runner;
     if args.clean {
-        members.clean(&initial, &PlanNamespace::all_runs()).await?;
+        members.clean(initial, &PlanNamespace::all_runs()).await?;
         return Ok(results);
     }
-    ensure_cluster_is_usable(&initial, args.beside_others)?;
-    let leader_tracker = tokio::spawn({
-        let members = Arc::clone(&members);
-        async move { members.track_leader().await }
-    });
-    let runner = PlanRunner {
-        rules: members.detect_rules().await?,
-        cluster_use: ClusterUse::Shared,
-        members,
-        initial,
-        commands,
-        interrupt,
-    };
-    let run = format!("{RUN_PREFIX}{:08x}", random_u64() >> 32);
-    let start = Instant::now();
-    let is_time_over = || {
-        args.minutes
-            .is_some_and(|minutes| start.elapsed() >= minutes)
-    };
-    for (number, seed) in (0_usize..).zip(args.seed..) {
-        let mut plan = match &source {
-            PlanSource::Scenarios(plans) if args.minutes.is_none() && number >= plans.len() => {
-                break;
-            }
-            PlanSource::Scenarios(plans) => Arc::clone(&plans[number % plans.len()]),
-            PlanSource::Generated => Arc::new(generate_plan(seed, &runner)),
-        };
-        if !runner.initial.other_users.is_empty() {
-            if disables_auth(&plan) {
-                return Err(LiveError::Usage(format!(
-                    "{}: cannot run this plan, because it disables authentication and the cluster has other users \
-                     who rely on authentication",
-                    plan.name
-                )));
-            }
-            add_auth_setup(Arc::make_mut(&mut plan));
-        }
-        if runner.interrupt.is_set() || is_time_over() {
-            break;
-        }
-        results.begin(&plan.name, seed);
-        let names = PlanNamespace::new(&format!("{run}/{seed}"));
-        let result = match runner.run_plan(Arc::clone(&plan), seed, names).await {
-            // A member that never served is a wrong endpoint. A member that stops after the first plan is a finding.
-            Err(failure @ LiveError::Cluster(_)) if number > 0 => {
-                runner.check_outage(&plan, seed).await.ok_or(failure)?
-            }
-            result => result?,
-        };
-        results.add(&result)?;
-        if result.is_cluster_down
-            || args.until_violation && result.verdict.kind == VerdictKind::Violation
-        {
-            break;
-        }
+    ensure_cluster_is_usable(initial, args.beside_others)?;
+    warn_about_skipped_faults(&scenarios, &cluster.runner.faults);
+    let outcome = run_plans(args, &scenarios, &mut cluster, &mut results).await;
+    cluster.close().await;
+    // An error must not hide the findings of the plans before it.
+    if outcome.is_ok() || results.has_findings() {
+        results.finish()?;
     }
-    leader_tracker.abort();
-    results.finish()?;
-    Ok(results)
+    outcome.map(|()| results)
 }
 
-/// Loads the scenarios in `files` and adapts them to a real cluster. If `files` is empty, the result tells the caller
-/// to generate random plans instead.
-fn load_plans(files: &[PathBuf], commands: &FaultCommands) -> Result<PlanSource, LiveError> {
-    if files.is_empty() {
-        return Ok(PlanSource::Generated);
-    }
-    let mut plans = Vec::new();
-    for scenario in scenarios::from_files(files)? {
-        let mut plan = Plan::clone(&scenario.plan);
-        let missing = unsupported_faults(&plan.faults, commands);
-        if !missing.is_empty() {
-            let (name, missing) = (&plan.name, missing.join(", "));
-            eprintln!("{name}: skipping faults that have no --on command: {missing}");
+/// Runs `scenarios` in turn, or generated plans if there are none, until a limit is reached.
+async fn run_plans(
+    args: &Args,
+    scenarios: &[Scenario],
+    cluster: &mut TestCluster,
+    results: &mut SessionResults,
+) -> Result<(), LiveError> {
+    let runs_once = args.minutes.is_none() && !scenarios.is_empty();
+    let plans_max = args.plans.or(runs_once.then_some(scenarios.len() as u64));
+    let mut scenarios = scenarios.iter().cycle();
+    let start = results.elapsed();
+    for number in 0..plans_max.unwrap_or(u64::MAX) {
+        let is_time_over = |minutes| results.elapsed().saturating_sub(start) >= minutes;
+        if cluster.runner.interrupt.is_set() || args.minutes.is_some_and(is_time_over) {
+            break;
         }
-        let steps = adapt(&mut plan)?;
+        let (seed, scenario) = (args.seed.wrapping_add(number), scenarios.next());
+        let plan = next_plan(scenario, seed, &cluster.runner)?;
+        results.show_progress(&format!("{} {seed}", plan.name));
+        let run = cluster.run_plan(&plan, seed).await?;
+        let failures = PlanFailure::all_of(&run);
+        for failure in results.add(&run.result, &failures)? {
+            let first = FirstFailure {
+                failure,
+                plan: &plan,
+                scenario: scenario.map(|scenario| scenario.file.as_path()),
+                history: &run.result.history,
+            };
+            let start = Instant::now();
+            let reproduction = reproduction::prepare(&first, cluster, args, results).await?;
+            results.add_reproduction(&failure.signature, reproduction, start.elapsed());
+        }
+        let is_violation = run.result.verdict.kind == VerdictKind::Violation;
+        if !cluster.can_continue() || args.until_violation && is_violation {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the plan of `scenario`, or the generated plan for `seed` if `scenario` is `None`.
+fn next_plan(
+    scenario: Option<&Scenario>,
+    seed: u64,
+    runner: &PlanRunner,
+) -> Result<Arc<Plan>, LiveError> {
+    let mut plan = match scenario {
+        Some(scenario) => Arc::clone(&scenario.plan),
+        None => Arc::new(generate_plan(seed, runner)),
+    };
+    if !runner.initial.other_users.is_empty() {
+        if disables_auth(&plan) {
+            return Err(LiveError::Usage(format!(
+                "{}: cannot run this plan, because it disables authentication and the cluster has other users who \
+                 rely on authentication",
+                plan.name
+            )));
+        }
+        add_auth_setup(Arc::make_mut(&mut plan));
+    }
+    Ok(plan)
+}
+
+/// Loads the scenarios in `files` and adapts them to a real cluster.
+fn load_scenarios(files: &[PathBuf], cluster_use: ClusterUse) -> Result<Vec<Scenario>, LiveError> {
+    let mut loaded = scenarios::from_files(files)?;
+    for scenario in &mut loaded {
+        let steps = adapt(Arc::make_mut(&mut scenario.plan), cluster_use)?;
         if steps > 0 {
-            let name = &plan.name;
+            let name = &scenario.plan.name;
             eprintln!(
                 "{name}: skipping {steps} steps that cannot be checked from client responses alone"
             );
         }
-        plans.push(Arc::new(plan));
     }
-    Ok(PlanSource::Scenarios(plans))
+    Ok(loaded)
+}
+
+fn warn_about_skipped_faults(scenarios: &[Scenario], faults: &FaultInjector) {
+    let reason = match faults {
+        FaultInjector::Commands(_) => "that have no --on command",
+        FaultInjector::Local(..) => "that only the simulator can inject",
+    };
+    for Scenario { plan, .. } in scenarios {
+        let skipped = faults.unsupported_faults(&plan.faults).join(", ");
+        if !skipped.is_empty() {
+            eprintln!("{}: skipping faults {reason}: {skipped}", plan.name);
+        }
+    }
 }
 
 /// Rejects a cluster in which plans would disturb other users or lock them out.
@@ -163,11 +177,10 @@ fn ensure_cluster_is_usable(
     }
 }
 
-/// Generates the test plan for `seed`. The plan contains only the kinds of faults for which the user has given a shell
-/// command with `--on`.
+/// Generates the test plan for `seed`, with those kinds of faults that `--faults` or `--on` selects.
 fn generate_plan(seed: u64, runner: &PlanRunner) -> Plan {
     let mut plan = generate_live_plan(seed, runner.cluster_use);
-    plan.faults = runner.commands.generate_faults(seed);
+    plan.faults = runner.faults.generate_faults(seed);
     if !runner.initial.other_users.is_empty() {
         // The cluster's other users need authentication to stay enabled.
         for client in &mut plan.clients {
@@ -212,7 +225,7 @@ fn is_auth_disable(op: &Op) -> bool {
 
 /// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
 /// removed.
-fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
+fn adapt(plan: &mut Plan, cluster_use: ClusterUse) -> Result<usize, LiveError> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
     let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {
@@ -235,5 +248,5 @@ fn adapt(plan: &mut Plan) -> Result<usize, LiveError> {
             );
         }
     }
-    Ok(adapt_to_cluster(plan, ClusterUse::Shared))
+    Ok(adapt_to_cluster(plan, cluster_use))
 }

@@ -11,9 +11,7 @@ use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::record::What;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::sleep;
 
 /// The faults that `--on` supports. Each entry holds the name of the fault and the name of the action that ends it,
@@ -45,7 +43,7 @@ pub(crate) struct FaultCommands(pub(crate) BTreeMap<String, String>);
 impl FaultCommands {
     /// Generates random faults for the plan with this seed. A kind of fault is used only if the user has given a shell
     /// command for it with `--on`.
-    pub(crate) fn generate_faults(&self, seed: u64) -> Vec<Fault> {
+    pub(super) fn generate_faults(&self, seed: u64) -> Vec<Fault> {
         let mut rng = Rng::new(seed, RngPurpose::Faults);
         let mut faults = Vec::new();
         for (kind, _) in FAULT_KINDS {
@@ -69,6 +67,30 @@ impl FaultCommands {
             }
         }
         faults
+    }
+
+    /// Returns whether the user has given a shell command that injects this kind of fault.
+    pub(super) fn supports(&self, kind: &FaultKind) -> bool {
+        fault_actions(kind).is_some_and(|(begin, ..)| self.0.contains_key(begin))
+    }
+
+    /// Runs the shell command that injects a fault of this kind. After `duration`, runs the command that ends it.
+    pub(super) async fn inject(
+        &self,
+        site: &dyn ClientEnvironment,
+        members: &AdminClient,
+        kind: &FaultKind,
+        duration: Duration,
+        rng: &mut Rng,
+    ) -> Result<(), LiveError> {
+        let Some((begin, end, chosen)) = fault_actions(kind) else {
+            return Ok(());
+        };
+        let member = site.choose(&chosen, &mut 0, rng);
+        self.run(site, members, begin, member).await?;
+        let Some(end) = end else { return Ok(()) };
+        sleep(duration).await;
+        self.run(site, members, end, member).await
     }
 
     /// Runs the shell command for the action `what` (such as `kill` or `restart`) on `member`, and records the action
@@ -124,67 +146,4 @@ fn fault_actions(kind: &FaultKind) -> Option<(&'static str, Option<&'static str>
         }
         _ => return None,
     })
-}
-
-/// Returns the names of the kinds of faults in `faults` that cannot be injected, because the user has given no shell
-/// command for them with `--on`.
-pub(crate) fn unsupported_faults(faults: &[Fault], commands: &FaultCommands) -> Vec<String> {
-    let name = |fault: &Fault| {
-        let json = serde_json::to_value(&fault.kind).ok()?;
-        Some(json.get("kind")?.as_str()?.to_owned())
-    };
-    let is_unsupported = |fault: &&Fault| {
-        fault_actions(&fault.kind).is_none_or(|(begin, ..)| !commands.0.contains_key(begin))
-    };
-    let mut names: Vec<String> = faults
-        .iter()
-        .filter(is_unsupported)
-        .filter_map(name)
-        .collect();
-    names.sort();
-    names.dedup();
-    names
-}
-
-/// Injects a fault at its scheduled time, and later runs the shell command that ends the fault. Once the fault has been
-/// injected, that command always runs, even if the plan has finished in the meantime.
-pub(crate) async fn inject(
-    site: Arc<dyn ClientEnvironment>,
-    members: Arc<AdminClient>,
-    commands: FaultCommands,
-    (fault, number): (Fault, u64),
-    mut is_over: watch::Receiver<bool>,
-) -> Result<(), LiveError> {
-    let Some((begin, end, chosen)) = fault_actions(&fault.kind) else {
-        return Ok(());
-    };
-    if !commands.0.contains_key(begin) {
-        return Ok(());
-    }
-    let mut rng = Rng::new(site.seed().wrapping_add(number), RngPurpose::Faults);
-    let mut random_duration =
-        |span: RandomRange| Duration::from_millis(rng.between(span.low, span.high));
-    let (at, duration) = (
-        random_duration(fault.when.at_ms),
-        fault.when.for_ms.map(&mut random_duration),
-    );
-    let wait_for_start = async {
-        if let Some(label) = &fault.when.wait_for_start {
-            site.labels().wait_sent(label).await;
-        }
-        if let Some(label) = &fault.when.wait_for {
-            site.labels().wait_returned(label).await;
-        }
-        sleep(at).await;
-    };
-    tokio::select! {
-        biased;
-        _ = is_over.wait_for(|is_over| *is_over) => return Ok(()),
-        () = wait_for_start => {}
-    }
-    let member = site.choose(&chosen, &mut 0, &mut rng);
-    commands.run(&*site, &members, begin, member).await?;
-    let Some(end) = end else { return Ok(()) };
-    sleep(duration.unwrap_or_default()).await;
-    commands.run(&*site, &members, end, member).await
 }

@@ -1,0 +1,236 @@
+//! Checks after each plan that all members hold the same keys, users, roles and authentication state.
+//!
+//! Members that have diverged would make every later plan fail for no visible reason. This check blames the plan after
+//! which they first differ.
+
+use crate::members::{AdminClient, with_token};
+use crate::namespace::{PlanNamespace, ROOT};
+use futures_util::future::try_join_all;
+use gatehouse::pb::etcdserverpb as pb;
+use gatehouse::platform::Channel;
+use gatehouse_judge::verdict::Verdict;
+use pb::auth_client::AuthClient;
+use pb::kv_client::KvClient;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Request, Status};
+
+/// Number of consecutive readings in which a difference must be the same before it is reported. The members are not
+/// read at one instant, so a single reading can differ because a lease expired or a delayed write took effect.
+const CONFIRMING_READINGS: usize = 3;
+
+/// Timeout for reading all members once.
+const READING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Time after which no further reading starts.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Delay between two readings.
+const READING_DELAY: Duration = Duration::from_millis(20);
+
+/// Maximum number of differences that a verdict lists.
+const DIFFERENCES_MAX: usize = 8;
+
+/// Name of the item of a [`MemberState`] that says whether authentication is on.
+const AUTHENTICATION: &str = "authentication";
+
+/// The state of one member as text. It maps the name of each item, such as `user "alice"`, to the item's value.
+type MemberState = BTreeMap<String, String>;
+
+/// The items on which members differ. It maps the name of each such item to its value at each member, in member order.
+type Differences = BTreeMap<String, Vec<Option<String>>>;
+
+impl AdminClient {
+    /// Compares the members' revisions and authentication state, and the keys, users and roles in the namespace
+    /// `names`. Returns a violation if they differ persistently. Returns `None` if they agree or cannot all be read.
+    pub(crate) async fn find_disagreement(&self, names: &PlanNamespace) -> Option<Verdict> {
+        let start = Instant::now();
+        let mut readings: Vec<Differences> = Vec::new();
+        while start.elapsed() < CHECK_TIMEOUT && !self.is_abandoned() {
+            let channels = self.channels.iter();
+            let states = channels.map(|channel| read_state(channel, self.password(), names));
+            if let Ok(Ok(states)) = timeout(READING_TIMEOUT, try_join_all(states)).await {
+                readings.push(differences(&states));
+                let persistent = persistent_differences(&readings);
+                if persistent.is_empty() && readings.iter().any(Differences::is_empty) {
+                    return None;
+                }
+                // Other clients of a shared cluster can make the revisions differ in every reading.
+                if readings.len() >= CONFIRMING_READINGS {
+                    return (!persistent.is_empty()).then(|| disagreement(&persistent));
+                }
+            }
+            sleep(READING_DELAY).await;
+        }
+        None
+    }
+}
+
+/// Reads the state of one member with linearizable calls. Logs in at that member, because a diverged member may reject
+/// the tokens of the others.
+async fn read_state(
+    channel: &Channel,
+    password: &str,
+    names: &PlanNamespace,
+) -> Result<MemberState, Status> {
+    let auth = || AuthClient::new(channel.clone());
+    let login = pb::AuthenticateRequest {
+        name: ROOT.to_owned(),
+        password: password.to_owned(),
+    };
+    let item = |value: &str| MemberState::from([(AUTHENTICATION.to_owned(), value.to_owned())]);
+    let (token, mut state) = match auth().authenticate(login).await {
+        Ok(response) => (response.into_inner().token.parse().ok(), item("on")),
+        Err(status) if status.message().contains("not enabled") => (None, item("off")),
+        Err(status) if status.message().contains("authentication failed") => {
+            return Ok(item("on, and root's password is rejected"));
+        }
+        Err(status) => return Err(status),
+    };
+    let (key, range_end) = names.range();
+    let range = pb::RangeRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        ..pb::RangeRequest::default()
+    };
+    let mut keys = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
+    let range = keys.range(with_token(Request::new(range), token.clone()));
+    add_keys(&mut state, range.await?.into_inner());
+
+    let request = with_token(Request::new(pb::AuthStatusRequest {}), token.clone());
+    match auth().auth_status(request).await {
+        Ok(status) => {
+            let revision = status.into_inner().auth_revision;
+            state.insert("the auth revision".to_owned(), revision.to_string());
+        }
+        // etcd 3.4 has no AuthStatus.
+        Err(status) if status.code() == Code::Unimplemented => {}
+        Err(status) => return Err(status),
+    }
+
+    let is_compared = |name: &String| name == ROOT || names.has_name(name);
+    let request = with_token(Request::new(pb::AuthUserListRequest {}), token.clone());
+    let users = auth().user_list(request).await?.into_inner().users;
+    let users = users.into_iter().filter(is_compared).map(|name| async {
+        let item = format!("user {name:?}");
+        let request = with_token(Request::new(pb::AuthUserGetRequest { name }), token.clone());
+        let roles = auth().user_get(request).await?.into_inner().roles;
+        Ok::<_, Status>((item, format!("roles {roles:?}")))
+    });
+    state.extend(try_join_all(users).await?);
+
+    let request = with_token(Request::new(pb::AuthRoleListRequest {}), token.clone());
+    let roles = auth().role_list(request).await?.into_inner().roles;
+    let roles = roles.into_iter().filter(is_compared).map(|role| async {
+        let item = format!("role {role:?}");
+        let request = with_token(Request::new(pb::AuthRoleGetRequest { role }), token.clone());
+        let response = auth().role_get(request).await?.into_inner();
+        Ok::<_, Status>((item, describe_permissions(&response)))
+    });
+    state.extend(try_join_all(roles).await?);
+    Ok(state)
+}
+
+fn add_keys(state: &mut MemberState, range: pb::RangeResponse) {
+    let revision = range.header.map_or(0, |header| header.revision);
+    state.insert("the revision".to_owned(), revision.to_string());
+    for pair in range.kvs {
+        let value = format!(
+            "\"{}\" (version {}, mod revision {}, lease {})",
+            pair.value.escape_ascii(),
+            pair.version,
+            pair.mod_revision,
+            pair.lease
+        );
+        state.insert(format!("key \"{}\"", pair.key.escape_ascii()), value);
+    }
+}
+
+fn describe_permissions(role: &pb::AuthRoleGetResponse) -> String {
+    let permissions = role.perm.iter().map(|permission| {
+        format!(
+            "{} \"{}\" to \"{}\"",
+            permission.perm_type().as_str_name(),
+            permission.key.escape_ascii(),
+            permission.range_end.escape_ascii()
+        )
+    });
+    let mut permissions: Vec<String> = permissions.collect();
+    permissions.sort();
+    format!("permissions [{}]", permissions.join(", "))
+}
+
+fn differences(states: &[MemberState]) -> Differences {
+    let items: BTreeSet<&String> = states.iter().flat_map(MemberState::keys).collect();
+    let values_of = |item: &String| {
+        states
+            .iter()
+            .map(|state| state.get(item).cloned())
+            .collect()
+    };
+    let all = items
+        .into_iter()
+        .map(|item| (item.clone(), values_of(item)));
+    let mut all: Differences = all.collect();
+    all.retain(|_, values| values.iter().any(|value| *value != values[0]));
+    all
+}
+
+/// Returns the differences that are exactly the same in all `readings`.
+fn persistent_differences(readings: &[Differences]) -> Differences {
+    let mut persistent = readings.first().cloned().unwrap_or_default();
+    persistent.retain(|item, values| readings.iter().all(|other| other.get(item) == Some(values)));
+    persistent
+}
+
+fn disagreement(differences: &Differences) -> Verdict {
+    let describe = |(item, values): (&String, &Vec<Option<String>>)| {
+        let values = (1..).zip(values).map(|(member, value)| {
+            format!("n{member} has {}", value.as_deref().unwrap_or("nothing"))
+        });
+        format!("{item} ({})", values.collect::<Vec<_>>().join("; "))
+    };
+    let mut lines = differences.iter().take(DIFFERENCES_MAX).map(describe);
+    let first = lines.next().unwrap_or_default();
+    let sentence = format!("after the plan, the members differ in {first}");
+    Verdict {
+        explanation: lines.map(|line| format!("also in {line}")).collect(),
+        ..Verdict::violation("P9", sentence, Vec::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reading(members: &[&[(&str, &str)]]) -> Differences {
+        let state = |items: &&[(&str, &str)]| {
+            let owned = |(item, value): &(&str, &str)| ((*item).to_owned(), (*value).to_owned());
+            items.iter().map(owned).collect()
+        };
+        differences(&members.iter().map(state).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn item_that_one_member_lacks_is_reported_with_the_value_at_each_member() {
+        let (key, user) = (("key a", "1"), ("user b", "roles []"));
+        let found = reading(&[&[key, user], &[key], &[key, user]]);
+        assert_eq!(
+            disagreement(&found).sentence,
+            "after the plan, the members differ in user b (n1 has roles []; n2 has nothing; n3 has roles [])"
+        );
+    }
+
+    #[test]
+    fn difference_that_changes_between_readings_is_not_persistent() {
+        let at = |first, second| {
+            reading(&[
+                &[("key", "1"), ("revision", first)],
+                &[("key", "2"), ("revision", second)],
+            ])
+        };
+        let persistent = persistent_differences(&[at("5", "6"), at("7", "8")]);
+        assert_eq!(persistent.keys().collect::<Vec<_>>(), ["key"]);
+    }
+}

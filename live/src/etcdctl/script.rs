@@ -1,0 +1,188 @@
+//! Assembles the `etcdctl` script of a history: one command for each call, with comments on the calls that went wrong.
+
+use super::command::{GrantedLeases, Inexpressible, command};
+use super::words::{Word, as_arguments};
+use crate::shrink::{FailedRun, RecordedCall, recorded_calls};
+use gatehouse_judge::record::{Op, Outcome};
+use gatehouse_judge::words;
+use std::collections::BTreeSet;
+
+/// Returns a POSIX shell script that repeats the calls of `run` on an empty cluster. `run` must have no concurrent
+/// calls. `headline` describes the finding.
+///
+/// # Errors
+/// Returns the reason if `etcdctl` cannot send one of the calls.
+pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> {
+    let calls = recorded_calls(&run.history);
+    let members: BTreeSet<u64> = calls.iter().map(|call| call.member).collect();
+    let mut lines = vec![
+        "#!/bin/sh".to_owned(),
+        comment(&format!("Finding: {headline}")),
+        comment("Run this on an empty cluster. It enables authentication, with weak passwords."),
+    ];
+    for (position, member) in (1..).zip(members) {
+        lines.push(format!(
+            "n{member}=${{{position}:?argument {position} must be the URL of a member}}"
+        ));
+    }
+    let mut leases = GrantedLeases::new();
+    for (position, call) in (1..).zip(&calls) {
+        // Each command logs in by itself.
+        if matches!(call.op, Op::Login { .. }) && position < calls.len() {
+            continue;
+        }
+        if let Some(outcome) = call.outcome
+            && run.verdict.calls.contains(&call.number)
+        {
+            let outcome = words::outcome(outcome);
+            lines.push(comment(&format!("The next call was {outcome}")));
+        }
+        let line = command_line(call, &calls, &mut leases);
+        lines.push(line.map_err(|what| format!("etcdctl cannot send {what}"))?);
+    }
+    Ok(lines.join("\n") + "\n")
+}
+
+fn comment(text: &str) -> String {
+    format!("# {}", text.replace(char::is_control, " "))
+}
+
+/// Returns the shell command for `call`, which is one of `calls`. Adds a lease that the call grants to `leases`.
+fn command_line(
+    call: &RecordedCall<'_>,
+    calls: &[RecordedCall<'_>],
+    leases: &mut GrantedLeases,
+) -> Result<String, Inexpressible> {
+    let command = command(call.op, leases)?;
+    let mut words = vec![Word::Variable(format!("--endpoints=$n{}", call.member))];
+    let login = calls.iter().find(|login| Some(login.number) == call.token);
+    if let Op::Login { user, password } = login.unwrap_or(call).op {
+        for (flag, text) in [("--user", user), ("--password", password)] {
+            words.extend([Word::Fixed(flag.to_owned()), Word::Text(text.to_string())]);
+        }
+    }
+    words.extend(command.words);
+    let arguments = as_arguments(&words).ok_or("an argument that contains a zero byte")?;
+    let etcdctl = format!("etcdctl {arguments}");
+    let input = format!("printf '%s\\n' {}", command.input.join(" "));
+    Ok(match (call.op, call.outcome) {
+        (Op::LeaseGrant { lease, .. }, Some(Outcome::Ok(_))) => {
+            let lease = lease.cast_unsigned();
+            leases.insert(lease);
+            format!(
+                "granted=$({etcdctl}) && echo \"$granted\" && lease{lease}=$(echo \"$granted\" | cut -d' ' -f2)"
+            )
+        }
+        _ if command.keeps_input_open => format!("{{ {input}; sleep 2; }} | {etcdctl}"),
+        _ if command.input.is_empty() => etcdctl,
+        _ => format!("{input} | {etcdctl}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_judge::record::{Event, Header, History, What};
+    use gatehouse_judge::verdict::Verdict;
+    use serde_json::{Value, json};
+    use std::process::Command;
+
+    /// Returns the script of a run in which `ops` succeed. Calls after a login use its token.
+    fn script_of(ops: &[Value]) -> Result<String, String> {
+        let (mut events, mut token) = (Vec::new(), None);
+        for (call, op) in (1..).zip(ops) {
+            let op: Box<Op> = serde_json::from_value(op.clone()).unwrap();
+            let next_token = matches!(*op, Op::Login { .. }).then_some(call).or(token);
+            let (client, member) = ("client".into(), 1);
+            let outcome = Outcome::Ok(Box::default());
+            events.push(What::Invoke {
+                call,
+                client,
+                member,
+                token,
+                op,
+            });
+            events.push(What::Return { call, outcome });
+            token = next_token;
+        }
+        let events = events.into_iter().map(|what| Event { at_us: 0, what });
+        let run = FailedRun {
+            history: History {
+                header: Header::new("test", 1),
+                events: events.collect(),
+            },
+            verdict: Verdict::violation("P1", String::new(), vec![1]),
+        };
+        script(&run, "first line\necho second line")
+    }
+
+    /// Runs the script of `ops` with a stand-in for `etcdctl`, which prints its arguments and its input.
+    fn output_of(ops: &[Value]) -> String {
+        let stand_in = r#"etcdctl() { case $* in *'lease grant'*) echo 'lease abc granted' ;;
+            *) printf '[%s]' "$@"; echo; cat ;; esac; }; sleep() { :; }"#;
+        let program = format!("{stand_in}\n{}", script_of(ops).unwrap());
+        let output = Command::new("sh")
+            .args(["-c", &program, "sh", "URL"])
+            .output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    }
+
+    #[test]
+    fn shell_syntax_in_keys_and_names_reaches_etcdctl_unchanged() {
+        let text = "-a b'\"$(echo x)`echo y`\\;*";
+        let output = output_of(&[
+            json!({"do": "login", "user": text, "password": "p w"}),
+            json!({"do": "put", "key": text, "value": ""}),
+        ]);
+        let expected =
+            format!("[--endpoints=URL][--user][{text}][--password][p w][put][--][{text}][]\n");
+        assert_eq!(output, expected);
+    }
+
+    #[test]
+    fn transaction_input_has_quoted_keys_and_the_id_of_a_granted_lease() {
+        let output = output_of(&[
+            json!({"do": "lease-grant", "lease": 7, "ttl": 60}),
+            json!({
+                "do": "txn",
+                "compare": [{"key": "a", "greater": {"version": 1}}],
+                "failure": [{"do": "put", "key": "it's", "value": "$x", "prev_kv": true, "lease": 7}],
+            }),
+        ]);
+        let expected = "lease abc granted\n[--endpoints=URL][txn]\nversion(\"a\") > \"1\"\n\n\n\
+                        put --prev-kv --lease=abc \"it\\x27s\" \"$x\"\n\n";
+        assert_eq!(output, expected);
+    }
+
+    #[test]
+    fn open_range_end_is_expressed_for_reads_and_watches() {
+        let output = output_of(&[
+            json!({"do": "get", "key": "\0", "range_end": "\0"}),
+            json!({"do": "watch", "key": "a", "range_end": "\0", "for_ms": 5}),
+        ]);
+        let expected = "[--endpoints=URL][get][--from-key][]\n\
+                        [--endpoints=URL][watch][--interactive]\nwatch \"a\" \"\\x00\"\n";
+        assert_eq!(output, expected);
+    }
+
+    #[test]
+    fn call_that_etcdctl_cannot_send_is_named_instead_of_a_script() {
+        let rows = [
+            (
+                json!({"do": "txn", "success": [{"do": "txn"}]}),
+                "a nested transaction",
+            ),
+            (
+                json!({"do": "lock", "name": "a", "lease": 1}),
+                "the call `lock`",
+            ),
+            (
+                json!({"do": "get", "key": "a\0"}),
+                "an argument that contains a zero byte",
+            ),
+        ];
+        for (op, what) in rows {
+            assert_eq!(script_of(&[op]), Err(format!("etcdctl cannot send {what}")));
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! Generates faults for a cluster that this program runs itself, and injects them with signals and the relay.
+
+use crate::error::LiveError;
+use crate::local::{LinkEffect, LinkFault, LocalCluster};
+use clap::ValueEnum;
+use gatehouse_clients::environment::ClientEnvironment;
+use gatehouse_clients::plan::{
+    Fault, FaultKind, FaultTime, LinkDirection, MemberRole, MemberSelector, RandomRange,
+};
+use gatehouse_clients::rng::{Rng, RngPurpose};
+use gatehouse_judge::record::What;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Probability that a generated plan contains a given kind of fault.
+const FAULT_PROBABILITY: f64 = 0.25;
+
+/// Bounds of the random delay before a generated fault starts, in milliseconds.
+const START_DELAY_MS: RandomRange = RandomRange { low: 0, high: 150 };
+
+/// Bounds of the random duration of a generated fault, in milliseconds. Some faults are shorter than the members'
+/// election timeout, and some are longer.
+const DURATION_MS: RandomRange = RandomRange { low: 30, high: 350 };
+
+/// Bounds of the random delay on a slow link, in milliseconds.
+const LINK_DELAY_MS: RandomRange = RandomRange { low: 5, high: 40 };
+
+/// A value of `--faults`: a kind of fault that generated plans may contain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum LocalFaultKind {
+    /// Kill a member with SIGKILL, and restart it.
+    Kill,
+    /// Pause a member with SIGSTOP, and resume it.
+    Pause,
+    /// Block the traffic between a member and some or all of its peers.
+    Partition,
+    /// Delay the traffic from the peers to a member, so that it lags.
+    Delay,
+    /// Inject no faults.
+    None,
+}
+
+/// Generates random faults of the given kinds for the plan with this seed, on a cluster with `members` members.
+pub(super) fn generate(seed: u64, kinds: &[LocalFaultKind], members: u64) -> Vec<Fault> {
+    let mut rng = Rng::new(seed, RngPurpose::Faults);
+    let mut faults = Vec::new();
+    for kind in LocalFaultKind::value_variants() {
+        // Draw for every kind, so that leaving one out of `--faults` does not change the others.
+        let is_included = rng.chance(FAULT_PROBABILITY) && kinds.contains(kind);
+        let kind = generate_kind(*kind, members, &mut rng).filter(|_| is_included);
+        let when = FaultTime {
+            at_ms: START_DELAY_MS,
+            for_ms: Some(DURATION_MS),
+            ..FaultTime::default()
+        };
+        faults.extend(kind.map(|kind| Fault { kind, when }));
+    }
+    faults
+}
+
+fn generate_kind(kind: LocalFaultKind, members: u64, rng: &mut Rng) -> Option<FaultKind> {
+    let role = *rng.pick(&[MemberRole::Any, MemberRole::Leader])?;
+    let member = MemberSelector::Named(role);
+    let direction = *rng.pick(&[LinkDirection::Both, LinkDirection::OneWay])?;
+    let target = rng.between(1, members);
+    Some(match kind {
+        LocalFaultKind::Kill => FaultKind::Kill { member },
+        LocalFaultKind::Pause => FaultKind::Pause { member },
+        LocalFaultKind::Partition if members > 1 && rng.chance(0.75) => {
+            FaultKind::CutOff { member, direction }
+        }
+        LocalFaultKind::Partition if members > 1 => FaultKind::Partition {
+            a: vec![target],
+            b: vec![target % members + 1],
+            direction,
+        },
+        LocalFaultKind::Delay if members > 1 => FaultKind::SlowLink {
+            a: (1..=members).filter(|peer| *peer != target).collect(),
+            b: vec![target],
+            ms: LINK_DELAY_MS,
+            direction: LinkDirection::OneWay,
+        },
+        _ => return None,
+    })
+}
+
+/// Returns whether this kind of fault can be injected into a local cluster.
+pub(super) fn supports(kind: &FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::Kill { .. }
+            | FaultKind::Restart { version: None, .. }
+            | FaultKind::Pause { .. }
+            | FaultKind::Resume { .. }
+            | FaultKind::Partition { .. }
+            | FaultKind::CutOff { .. }
+            | FaultKind::CutPeers { .. }
+            | FaultKind::Isolate { .. }
+            | FaultKind::SlowLink { .. }
+            | FaultKind::Latency { .. }
+            | FaultKind::Heal {}
+    )
+}
+
+/// The context of one fault that is about to be injected into a local cluster.
+pub(super) struct LocalFault<'f> {
+    pub(super) site: &'f dyn ClientEnvironment,
+    pub(super) cluster: &'f LocalCluster,
+    /// The fault's position in its plan.
+    pub(super) number: u64,
+    /// Duration of the fault, or `None` if it lasts until the clients have finished.
+    pub(super) duration: Option<Duration>,
+    /// Becomes true when the plan's clients have finished.
+    pub(super) is_over: watch::Receiver<bool>,
+    pub(super) rng: Rng,
+}
+
+impl LocalFault<'_> {
+    /// Injects the fault and records it in the history. If the fault has a duration, also ends it.
+    pub(super) async fn inject(mut self, kind: &FaultKind) -> Result<(), LiveError> {
+        let cluster = self.cluster;
+        match kind {
+            FaultKind::Kill { member } | FaultKind::Restart { member, .. } => {
+                let member = self.choose(member);
+                self.record(format!("kill n{member}"));
+                cluster.kill(member).await;
+                if kind.lasts() {
+                    self.wait_for_end().await;
+                }
+                self.record(format!("restart n{member}"));
+                cluster.start_member(member)?;
+            }
+            FaultKind::Pause { member } | FaultKind::Resume { member } => {
+                let member = self.choose(member);
+                if kind.lasts() {
+                    self.record(format!("pause n{member}"));
+                    cluster.pause(member);
+                    self.wait_for_end().await;
+                }
+                self.record(format!("resume n{member}"));
+                cluster.resume(member);
+            }
+            FaultKind::Heal {} => {
+                self.record("heal all faults".to_owned());
+                cluster.heal()?;
+            }
+            _ => self.inject_link_fault(kind).await,
+        }
+        Ok(())
+    }
+
+    async fn inject_link_fault(&mut self, kind: &FaultKind) {
+        let all: Vec<u64> = (1..=self.cluster.count()).collect();
+        let both = LinkDirection::Both;
+        let (links, delay_ms) = match kind {
+            FaultKind::Partition { a, b, direction } => (links(a, b, *direction), None),
+            FaultKind::CutOff { member, direction } => {
+                (links(&all, &[self.choose(member)], *direction), None)
+            }
+            // Clients do not connect through the relay, so they can still reach an isolated member.
+            FaultKind::CutPeers { member } | FaultKind::Isolate { member } => {
+                (links(&all, &[self.choose(member)], both), None)
+            }
+            FaultKind::SlowLink {
+                a,
+                b,
+                ms,
+                direction,
+            } => (links(a, b, *direction), Some(ms)),
+            FaultKind::Latency { ms } => (links(&all, &all, LinkDirection::OneWay), Some(ms)),
+            _ => return,
+        };
+        let names = links.iter().map(|(from, to)| format!("n{from}→n{to}"));
+        let names = names.collect::<Vec<_>>().join(", ");
+        let effect = match delay_ms.map(|ms| self.rng.between(ms.low, ms.high)) {
+            Some(ms) => {
+                self.record(format!("delay {names} by {ms} ms"));
+                LinkEffect::Delay(Duration::from_millis(ms))
+            }
+            None => {
+                self.record(format!("partition {names}"));
+                LinkEffect::Block
+            }
+        };
+        self.cluster
+            .add_link_fault(self.number, LinkFault { links, effect });
+        self.wait_for_end().await;
+        self.record(format!("heal {names}"));
+        self.cluster.remove_link_fault(self.number);
+    }
+
+    /// Waits until the fault's duration has passed or the clients have finished, whichever comes first.
+    async fn wait_for_end(&mut self) {
+        let duration = self.duration.unwrap_or(Duration::MAX);
+        let _ = timeout(duration, self.is_over.wait_for(|is_over| *is_over)).await;
+    }
+
+    fn choose(&mut self, member: &MemberSelector) -> u64 {
+        self.site.choose(member, &mut 0, &mut self.rng)
+    }
+
+    fn record(&self, what: String) {
+        self.site.event(What::Fault { what });
+    }
+}
+
+/// Returns the links from each member in `senders` to each other member in `receivers`, as pairs of member numbers.
+/// With [`LinkDirection::Both`], also returns the reverse links.
+fn links(senders: &[u64], receivers: &[u64], direction: LinkDirection) -> Vec<(u64, u64)> {
+    let mut links = Vec::new();
+    for &sender in senders {
+        for &receiver in receivers.iter().filter(|receiver| **receiver != sender) {
+            links.push((sender, receiver));
+            if direction == LinkDirection::Both {
+                links.push((receiver, sender));
+            }
+        }
+    }
+    links
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use gatehouse_clients::fuzz::live_plan;
+
+    #[test]
+    fn generated_faults_are_valid_and_supported_for_every_cluster_size() {
+        let mut plan = live_plan(1);
+        for (members, seed) in (3..=7).flat_map(|size| (1..40).map(move |seed| (size, seed))) {
+            plan.cluster.members = members.max(plan.cluster.members);
+            plan.faults = generate(seed, LocalFaultKind::value_variants(), members);
+            plan.check().unwrap();
+            assert!(plan.faults.iter().all(|fault| supports(&fault.kind)));
+        }
+    }
+
+    #[test]
+    fn only_the_selected_kinds_of_faults_are_generated() {
+        let all = |kinds: &[LocalFaultKind], members| -> Vec<Fault> {
+            let faults = (1..100).flat_map(|seed| generate(seed, kinds, members));
+            faults.collect()
+        };
+        let pauses = all(&[LocalFaultKind::Pause], 3);
+        let is_pause = |fault: &Fault| matches!(fault.kind, FaultKind::Pause { .. });
+        assert!(!pauses.is_empty() && pauses.iter().all(is_pause));
+        assert_eq!(all(&[LocalFaultKind::None], 3), []);
+        let network = [LocalFaultKind::Partition, LocalFaultKind::Delay];
+        assert_eq!(all(&network, 1), []);
+    }
+
+    #[test]
+    fn one_way_fault_affects_only_the_links_towards_the_receivers() {
+        let to_third = |direction| links(&[1, 2, 3], &[3], direction);
+        assert_eq!(to_third(LinkDirection::OneWay), [(1, 3), (2, 3)]);
+        assert_eq!(
+            to_third(LinkDirection::Both),
+            [(1, 3), (3, 1), (2, 3), (3, 2)]
+        );
+    }
+}

@@ -1,0 +1,258 @@
+//! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
+
+use crate::cluster::PlanRun;
+use gatehouse_judge::live::Impact;
+use gatehouse_judge::verdict::{Verdict, VerdictKind};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+
+/// The harm that a finding shows. More severe harm sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Severity {
+    /// The checker found a safety violation with this impact.
+    Violation(Impact),
+    /// The cluster stopped making progress.
+    #[serde(serialize_with = "serialize_no_progress")]
+    NoProgress,
+}
+
+fn serialize_no_progress<S: serde::Serializer>(serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str("no-progress")
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Severity::Violation(impact) => impact.fmt(f),
+            Severity::NoProgress => f.write_str("no progress"),
+        }
+    }
+}
+
+/// One cause for which one plan failed.
+#[derive(Clone, Debug)]
+pub(crate) struct PlanFailure {
+    /// Identifier of the cause, such as `txn/nested`. It is the same in every plan that fails for this cause.
+    pub(crate) signature: String,
+    pub(crate) severity: Severity,
+    /// One-line description of the cause.
+    pub(crate) headline: String,
+    /// Description of the failure in this plan, with the calls that show it.
+    pub(crate) verdict: Verdict,
+}
+
+impl PlanFailure {
+    /// Returns all failures of a plan: the checker's findings, and a crash or another lack of progress.
+    pub(crate) fn all_of(run: &PlanRun) -> Vec<PlanFailure> {
+        let violations = run.result.findings.iter().map(|finding| PlanFailure {
+            signature: finding.signature.clone(),
+            severity: Severity::Violation(finding.impact),
+            headline: finding.headline.clone(),
+            verdict: finding.verdict.clone(),
+        });
+        let no_progress = |signature: &str, headline: &str, verdict: &Verdict| PlanFailure {
+            signature: signature.to_owned(),
+            severity: Severity::NoProgress,
+            headline: headline.to_owned(),
+            verdict: verdict.clone(),
+        };
+        let verdict = &run.result.verdict;
+        let stuck = match &run.crash {
+            Some(crash) => Some(no_progress("member/crash", "a member crashed", crash)),
+            None => (verdict.kind == VerdictKind::Stuck)
+                .then(|| no_progress("cluster/stuck", "the cluster stopped serving", verdict)),
+        };
+        violations.chain(stuck).collect()
+    }
+}
+
+/// Measurements of the small plan to which a finding's first plan was reduced.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct SmallPlanFigures {
+    /// Number of calls that the clients make after the set-up.
+    pub(crate) calls: u64,
+    pub(crate) setup_calls: usize,
+    pub(crate) faults: usize,
+    /// Number of times that the small plan was run to measure how often it fails.
+    pub(crate) runs: u32,
+    /// Number of those runs that showed the finding.
+    pub(crate) failures: u32,
+}
+
+/// The files and commands with which a user can examine and repeat a finding.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Reproduction {
+    /// The plan file: the small plan if there is one, and otherwise the first plan that failed.
+    pub(crate) plan: PathBuf,
+    /// The history of a failed run of that plan.
+    pub(crate) history: PathBuf,
+    /// Shell command that runs the plan again.
+    pub(crate) repeat: String,
+    /// Shell command that writes the HTML page of the history.
+    pub(crate) page: String,
+    pub(crate) small_plan: Option<SmallPlanFigures>,
+    /// The file with the `etcdctl` script of the small plan.
+    pub(crate) script: Option<PathBuf>,
+    /// The reason why the small plan has no `etcdctl` script.
+    pub(crate) no_script_because: Option<String>,
+}
+
+/// All failures that have one cause. This is one row of the final table.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct FindingRow {
+    signature: String,
+    /// The most severe harm among the failures.
+    impact: Severity,
+    headline: String,
+    /// Number of plans that failed for this cause.
+    count: u64,
+    /// Name of the first such plan.
+    scenario: String,
+    /// Seed of the first such plan.
+    seed: u64,
+    /// Time from the start until the first such plan ended, in milliseconds. The time for shrinking is not included.
+    found_after_ms: u128,
+    #[serde(flatten)]
+    reproduction: Reproduction,
+}
+
+/// The findings of a session, keyed by signature. `Display` prints the table.
+#[derive(Default)]
+pub(crate) struct FindingTable(BTreeMap<String, FindingRow>);
+
+impl FindingTable {
+    /// Counts a failure of the plan `scenario` with `seed`. Returns whether it is the first failure with its signature.
+    pub(crate) fn count(
+        &mut self,
+        failure: &PlanFailure,
+        (scenario, seed): (&str, u64),
+        found_after_ms: u128,
+    ) -> bool {
+        let row = self.0.entry(failure.signature.clone());
+        let row = row.or_insert_with(|| FindingRow {
+            signature: failure.signature.clone(),
+            impact: failure.severity,
+            headline: failure.headline.clone(),
+            count: 0,
+            scenario: scenario.to_owned(),
+            seed,
+            found_after_ms,
+            reproduction: Reproduction::default(),
+        });
+        row.count += 1;
+        row.impact = row.impact.min(failure.severity);
+        row.count == 1
+    }
+
+    /// Stores how to repeat the finding with this signature.
+    pub(crate) fn set_reproduction(&mut self, signature: &str, reproduction: Reproduction) {
+        if let Some(row) = self.0.get_mut(signature) {
+            row.reproduction = reproduction;
+        }
+    }
+
+    /// Returns the rows with the most severe first. Rows of equal severity are in the order in which they were found.
+    pub(crate) fn ranked(&self) -> Vec<&FindingRow> {
+        let mut rows: Vec<&FindingRow> = self.0.values().collect();
+        rows.sort_by_key(|row| (row.impact, row.found_after_ms));
+        rows
+    }
+}
+
+impl fmt::Display for FindingTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rows = self.ranked();
+        let heading = ["impact", "finding", "plans", "first plan", "small plan"];
+        let mut lines = vec![heading.map(str::to_owned)];
+        lines.extend(rows.iter().map(|row| row.cells()));
+        let width = |column: usize| {
+            let cells = lines.iter().map(|cells| cells[column].chars().count());
+            cells.max().unwrap_or_default()
+        };
+        for cells in &lines {
+            let padded = cells.iter().enumerate();
+            let padded = padded.map(|(column, cell)| format!("{cell:0$}", width(column)));
+            writeln!(f, "{}", padded.collect::<Vec<_>>().join("  ").trim_end())?;
+        }
+        for row in rows {
+            let reproduction = &row.reproduction;
+            writeln!(f, "\n{}: {}", row.signature, row.headline)?;
+            writeln!(f, "    repeat:  {}", reproduction.repeat)?;
+            writeln!(f, "    page:    {}", reproduction.page)?;
+            if let Some(script) = &reproduction.script {
+                writeln!(f, "    etcdctl: {}", script.display())?;
+            }
+            if let Some(reason) = &reproduction.no_script_because {
+                writeln!(f, "    etcdctl: no script, because {reason}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl FindingRow {
+    fn cells(&self) -> [String; 5] {
+        let small_plan = self.reproduction.small_plan;
+        [
+            self.impact.to_string(),
+            self.signature.clone(),
+            self.count.to_string(),
+            format!("{} {}", self.scenario, self.seed),
+            small_plan.map_or("-".to_owned(), |figures| figures.to_string()),
+        ]
+    }
+}
+
+impl fmt::Display for SmallPlanFigures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plural = |is_one| if is_one { "" } else { "s" };
+        write!(f, "{} call{}", self.calls, plural(self.calls == 1))?;
+        if self.faults > 0 {
+            write!(f, " and {} fault{}", self.faults, plural(self.faults == 1))?;
+        }
+        write!(f, ", fails {} of {} runs", self.failures, self.runs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_are_grouped_by_signature_and_ranked_by_their_worst_impact() {
+        let violation = Severity::Violation;
+        let failures = [
+            ("member/crash", Severity::NoProgress),
+            ("token/rejected", violation(Impact::WrongRefusal)),
+            ("txn/nested", violation(Impact::UnauthorisedWrite)),
+            ("txn/nested", violation(Impact::DataDisclosed)),
+            ("txn/nested", violation(Impact::UnauthorisedWrite)),
+        ];
+        let mut table = FindingTable::default();
+        let mut is_first = Vec::new();
+        for (seed, (signature, severity)) in (1..).zip(failures) {
+            let failure = PlanFailure {
+                signature: signature.to_owned(),
+                severity,
+                headline: String::new(),
+                verdict: Verdict::ok(),
+            };
+            is_first.push(table.count(&failure, ("live", seed), seed.into()));
+        }
+        assert_eq!(is_first, [true, true, true, false, false]);
+        let expected = [
+            "impact          finding         plans  first plan  small plan",
+            "data disclosed  txn/nested      3      live 3      -",
+            "wrong refusal   token/rejected  1      live 2      -",
+            "no progress     member/crash    1      live 1      -",
+        ];
+        let text = table.to_string();
+        assert_eq!(text.lines().take(4).collect::<Vec<_>>(), expected);
+        let json = serde_json::to_value(table.ranked()).unwrap();
+        assert_eq!(json[0]["impact"], "data-disclosed");
+        assert_eq!(json[2]["impact"], "no-progress");
+    }
+}

@@ -1,0 +1,143 @@
+//! Prepares what a user needs to repeat a new finding: a small plan, its history, an `etcdctl` script and the commands.
+
+use crate::args::Args;
+use crate::cluster::TestCluster;
+use crate::error::LiveError;
+use crate::etcdctl::{script, shell_quoted};
+use crate::findings::{PlanFailure, Reproduction, SmallPlanFigures};
+use crate::results::{SessionResults, write_file};
+use crate::shrink::{FailedRun, PlanTester, SmallPlan, make_loadable, shrink};
+use gatehouse_clients::plan::{self, Plan};
+use gatehouse_judge::history_file::save_history;
+use gatehouse_judge::record::History;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Maximum number of runs in the command that repeats a finding. The command stops at the first violation.
+const REPEAT_RUNS: u32 = 20;
+
+/// The first plan that failed for some cause.
+pub(crate) struct FirstFailure<'f> {
+    pub(crate) failure: &'f PlanFailure,
+    pub(crate) plan: &'f Plan,
+    /// The scenario file or name from the command line, or `None` if the plan was generated.
+    pub(crate) scenario: Option<&'f Path>,
+    pub(crate) history: &'f History,
+}
+
+/// Runs the shrinker's plans on the cluster under test, and looks for one signature in their results.
+struct SignatureTester<'t> {
+    cluster: &'t mut TestCluster,
+    signature: &'t str,
+}
+
+impl PlanTester for SignatureTester<'_> {
+    async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError> {
+        let run = self.cluster.run_plan(&Arc::new(plan.clone()), seed).await?;
+        let mut failures = PlanFailure::all_of(&run).into_iter();
+        let same = failures.find(|failure| failure.signature == self.signature);
+        Ok(same.map(|failure| FailedRun {
+            history: run.result.history,
+            verdict: failure.verdict,
+        }))
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.cluster.runner.interrupt.is_set()
+    }
+}
+
+/// Shrinks the plan of `first` if the flags ask for that, prints the result, and saves the files that repeat it.
+pub(crate) async fn prepare(
+    first: &FirstFailure<'_>,
+    cluster: &mut TestCluster,
+    args: &Args,
+    results: &SessionResults,
+) -> Result<Reproduction, LiveError> {
+    let (header, signature) = (&first.history.header, &first.failure.signature);
+    let slug = signature.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let stem = format!("{}-{}-{slug}", header.scenario, header.seed);
+    let file = |extension: &str| args.report.join(format!("{stem}.{extension}"));
+    let mut reproduction = Reproduction {
+        plan: first.scenario.map_or_else(|| file("toml"), Path::to_owned),
+        history: results.history_file(header),
+        ..Reproduction::default()
+    };
+    if first.scenario.is_none() {
+        let mut plan = first.plan.clone();
+        make_loadable(&mut plan, header.members);
+        write_file(&reproduction.plan, &plan::text(&plan))?;
+    }
+    if let Some(budget) = args.shrink_budget()
+        && !cluster.runner.interrupt.is_set()
+    {
+        results.show_progress(&format!("shrinking {signature}"));
+        let run = FailedRun {
+            history: first.history.clone(),
+            verdict: first.failure.verdict.clone(),
+        };
+        let mut tester = SignatureTester { cluster, signature };
+        let small = shrink(&mut tester, first.plan, run, budget).await?;
+        reproduction = save_small_plan(small, first.failure, &file, results)?;
+    }
+    let (seed, runs) = (header.seed.to_string(), REPEAT_RUNS.to_string());
+    let flags = ["--seed", &seed, "--plans", &runs, "--until-violation"];
+    let words = args.cluster_flags().into_iter();
+    let words = words.chain(flags.map(str::to_owned));
+    let words: Vec<String> = words.map(|word| shell_quoted(&word)).collect();
+    let plan = path_argument(&reproduction.plan);
+    reproduction.repeat = format!("gatehouse-live {} {plan}", words.join(" "));
+    let history = path_argument(&reproduction.history);
+    reproduction.page = format!("gatehouse-sim report {history}");
+    Ok(reproduction)
+}
+
+/// Saves and prints the small plan of `failure`, with its history and script. `file` maps an extension to a path.
+fn save_small_plan(
+    mut small: SmallPlan,
+    failure: &PlanFailure,
+    file: &impl Fn(&str) -> PathBuf,
+    results: &SessionResults,
+) -> Result<Reproduction, LiveError> {
+    let figures = SmallPlanFigures {
+        calls: small.plan.calls(),
+        setup_calls: small.plan.setup.len(),
+        faults: small.plan.faults.len(),
+        runs: small.runs,
+        failures: small.failures,
+    };
+    let mut reproduction = Reproduction {
+        plan: file("toml"),
+        history: file("jsonl"),
+        small_plan: Some(figures),
+        ..Reproduction::default()
+    };
+    small.plan.why = format!("Shrunk from a plan in which {}.", failure.headline);
+    make_loadable(&mut small.plan, small.run.history.header.members);
+    write_file(&reproduction.plan, &plan::text(&small.plan))?;
+    save_history(&reproduction.history, &small.run.history)?;
+    let mut text = format!(
+        "{} shrunk to {figures}: {}\n",
+        failure.signature,
+        reproduction.plan.display()
+    );
+    let not_sequential = "the finding did not appear with one call at a time, each after its own login, and no faults";
+    let run = small.etcdctl_run.ok_or_else(|| not_sequential.to_owned());
+    match run.and_then(|run| script(&run, &failure.headline)) {
+        Ok(script) => {
+            write_file(&file("sh"), &script)?;
+            reproduction.script = Some(file("sh"));
+            text.extend(script.lines().map(|line| format!("    {line}\n")));
+        }
+        Err(reason) => reproduction.no_script_because = Some(reason),
+    }
+    results.print_text(&text)?;
+    Ok(reproduction)
+}
+
+/// Returns `path` as a quoted shell word that no program mistakes for a flag.
+fn path_argument(path: &Path) -> String {
+    let path = path.display().to_string();
+    let prefix = if path.starts_with('-') { "./" } else { "" };
+    shell_quoted(&format!("{prefix}{path}"))
+}

@@ -1,0 +1,226 @@
+//! The search for a small plan that shows the same finding as a large one.
+
+use super::sequence::{as_etcdctl_would_run, make_loadable, sequential_variants};
+use crate::error::LiveError;
+use gatehouse_clients::plan::Plan;
+use gatehouse_clients::reduce::removal::SECTIONS;
+use gatehouse_clients::reduce::simplification::REAL_CLUSTER_SIMPLIFIERS;
+use gatehouse_judge::record::History;
+use gatehouse_judge::verdict::Verdict;
+use std::time::{Duration, Instant};
+
+/// Number of runs that measure how often the small plan fails.
+const MEASURING_RUNS: u32 = 10;
+
+/// Numbers of attempts that each variant gets in successive phases, if no variant fails reliably.
+const ATTEMPTS_PER_PHASE: [u32; 3] = [2, 5, 12];
+
+/// A run that showed the finding which is being shrunk.
+#[derive(Clone)]
+pub(crate) struct FailedRun {
+    pub(crate) history: History,
+    /// Description of the finding in this run, with the calls that show it.
+    pub(crate) verdict: Verdict,
+}
+
+/// Runs plans for the shrinker, and recognises the finding that is being shrunk.
+pub(crate) trait PlanTester {
+    /// Runs `plan` once with `seed`. Returns the run if it showed the finding.
+    async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError>;
+
+    /// Returns whether the user has asked the program to stop.
+    fn is_interrupted(&self) -> bool;
+}
+
+/// The result of shrinking a plan.
+pub(crate) struct SmallPlan {
+    pub(crate) plan: Plan,
+    /// A failed run of `plan`.
+    pub(crate) run: FailedRun,
+    /// Number of times that `plan` was run after the search.
+    pub(crate) runs: u32,
+    /// Number of those runs that showed the finding.
+    pub(crate) failures: u32,
+    /// A failed run of the same calls in the way in which `etcdctl` would send them, if that shows the finding too.
+    pub(crate) etcdctl_run: Option<FailedRun>,
+}
+
+/// The condition on which a variant replaces the current plan.
+#[derive(Clone, Copy)]
+enum Acceptance {
+    /// The variant fails twice in a row. This keeps a reliable plan from being replaced by one that failed by chance.
+    FailsTwice,
+    /// The variant fails once within this many runs.
+    FailsWithin(u32),
+}
+
+/// Shrinks `plan`, which failed in `run`. The search stops after `budget`. The measurement that follows it stops after
+/// the same time again.
+pub(crate) async fn shrink(
+    tester: &mut impl PlanTester,
+    plan: &Plan,
+    run: FailedRun,
+    budget: Duration,
+) -> Result<SmallPlan, LiveError> {
+    let mut search = Search {
+        tester,
+        plan: plan.clone(),
+        seed: run.history.header.seed,
+        run,
+        start: Instant::now(),
+        budget,
+    };
+    let without_faults = Plan {
+        faults: Vec::new(),
+        ..plan.clone()
+    };
+    let reliable = Acceptance::FailsTwice;
+    if search.adopt_sequential_variant(reliable).await?
+        || search.adopt(without_faults, reliable).await?
+        || search.test(plan, reliable).await?.is_some()
+    {
+        search.reduce(reliable).await?;
+    } else {
+        for attempts in ATTEMPTS_PER_PHASE {
+            search.reduce(Acceptance::FailsWithin(attempts)).await?;
+        }
+    }
+    search.start = Instant::now();
+    search.measure().await
+}
+
+struct Search<'t, T> {
+    tester: &'t mut T,
+    /// The smallest failing plan so far.
+    plan: Plan,
+    /// A failed run of `plan`.
+    run: FailedRun,
+    seed: u64,
+    start: Instant,
+    budget: Duration,
+}
+
+impl<T: PlanTester> Search<'_, T> {
+    fn must_stop(&self) -> bool {
+        self.start.elapsed() >= self.budget || self.tester.is_interrupted()
+    }
+
+    /// Removes and simplifies parts of the plan until no variant is accepted.
+    async fn reduce(&mut self, acceptance: Acceptance) -> Result<(), LiveError> {
+        loop {
+            let before = self.plan.clone();
+            if self.plan.clients.len() > 1 {
+                self.adopt_sequential_variant(acceptance).await?;
+            }
+            for section in SECTIONS {
+                let mut size = section.len(&self.plan).div_ceil(2);
+                while size > 0 {
+                    let variants = |plan: &Plan| section.without_each_chunk(plan, size);
+                    self.adopt_each(variants, acceptance).await?;
+                    size /= 2;
+                }
+            }
+            for simplifier in REAL_CLUSTER_SIMPLIFIERS {
+                self.adopt_each(simplifier, acceptance).await?;
+            }
+            if self.plan == before || self.must_stop() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Replaces the plan by the first sequential variant that is accepted. Returns whether there is one.
+    async fn adopt_sequential_variant(
+        &mut self,
+        acceptance: Acceptance,
+    ) -> Result<bool, LiveError> {
+        let FailedRun { history, verdict } = &self.run;
+        for variant in sequential_variants(&self.plan, history, &verdict.calls) {
+            if self.adopt(variant, acceptance).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Tries each variant that `variants` derives from the current plan, and continues from every accepted one.
+    async fn adopt_each(
+        &mut self,
+        variants: impl Fn(&Plan) -> Vec<Plan>,
+        acceptance: Acceptance,
+    ) -> Result<(), LiveError> {
+        let mut position = 0;
+        'derive: while !self.must_stop() {
+            for variant in variants(&self.plan).into_iter().skip(position) {
+                // Keep the position: after a removal, the next variant has moved into it.
+                if self.adopt(variant, acceptance).await? {
+                    continue 'derive;
+                }
+                position += 1;
+            }
+            break;
+        }
+        Ok(())
+    }
+
+    /// Replaces the plan by `variant` if that is different, valid and accepted. Returns whether it did.
+    async fn adopt(
+        &mut self,
+        mut variant: Plan,
+        acceptance: Acceptance,
+    ) -> Result<bool, LiveError> {
+        make_loadable(&mut variant, self.run.history.header.members);
+        if variant == self.plan || self.must_stop() || variant.check().is_err() {
+            return Ok(false);
+        }
+        let Some(run) = self.test(&variant, acceptance).await? else {
+            return Ok(false);
+        };
+        (self.plan, self.run) = (variant, run);
+        Ok(true)
+    }
+
+    /// Runs `plan` as often as `acceptance` requires. Returns a failed run if the plan is accepted.
+    async fn test(
+        &mut self,
+        plan: &Plan,
+        acceptance: Acceptance,
+    ) -> Result<Option<FailedRun>, LiveError> {
+        let (runs_max, mut failures_needed) = match acceptance {
+            Acceptance::FailsTwice => (2, 2),
+            Acceptance::FailsWithin(attempts) => (attempts, 1),
+        };
+        for runs_left in (1..=runs_max).rev() {
+            if runs_left < failures_needed || self.must_stop() {
+                break;
+            }
+            if let Some(run) = self.tester.run(plan, self.seed).await? {
+                failures_needed -= 1;
+                if failures_needed == 0 {
+                    return Ok(Some(run));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Tests whether `etcdctl` could show the finding, and measures how often the plan fails.
+    async fn measure(mut self) -> Result<SmallPlan, LiveError> {
+        let scripted = as_etcdctl_would_run(&self.plan, &self.run.history);
+        let etcdctl_run = self.test(&scripted, Acceptance::FailsTwice).await?;
+        let (mut runs, mut failures) = (0, 0);
+        while runs < MEASURING_RUNS && !self.must_stop() {
+            // Use consecutive seeds, as the command that repeats the plan does.
+            let seed = self.seed.wrapping_add(runs.into());
+            failures += u32::from(self.tester.run(&self.plan, seed).await?.is_some());
+            runs += 1;
+        }
+        Ok(SmallPlan {
+            plan: self.plan,
+            run: self.run,
+            runs,
+            failures,
+            etcdctl_run,
+        })
+    }
+}

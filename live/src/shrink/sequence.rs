@@ -1,0 +1,216 @@
+//! Turns the history of a failed run into sequential plans, in which one client repeats some of the calls in the order
+//! in which they were sent. Most auth bugs need no concurrency, and such a plan shows them in a few runs.
+
+use gatehouse_clients::plan::{
+    ClientSpec, ExpectedOutcome, Fault, FaultKind, FaultTime, LinkDirection, MEMBERS_MAX,
+    MemberSelector, Plan, PlanStep, RandomRange,
+};
+use gatehouse_judge::record::{History, Op, Outcome, What};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Name under which a history records the calls of a plan's set-up.
+const SETUP_CLIENT: &str = "setup";
+
+/// Delay of the traffic to a member that is made to lag, in milliseconds. It is shorter than the election timeout.
+const LAG_MS: RandomRange = RandomRange { low: 40, high: 40 };
+
+/// A call in a history, with its outcome.
+pub(crate) struct RecordedCall<'h> {
+    pub(crate) number: u64,
+    pub(crate) member: u64,
+    /// Number of the login whose token the call presented.
+    pub(crate) token: Option<u64>,
+    pub(crate) op: &'h Op,
+    /// The outcome, or `None` if the call never returned.
+    pub(crate) outcome: Option<&'h Outcome>,
+    is_setup: bool,
+}
+
+impl RecordedCall<'_> {
+    /// Returns whether the call is a login or a write, and was not rejected.
+    fn may_have_changed_state(&self) -> bool {
+        let is_read = self.op.is_maintenance()
+            || matches!(
+                self.op,
+                Op::Get { .. }
+                    | Op::GetWith { .. }
+                    | Op::Watch { .. }
+                    | Op::WatchWith { .. }
+                    | Op::Observe { .. }
+                    | Op::Leader { .. }
+                    | Op::Leases {}
+                    | Op::LeaseTimeToLive { .. }
+                    | Op::AuthStatus {}
+                    | Op::UserGet { .. }
+                    | Op::UserList {}
+                    | Op::RoleGet { .. }
+                    | Op::RoleList {}
+            );
+        !is_read && !matches!(self.outcome, Some(Outcome::Refused { .. }))
+    }
+}
+
+/// Returns the calls of `history` in the order in which they were sent.
+pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
+    let mut calls = BTreeMap::new();
+    for event in &history.events {
+        match &event.what {
+            What::Invoke {
+                call,
+                client,
+                member,
+                token,
+                op,
+            } => {
+                let recorded = RecordedCall {
+                    number: *call,
+                    member: *member,
+                    token: *token,
+                    op,
+                    outcome: None,
+                    is_setup: client == SETUP_CLIENT,
+                };
+                calls.insert(*call, recorded);
+            }
+            What::Return { call, outcome } => {
+                if let Some(recorded) = calls.get_mut(call) {
+                    recorded.outcome = Some(outcome);
+                }
+            }
+            _ => {}
+        }
+    }
+    calls.into_values().collect()
+}
+
+/// Returns sequential variants of `plan`, the smallest and simplest first. `history` is a failed run of `plan`, and
+/// `blamed` holds the numbers of the calls that show the failure.
+///
+/// The variants repeat the blamed calls alone, then also the earlier writes, and then all earlier calls. Each selection
+/// is sent to a single member, to the original members, and to the original members while one of them lags.
+pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]) -> Vec<Plan> {
+    let calls = recorded_calls(history);
+    let last = blamed.iter().copied().max().unwrap_or(u64::MAX);
+    let is_blamed = |call: &RecordedCall<'_>| blamed.contains(&call.number);
+    let selections: [&dyn Fn(&RecordedCall<'_>) -> bool; 3] = [
+        &is_blamed,
+        &|call| is_blamed(call) || call.may_have_changed_state(),
+        &|_| true,
+    ];
+    let last_member = calls.iter().find(|call| call.number == last);
+    let lag = last_member.and_then(|call| lag_fault(call.member, history.header.members));
+    let mut variants = Vec::new();
+    for is_selected in selections {
+        let selected = calls.iter().filter(|call| call.number <= last);
+        let selected = selected.filter(|call| !call.is_setup && is_selected(call));
+        let needed = selected.flat_map(|call| call.token.into_iter().chain([call.number]));
+        let needed: BTreeSet<u64> = needed.collect();
+        let steps = calls.iter().filter(|call| needed.contains(&call.number));
+        let steps: Vec<PlanStep> = steps.map(step_of).collect();
+        if steps.is_empty() {
+            continue;
+        }
+        let spread = with_single_client(plan, steps);
+        variants.extend([on_one_member(&spread), spread.clone()]);
+        variants.extend(lag.clone().map(|lag| Plan {
+            faults: vec![lag],
+            ..spread
+        }));
+    }
+    variants.dedup();
+    variants
+}
+
+/// Returns the plan that an `etcdctl` script of `history` would amount to. It has no concurrency and no faults, and
+/// every call that needs a token is preceded by its own login at the same member.
+pub(super) fn as_etcdctl_would_run(plan: &Plan, history: &History) -> Plan {
+    let calls = recorded_calls(history);
+    let mut steps = Vec::new();
+    for (position, call) in (1..).zip(&calls).filter(|(_, call)| !call.is_setup) {
+        let login = calls.iter().find(|login| Some(login.number) == call.token);
+        steps.extend(login.map(|login| {
+            let mut step = step_of(login);
+            step.when.member = Some(MemberSelector::One(call.member));
+            step
+        }));
+        if !matches!(call.op, Op::Login { .. }) || position == calls.len() {
+            steps.push(step_of(call));
+        }
+    }
+    with_single_client(plan, steps)
+}
+
+/// Makes `plan`, which ran on a cluster with `members` members, pass the validation of plan files. That validation
+/// rejects a member number above the plan's number of machines. It also rejects a login as a user whom no step creates,
+/// unless the step expects an error.
+pub(crate) fn make_loadable(plan: &mut Plan, members: u64) {
+    // Raising `cluster.members` instead would aim the plan's membership calls at a real member.
+    let missing = members
+        .min(MEMBERS_MAX)
+        .saturating_sub(plan.cluster.members);
+    plan.cluster.spares = plan.cluster.spares.max(missing);
+    let steps = plan.clients.iter().flat_map(|client| &client.steps);
+    let created = steps.chain(&plan.setup).filter_map(|step| match &step.op {
+        Op::UserAdd { user, .. } => Some(user.clone()),
+        _ => None,
+    });
+    let created: BTreeSet<_> = created.collect();
+    for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
+        if matches!(&step.op, Op::Login { user, .. } if !created.contains(user)) {
+            step.when.expect = Some(ExpectedOutcome::Refused);
+        }
+    }
+}
+
+/// Returns a step that repeats `call` at the same member. Each login gets its own session, named after its call number.
+fn step_of(call: &RecordedCall<'_>) -> PlanStep {
+    let mut step = PlanStep::plain(call.op.clone());
+    if let Op::Proclaim { elected, .. } | Op::Resign { elected, .. } = &mut step.op {
+        // The client fills in the revision that it gets in the new run.
+        *elected = 0;
+    }
+    let is_login = matches!(call.op, Op::Login { .. });
+    let login = is_login.then_some(call.number).or(call.token);
+    step.when.session = login.map(|login| format!("login-{login}"));
+    step.when.member = Some(MemberSelector::One(call.member));
+    step
+}
+
+/// Returns a plan without faults that has the set-up of `plan`, and one client with `steps`.
+fn with_single_client(plan: &Plan, steps: Vec<PlanStep>) -> Plan {
+    let mut plan = plan.clone();
+    plan.faults.clear();
+    plan.clients = vec![ClientSpec {
+        name: "client".to_owned(),
+        certificate: None,
+        member: MemberSelector::One(1),
+        retry: false,
+        copies: None,
+        steps,
+    }];
+    plan
+}
+
+/// Returns a copy of the sequential plan `plan` that sends all calls, including the set-up, to member 1.
+fn on_one_member(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
+    for step in &mut plan.setup {
+        step.when.member = Some(MemberSelector::One(1));
+    }
+    for step in plan.clients.iter_mut().flat_map(|client| &mut client.steps) {
+        step.when.member = None;
+    }
+    plan
+}
+
+/// Returns a fault that delays all traffic to `member` for the whole plan, or `None` if the member has no peers.
+fn lag_fault(member: u64, members: u64) -> Option<Fault> {
+    let kind = FaultKind::SlowLink {
+        a: (1..=members).filter(|peer| *peer != member).collect(),
+        b: vec![member],
+        ms: LAG_MS,
+        direction: LinkDirection::OneWay,
+    };
+    let when = FaultTime::default();
+    (members > 1).then_some(Fault { kind, when })
+}

@@ -1,0 +1,111 @@
+//! Tests the shrinker against a stand-in for a cluster, which fails when a plan has certain calls.
+
+use super::*;
+use crate::error::LiveError;
+use gatehouse_clients::fuzz::live_plan;
+use gatehouse_clients::plan::{Plan, PlanStep};
+use gatehouse_judge::record::{Event, Header, History, Op, What};
+use gatehouse_judge::verdict::Verdict;
+use std::time::Duration;
+
+const BUDGET: Duration = Duration::from_secs(600);
+
+/// Fails every `period`th run in which the role `bug` is added and later deleted, if `is_exposed` holds for the plan.
+struct FakeCluster {
+    is_exposed: fn(&Plan) -> bool,
+    period: u32,
+    exposed_runs: u32,
+}
+
+fn bug_calls() -> [Op; 2] {
+    let role = || "bug".into();
+    [
+        Op::RoleAdd { role: role() },
+        Op::RoleDelete { role: role() },
+    ]
+}
+
+impl PlanTester for FakeCluster {
+    async fn run(&mut self, plan: &Plan, _seed: u64) -> Result<Option<FailedRun>, LiveError> {
+        let steps = plan.clients.iter().flat_map(|client| &client.steps);
+        let ops: Vec<&Op> = steps.map(|step| &step.op).collect();
+        let [added, deleted] = bug_calls().map(|op| ops.iter().position(|each| **each == op));
+        let is_exposed = added.is_some() && added < deleted && (self.is_exposed)(plan);
+        self.exposed_runs += u32::from(is_exposed);
+        let invoke = |(call, op): (u64, &Op)| Event {
+            at_us: call,
+            what: What::Invoke {
+                call,
+                client: "alice".into(),
+                member: 2,
+                token: None,
+                op: Box::new(op.clone()),
+            },
+        };
+        let blamed = deleted.map(|position| position as u64 + 1);
+        let run = FailedRun {
+            history: History {
+                header: Header::new("fake", 3),
+                events: (1..).zip(ops).map(invoke).collect(),
+            },
+            verdict: Verdict::violation("P1", String::new(), blamed.into_iter().collect()),
+        };
+        Ok((is_exposed && self.exposed_runs % self.period == 1 % self.period).then_some(run))
+    }
+
+    fn is_interrupted(&self) -> bool {
+        false
+    }
+}
+
+async fn shrunk(is_exposed: fn(&Plan) -> bool, period: u32, budget: Duration) -> SmallPlan {
+    let mut plan = live_plan(1);
+    let [add, delete] = bug_calls().map(PlanStep::plain);
+    plan.clients[0].steps.push(add);
+    plan.clients[1].steps.push(delete);
+    let mut cluster = FakeCluster {
+        is_exposed,
+        period,
+        exposed_runs: 0,
+    };
+    let run = cluster.run(&plan, 1).await.unwrap().unwrap();
+    shrink(&mut cluster, &plan, run, budget).await.unwrap()
+}
+
+#[tokio::test]
+async fn failure_without_concurrency_shrinks_to_its_calls_in_one_client() {
+    let small = shrunk(|_| true, 1, BUDGET).await;
+    let [client] = &small.plan.clients[..] else {
+        panic!("expected one client");
+    };
+    assert_eq!(client.steps, bug_calls().map(PlanStep::plain));
+    assert_eq!((small.failures, small.runs), (10, 10));
+    assert!(small.etcdctl_run.is_some());
+    small.plan.check().unwrap();
+}
+
+#[tokio::test]
+async fn failure_that_needs_two_clients_keeps_them_and_gets_no_script() {
+    let small = shrunk(|plan| plan.clients.len() > 1, 1, BUDGET).await;
+    assert_eq!((small.plan.clients.len(), small.plan.calls()), (2, 2));
+    assert!(small.etcdctl_run.is_none());
+}
+
+#[tokio::test]
+async fn failure_that_needs_a_lagging_member_gets_a_delay_fault() {
+    let needs_lag = |plan: &Plan| plan.clients.len() > 1 || !plan.faults.is_empty();
+    let small = shrunk(needs_lag, 1, BUDGET).await;
+    assert_eq!((small.plan.faults.len(), small.plan.calls()), (1, 2));
+}
+
+#[tokio::test]
+async fn intermittent_failure_is_shrunk_and_its_rate_is_measured() {
+    let small = shrunk(|_| true, 5, BUDGET).await;
+    assert_eq!((small.plan.calls(), small.failures, small.runs), (2, 2, 10));
+}
+
+#[tokio::test]
+async fn plan_is_unchanged_when_the_time_budget_is_used_up() {
+    let small = shrunk(|_| true, 1, Duration::ZERO).await;
+    assert_eq!(small.plan.calls(), live_plan(1).calls() + 2);
+}
