@@ -13,7 +13,7 @@ use gatehouse_judge::record::Op;
 /// Maximum pause before a call, in milliseconds.
 const PAUSE_MS: u64 = 8;
 
-/// Time for which a client waits for a lock or for the leadership of an election, in milliseconds.
+/// Timeout of the calls that wait for other clients, in milliseconds: Lock, Campaign and Observe.
 const QUEUE_TIMEOUT_MS: u64 = 150;
 
 /// Generates the plan of `seed`. It can contain calls that are unsafe on a cluster with other users.
@@ -80,10 +80,12 @@ fn root_client(calls: &mut WholeApiCallGenerator, rng: &mut Rng) -> ClientSpec {
             ops.extend(calls.generate(rng));
         }
     }
-    ClientSpec {
-        retry: true,
-        ..new_client("admin", ANY_MEMBER, steps(ops))
-    }
+    // Disabling auth invalidates root's token. A client that retries would recover too, but could prolong the plan.
+    let with_logins = ops.into_iter().flat_map(|op| {
+        let login = (op == Op::AuthEnable {}).then(|| login_as("root"));
+        [op].into_iter().chain(login)
+    });
+    new_client("admin", ANY_MEMBER, steps(with_logins.collect()))
 }
 
 /// Returns a client that acts as `user`, or without a token if `user` is `None`. It logs in again now and then, because
@@ -118,7 +120,10 @@ fn steps(ops: Vec<Op>) -> Vec<PlanStep> {
             after(0, PAUSE_MS, op)
         };
         follows_login = matches!(step.op, Op::Login { .. });
-        if matches!(step.op, Op::Lock { .. } | Op::Campaign { .. }) {
+        if matches!(
+            step.op,
+            Op::Lock { .. } | Op::Campaign { .. } | Op::Observe { .. }
+        ) {
             step.when.timeout_ms = Some(QUEUE_TIMEOUT_MS);
         }
         step

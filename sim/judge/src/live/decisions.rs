@@ -103,13 +103,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         if call.error() == Some(Refusal::OldRevision) {
             if !findings.tolerate(Tolerance::OldAuthRevision) {
                 let objection = "that error is never correct for a simple token";
-                findings.add_call(
-                    self.evidence,
-                    causes::OLD_AUTH_REVISION,
-                    call,
-                    objection,
-                    &[],
-                );
+                findings.add_call(causes::OLD_AUTH_REVISION, call, objection, &[]);
             }
             return true;
         }
@@ -195,7 +189,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
                 "the caller had the permission during the whole call",
             ),
         };
-        findings.add_call(evidence, cause, call, objection, &[]);
+        findings.add_call(cause, call, objection, &[]);
         true
     }
 
@@ -246,13 +240,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             ),
         };
         let cause = self.cause_of(denial, &needed);
-        findings.add_call(
-            self.evidence,
-            cause,
-            self.call,
-            &objection,
-            related.as_slice(),
-        );
+        findings.add_call(cause, self.call, &objection, related.as_slice());
         true
     }
 

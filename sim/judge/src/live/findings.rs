@@ -2,7 +2,6 @@
 
 use super::calls::Call;
 use super::causes::{self, Cause};
-use super::evidence::Evidence;
 use super::report::{Finding, Report};
 use super::rules::Tolerance;
 use crate::record::{History, RuleSet};
@@ -50,7 +49,6 @@ impl Findings {
     /// `related` holds the numbers of the other calls that show the violation.
     pub(super) fn add_call(
         &mut self,
-        evidence: &Evidence<'_>,
         cause: Cause,
         call: &Call<'_>,
         objection: &str,
@@ -62,21 +60,20 @@ impl Findings {
             .chain(call.token)
             .chain([call.number]);
         let numbers: BTreeSet<u64> = numbers.collect();
-        let describe = |call: &Call<'_>| match call.token {
-            Some(login) => format!("{}, with the token of login {login}", call.with_response()),
-            None => call.with_response(),
-        };
-        let explanation = numbers
-            .iter()
-            .filter_map(|number| evidence.calls.get(number));
+        let token = call.token.map(|login| {
+            format!(
+                "call {} was sent with the token of login {login}",
+                call.number
+            )
+        });
         let sentence = format!(
             "{}, but {objection} [{}]",
             call.with_response(),
             cause.property
         );
         let verdict = Verdict {
-            explanation: explanation.map(describe).collect(),
-            ..Verdict::violation(cause.property, sentence, numbers.iter().copied().collect())
+            explanation: token.into_iter().collect(),
+            ..Verdict::violation(cause.property, sentence, numbers.into_iter().collect())
         };
         self.add(cause, verdict);
     }

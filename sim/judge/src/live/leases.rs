@@ -65,7 +65,7 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
                         "it reported the leader {}, which no call wrote",
                         words::pair(pair)
                     );
-                    findings.add_call(evidence, causes::QUEUE_WRONG_HOLDER, call, &objection, &[]);
+                    findings.add_call(causes::QUEUE_WRONG_HOLDER, call, &objection, &[]);
                 }
             }
             _ => {}
@@ -104,7 +104,7 @@ fn check_listed_keys(
             None => {
                 let objection =
                     format!("it listed the key {shown}, which no call attached to the lease");
-                findings.add_call(evidence, causes::LEASE_WRONG_KEYS, call, &objection, &[]);
+                findings.add_call(causes::LEASE_WRONG_KEYS, call, &objection, &[]);
             }
             Some(leased)
                 if is_allowed
@@ -113,7 +113,6 @@ fn check_listed_keys(
             {
                 let objection = format!("it listed the key {shown}, which the caller may not read");
                 findings.add_call(
-                    evidence,
                     causes::LEASE_CONCURRENT_KEY,
                     call,
                     &objection,
@@ -146,13 +145,7 @@ fn check_not_revoked(
             words::pair(pair)
         );
         let related = [put.call.number, revocation.call.number];
-        findings.add_call(
-            evidence,
-            causes::LEASE_WRONG_KEYS,
-            call,
-            &objection,
-            &related,
-        );
+        findings.add_call(causes::LEASE_WRONG_KEYS, call, &objection, &related);
     }
 }
 
@@ -185,7 +178,6 @@ fn check_sole_holder(evidence: &Evidence<'_>, call: &Call<'_>, findings: &mut Fi
     {
         let objection = format!("{other} had succeeded too, and nothing had released its key");
         findings.add_call(
-            evidence,
             causes::QUEUE_WRONG_HOLDER,
             call,
             &objection,

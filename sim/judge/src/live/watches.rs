@@ -96,7 +96,7 @@ impl<'e, 'h> Watch<'e, 'h> {
             };
             if let Some((cause, fault)) = fault {
                 let objection = format!("it delivered {}, {fault}", words::change(event));
-                return findings.add_call(self.evidence, cause, self.call, &objection, &[]);
+                return findings.add_call(cause, self.call, &objection, &[]);
             }
             revision = event.revision;
         }
@@ -126,7 +126,6 @@ impl<'e, 'h> Watch<'e, 'h> {
                     key.escape_debug()
                 );
                 return findings.add_call(
-                    self.evidence,
                     causes::WATCH_EVENTS,
                     self.call,
                     &objection,
@@ -174,7 +173,6 @@ impl<'e, 'h> Watch<'e, 'h> {
                     words::change(event)
                 );
                 findings.add_call(
-                    evidence,
                     causes::WATCH_OUTLIVES_PERMISSION,
                     call,
                     &objection,
