@@ -116,22 +116,17 @@ impl AdminClient {
 
     /// Finds the revisions after `base` that were written by clients outside the test plan. Such a revision is
     /// recognised by a changed key that lies outside the plan's namespace `names`.
-    ///
-    /// `compacted` is the highest revision up to which the plan may have compacted, or 0. Only a plan that has the
-    /// cluster to itself compacts, so the revisions up to that one count as its own.
     pub(crate) async fn revisions(
         &self,
         base: i64,
         names: &PlanNamespace,
-        compacted: i64,
     ) -> Result<ClusterToPlanRevisionMap, LiveError> {
         let newest = self.revision().await?;
-        let first = base.max(compacted) + 1;
         let mut foreign = Vec::new();
-        if first <= newest {
+        if newest > base {
             let watched = timeout(
                 WATCH_TIMEOUT,
-                self.collect_foreign_revisions((first, newest), names, &mut foreign),
+                self.collect_foreign_revisions((base + 1, newest), names, &mut foreign),
             )
             .await;
             let timed_out = |_| {

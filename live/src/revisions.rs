@@ -70,19 +70,6 @@ pub(crate) fn convert_op_to_cluster(base: i64, op: &mut Op) {
     });
 }
 
-/// Returns the highest cluster revision up to which a call in `events` asked to compact, or 0 if none did. `base` is the
-/// cluster's revision when the plan began.
-pub(crate) fn highest_compaction(base: i64, events: &[Event]) -> i64 {
-    let requested = events.iter().filter_map(|event| match &event.what {
-        What::Invoke { op, .. } => match **op {
-            Op::Compact { revision } => Some(revision),
-            _ => None,
-        },
-        _ => None,
-    });
-    ClusterToPlanRevisionMap::to_cluster(base, requested.max().unwrap_or(0))
-}
-
 impl ClusterToPlanRevisionMap {
     /// Converts a revision from the test plan's numbering to the real cluster's numbering. A plan counts revisions as
     /// if the store had started empty. `base` is the cluster's revision when the plan began. The conversion assumes

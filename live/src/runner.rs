@@ -7,7 +7,7 @@ use crate::interrupt::InterruptFlag;
 use crate::members::{AdminClient, RETRY_TIMEOUT};
 use crate::namespace::PlanNamespace;
 use crate::restarts;
-use crate::revisions::{ClusterToPlanRevisionMap, highest_compaction};
+use crate::revisions::ClusterToPlanRevisionMap;
 use crate::site::{LiveClusterEnvironment, PlanStart};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
@@ -95,14 +95,13 @@ impl PlanRunner {
         let recorded = site.take_recorded();
         let mut is_cluster_down = matches!(&outcome, Ok(Some(run_failure)) if run_failure.is_down);
         // Remove the plan's data even if the run failed.
-        let compacted = highest_compaction(base, &recorded.events);
         let revision_map = match &outcome {
             // No other client writes to a disposable cluster.
             Ok(_) if is_disposable => Some(Ok(ClusterToPlanRevisionMap {
                 base,
                 foreign: Vec::new(),
             })),
-            Ok(_) => Some(self.members.revisions(base, &names, compacted).await),
+            Ok(_) => Some(self.members.revisions(base, &names).await),
             Err(_) => None,
         };
         // A disposable cluster that is down is replaced, not cleaned.

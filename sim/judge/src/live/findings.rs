@@ -2,9 +2,9 @@
 
 use super::calls::Call;
 use super::causes::{self, Cause};
-use super::report::{Finding, Report};
+use super::report::{Finding, Impact, Report};
 use super::rules::Tolerance;
-use crate::record::{History, RuleSet};
+use crate::record::{Failure, History, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,11 +94,11 @@ impl Findings {
     /// Returns the report. It includes any failure that the run itself recorded at the end of `history`.
     pub(super) fn into_report(mut self, history: &History) -> Report {
         let failure = history.end().and_then(Result::err);
-        if let Some(failure) = failure
-            && failure.verdict == VerdictKind::Violation
-            && failure.property == causes::MEMBERS_DISAGREE.property
-        {
-            self.add(causes::MEMBERS_DISAGREE, failure.into());
+        if let Some(disagreement) = disagreement(history) {
+            // Members with different states contradict each other in many ways, which all have this one cause.
+            self.by_signature
+                .retain(|_, finding| finding.impact != Impact::StaleRead);
+            self.add(causes::MEMBERS_DISAGREE, disagreement.into());
         }
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
         findings.sort_by_key(|finding| finding.impact);
@@ -110,4 +110,11 @@ impl Findings {
             tolerated: self.tolerated,
         }
     }
+}
+
+/// Returns the failure with which `history` ends, if it says that the members held different states after the run.
+pub(super) fn disagreement(history: &History) -> Option<&Failure> {
+    let failure = history.end()?.err()?;
+    let is_disagreement = failure.property == causes::MEMBERS_DISAGREE.property;
+    (is_disagreement && failure.verdict == VerdictKind::Violation).then_some(failure)
 }

@@ -86,5 +86,8 @@ fn check_calls(evidence: &Evidence<'_>, findings: &mut Findings) {
     let decisions = decisions::check(evidence, findings);
     watches::check(evidence, findings);
     leases::check(evidence, findings);
-    order::check(evidence, &decisions, findings);
+    // The search assumes that all members have one state.
+    if findings::disagreement(evidence.history).is_none() {
+        order::check(evidence, &decisions, findings);
+    }
 }

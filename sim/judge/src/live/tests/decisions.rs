@@ -5,8 +5,7 @@ use super::script::{
     watch,
 };
 use crate::live::{Impact, RuleSet};
-use crate::record::What;
-use crate::verdict::{Verdict, VerdictKind};
+use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
 
 /// Returns key-value calls that alice may not make, each with a successful response and the signature for it.
@@ -132,14 +131,9 @@ fn one_history_gives_one_finding_per_cause_with_the_most_severe_first() {
     }
     script.ok("alice", &watch("a", "\0"), &json!({}));
     script.ok("root", &get("x"), &json!({"revision": 4}));
-    let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned(), Vec::new());
-    script.push(What::Over {
-        failure: Some(Box::new((&failure).into())),
-    });
     script.assert_findings(&[
         "watch/open-ended",
         "txn/nested",
-        "members/disagree",
         "order/none",
         "token/valid-rejected",
     ]);

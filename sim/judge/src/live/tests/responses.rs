@@ -1,6 +1,8 @@
 //! Tests the checks of watch events, lease keys and lock holders.
 
 use super::script::{DENIED, Script, events, found, get, watch};
+use crate::record::What;
+use crate::verdict::Verdict;
 use serde_json::{Value, json};
 
 #[test]
@@ -108,4 +110,17 @@ fn leader_of_an_election_must_have_campaigned() {
         &json!({"do": "campaign", "name": "a", "lease": 2, "value": "me"}),
     );
     script.ok("alice", &leader, &reply).assert_findings(&[]);
+}
+
+#[test]
+fn contradictions_between_members_that_disagree_are_one_finding() {
+    let mut script = Script::new();
+    script.ok("alice", &watch("a", ""), &events(&[(3, "a", "1")]));
+    script.ok("alice", &get("a"), &found(3, "a", "1", 3));
+    script.assert_findings(&["order/none", "watch/wrong-events"]);
+    let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned(), Vec::new());
+    script.push(What::Over {
+        failure: Some(Box::new((&failure).into())),
+    });
+    script.assert_findings(&["members/disagree"]);
 }
