@@ -72,6 +72,10 @@ async fn run_plans(
         let plan = next_plan(scenario, seed, &cluster.runner)?;
         results.show_progress(&format!("{} {seed}", plan.name));
         let run = cluster.run_plan(&plan, seed).await?;
+        if cluster.runner.interrupt.is_set() && run.result.verdict.kind == VerdictKind::Undecided {
+            // The plan was cut short, perhaps before its first call.
+            break;
+        }
         let failures = PlanFailure::all_of(&run);
         for failure in results.add(&run.result, &failures)? {
             let first = FirstFailure {

@@ -35,7 +35,9 @@ pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> 
             && run.verdict.calls.contains(&call.number)
         {
             let outcome = words::outcome(outcome);
-            lines.push(comment(&format!("The next call was {outcome}")));
+            lines.push(comment(&format!(
+                "In the test, the next call was {outcome}"
+            )));
         }
         let line = command_line(call, &calls, &mut leases);
         lines.push(line.map_err(|what| format!("etcdctl cannot send {what}"))?);

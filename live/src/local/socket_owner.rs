@@ -1,7 +1,8 @@
 //! Finds the process that opened a TCP connection on loopback, by reading Linux's `/proc`. The relay uses this to learn
 //! which member is calling, without parsing the peer protocol of etcd or Gatehouse.
 
-use rustix::process::{Pid, getpgid};
+use procfs::process::all_processes;
+use rustix::process::Pid;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -23,10 +24,10 @@ pub(super) fn find_owner(
         return index_of(leader);
     }
     // The leader may be a wrapper script, so search the other processes of the groups.
-    let entries = fs::read_dir("/proc").ok()?.flatten();
-    entries
-        .filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?))
-        .find_map(|process| index_of(getpgid(Some(process)).ok()?).filter(|_| has_socket(&process)))
+    all_processes().ok()?.flatten().find_map(|process| {
+        let member = index_of(Pid::from_raw(process.stat().ok()?.pgrp.max(0))?)?;
+        has_socket(&Pid::from_raw(process.pid)?).then_some(member)
+    })
 }
 
 /// Returns the inode number of the open socket that is connected from `source_port` to `target_port`.

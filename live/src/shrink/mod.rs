@@ -5,6 +5,7 @@
 
 mod search;
 mod sequence;
+mod setup;
 
 pub(crate) use search::{FailedRun, PlanTester, SmallPlan, shrink};
 pub(crate) use sequence::{RecordedCall, make_loadable, recorded_calls};

@@ -1,9 +1,10 @@
 //! The search for a small plan that shows the same finding as a large one.
 
-use super::sequence::{as_etcdctl_would_run, make_loadable, sequential_variants};
+use super::sequence::{as_etcdctl_would_run, is_on_one_member, make_loadable, sequential_variants};
+use super::setup::shorter_setups;
 use crate::error::LiveError;
 use gatehouse_clients::plan::Plan;
-use gatehouse_clients::reduce::removal::SECTIONS;
+use gatehouse_clients::reduce::removal::{SECTIONS, ShrinkablePlanSection};
 use gatehouse_clients::reduce::simplification::REAL_CLUSTER_SIMPLIFIERS;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
@@ -67,6 +68,7 @@ pub(crate) async fn shrink(
         plan: plan.clone(),
         seed: run.history.header.seed,
         run,
+        rejected: Vec::new(),
         start: Instant::now(),
         budget,
     };
@@ -82,6 +84,7 @@ pub(crate) async fn shrink(
         search.reduce(reliable).await?;
     } else {
         for attempts in ATTEMPTS_PER_PHASE {
+            search.rejected.clear();
             search.reduce(Acceptance::FailsWithin(attempts)).await?;
         }
     }
@@ -95,6 +98,8 @@ struct Search<'t, T> {
     plan: Plan,
     /// A failed run of `plan`.
     run: FailedRun,
+    /// The variants that have been rejected under the current acceptance condition.
+    rejected: Vec<Plan>,
     seed: u64,
     start: Instant,
     budget: Duration,
@@ -114,8 +119,17 @@ impl<T: PlanTester> Search<'_, T> {
             }
             for section in SECTIONS {
                 let mut size = section.len(&self.plan).div_ceil(2);
+                if matches!(section, ShrinkablePlanSection::Setup) {
+                    self.adopt_first(shorter_setups(&self.plan), acceptance)
+                        .await?;
+                    size = size.min(1);
+                }
                 while size > 0 {
-                    let variants = |plan: &Plan| section.without_each_chunk(plan, size);
+                    // Begin at the end, because later steps depend on earlier ones.
+                    let variants = |plan: &Plan| {
+                        let variants = section.without_each_chunk(plan, size);
+                        variants.into_iter().rev().collect()
+                    };
                     self.adopt_each(variants, acceptance).await?;
                     size /= 2;
                 }
@@ -135,7 +149,17 @@ impl<T: PlanTester> Search<'_, T> {
         acceptance: Acceptance,
     ) -> Result<bool, LiveError> {
         let FailedRun { history, verdict } = &self.run;
-        for variant in sequential_variants(&self.plan, history, &verdict.calls) {
+        let variants = sequential_variants(&self.plan, history, &verdict.calls);
+        self.adopt_first(variants, acceptance).await
+    }
+
+    /// Replaces the plan by the first of `variants` that is accepted. Returns whether there is one.
+    async fn adopt_first(
+        &mut self,
+        variants: Vec<Plan>,
+        acceptance: Acceptance,
+    ) -> Result<bool, LiveError> {
+        for variant in variants {
             if self.adopt(variant, acceptance).await? {
                 return Ok(true);
             }
@@ -170,10 +194,17 @@ impl<T: PlanTester> Search<'_, T> {
         acceptance: Acceptance,
     ) -> Result<bool, LiveError> {
         make_loadable(&mut variant, self.run.history.header.members);
-        if variant == self.plan || self.must_stop() || variant.check().is_err() {
+        let is_known = variant == self.plan || self.rejected.contains(&variant);
+        if is_known || self.must_stop() || variant.check().is_err() {
             return Ok(false);
         }
+        let acceptance = match acceptance {
+            // Timing plays no part in such plans, so a second run would be wasted.
+            Acceptance::FailsTwice if is_on_one_member(&self.plan) => Acceptance::FailsWithin(1),
+            acceptance => acceptance,
+        };
         let Some(run) = self.test(&variant, acceptance).await? else {
+            self.rejected.push(variant);
             return Ok(false);
         };
         (self.plan, self.run) = (variant, run);
@@ -212,8 +243,9 @@ impl<T: PlanTester> Search<'_, T> {
         while runs < MEASURING_RUNS && !self.must_stop() {
             // Use consecutive seeds, as the command that repeats the plan does.
             let seed = self.seed.wrapping_add(runs.into());
-            failures += u32::from(self.tester.run(&self.plan, seed).await?.is_some());
-            runs += 1;
+            let has_failed = self.tester.run(&self.plan, seed).await?.is_some();
+            failures += u32::from(has_failed);
+            runs += u32::from(has_failed || !self.tester.is_interrupted());
         }
         Ok(SmallPlan {
             plan: self.plan,

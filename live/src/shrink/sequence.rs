@@ -1,6 +1,7 @@
 //! Turns the history of a failed run into sequential plans, in which one client repeats some of the calls in the order
 //! in which they were sent. Most auth bugs need no concurrency, and such a plan shows them in a few runs.
 
+use crate::namespace::ROOT;
 use gatehouse_clients::plan::{
     ClientSpec, ExpectedOutcome, Fault, FaultKind, FaultTime, LinkDirection, MEMBERS_MAX,
     MemberSelector, Plan, PlanStep, RandomRange,
@@ -111,7 +112,10 @@ pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]
             continue;
         }
         let spread = with_single_client(plan, steps);
-        variants.extend([on_one_member(&spread), spread.clone()]);
+        let on_one = on_one_member(&spread);
+        variants.push(on_one.clone());
+        variants.extend(after_root_login(on_one));
+        variants.push(spread.clone());
         variants.extend(lag.clone().map(|lag| Plan {
             faults: vec![lag],
             ..spread
@@ -126,16 +130,14 @@ pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]
 pub(super) fn as_etcdctl_would_run(plan: &Plan, history: &History) -> Plan {
     let calls = recorded_calls(history);
     let mut steps = Vec::new();
-    for (position, call) in (1..).zip(&calls).filter(|(_, call)| !call.is_setup) {
+    for call in calls.iter().filter(|call| !call.is_setup) {
         let login = calls.iter().find(|login| Some(login.number) == call.token);
         steps.extend(login.map(|login| {
             let mut step = step_of(login);
             step.when.member = Some(MemberSelector::One(call.member));
             step
         }));
-        if !matches!(call.op, Op::Login { .. }) || position == calls.len() {
-            steps.push(step_of(call));
-        }
+        steps.push(step_of(call));
     }
     with_single_client(plan, steps)
 }
@@ -201,6 +203,33 @@ fn on_one_member(plan: &Plan) -> Plan {
         step.when.member = None;
     }
     plan
+}
+
+/// Returns whether `plan` has no faults, and one client that sends all its calls to member 1.
+pub(super) fn is_on_one_member(plan: &Plan) -> bool {
+    let [client] = &plan.clients[..] else {
+        return false;
+    };
+    let is_on_first = client.member == MemberSelector::One(1) && client.copies.is_none();
+    is_on_first && plan.faults.is_empty() && *plan == on_one_member(plan)
+}
+
+/// Returns the sequential plan `plan` with a login as root before its first call, or `None` if it begins with a login
+/// already. The login proves that the member has applied the set-up. Without such a proof, the checker must assume that
+/// a wrongly allowed call was answered from an older state.
+fn after_root_login(mut plan: Plan) -> Option<Plan> {
+    let login = plan.setup.iter().find_map(|step| match step.op.clone() {
+        Op::UserAdd { user, password } if user == ROOT => Some(Op::Login { user, password }),
+        _ => None,
+    });
+    let mut login = PlanStep::plain(login?);
+    login.when.session = Some(ROOT.to_owned());
+    let steps = &mut plan.clients.first_mut()?.steps;
+    if matches!(steps.first()?.op, Op::Login { .. }) {
+        return None;
+    }
+    steps.insert(0, login);
+    Some(plan)
 }
 
 /// Returns a fault that delays all traffic to `member` for the whole plan, or `None` if the member has no peers.

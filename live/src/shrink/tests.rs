@@ -81,6 +81,7 @@ async fn failure_without_concurrency_shrinks_to_its_calls_in_one_client() {
     assert_eq!(client.steps, bug_calls().map(PlanStep::plain));
     assert_eq!((small.failures, small.runs), (10, 10));
     assert!(small.etcdctl_run.is_some());
+    assert!(small.plan.setup.len() <= 1, "only root is needed");
     small.plan.check().unwrap();
 }
 
