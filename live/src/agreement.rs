@@ -16,6 +16,9 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Status};
 
+/// Id of the property that all members hold the same state.
+pub(crate) const MEMBER_AGREEMENT: &str = "P9";
+
 /// Number of consecutive readings in which a difference must be the same before it is reported. The members are not
 /// read at one instant, so a single reading can differ because a lease expired or a delayed write took effect.
 const CONFIRMING_READINGS: usize = 3;
@@ -196,7 +199,7 @@ fn disagreement(differences: &Differences) -> Verdict {
     let sentence = format!("after the plan, the members differ in {first}");
     Verdict {
         explanation: lines.map(|line| format!("also in {line}")).collect(),
-        ..Verdict::violation("P9", sentence, Vec::new())
+        ..Verdict::violation(MEMBER_AGREEMENT, sentence, Vec::new())
     }
 }
 

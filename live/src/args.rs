@@ -72,7 +72,7 @@ pub(crate) struct Args {
         value_delimiter = ','
     )]
     faults: Vec<LocalFaultKind>,
-    /// Time that --server may spend on shrinking the first plan of each finding. It does not count towards --minutes. 0
+    /// Time that --server may spend on shrinking one failing plan. It does not count towards --minutes. 0
     /// turns shrinking off [default: 30 for generated plans, 0 for scenarios]
     #[arg(long, value_name = "S", conflicts_with = "endpoints")]
     shrink_seconds: Option<u64>,
@@ -195,7 +195,7 @@ impl Args {
         Ok(ClusterChoice::Server(config, kinds.to_vec()))
     }
 
-    /// Returns the time for shrinking the first plan of a finding, or `None` if plans are not to be shrunk.
+    /// Returns the time for shrinking one failing plan, or `None` if plans are not to be shrunk.
     pub(crate) fn shrink_budget(&self) -> Option<Duration> {
         let is_default = self.server.is_some() && self.scenarios.is_empty();
         let default = is_default.then_some(DEFAULT_SHRINK_SECONDS);

@@ -8,6 +8,13 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
+/// Number of calls at or below which a small plan is good enough. While a finding's small plan has more calls, later
+/// plans that show the finding are shrunk too.
+const SMALL_PLAN_CALLS: u64 = 8;
+
+/// Maximum number of plans that are shrunk for one finding.
+const SHRUNK_PLANS_MAX: u64 = 3;
+
 /// The harm that a finding shows. More severe harm sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(untagged)]
@@ -69,8 +76,8 @@ impl PlanFailure {
     }
 }
 
-/// Measurements of the small plan to which a finding's first plan was reduced.
-#[derive(Clone, Copy, Debug, Serialize)]
+/// Size and failure rate of the small plan to which a failing plan was shrunk.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct SmallPlanFigures {
     /// Number of calls that the clients make after the set-up.
     pub(crate) calls: u64,
@@ -98,6 +105,13 @@ pub(crate) struct Reproduction {
     pub(crate) script: Option<PathBuf>,
     /// The reason why the small plan has no `etcdctl` script.
     pub(crate) no_script_because: Option<String>,
+}
+
+impl Reproduction {
+    /// Returns the number of calls in the small plan, or `None` if the plan has not been shrunk.
+    fn calls(&self) -> Option<u64> {
+        self.small_plan.map(|figures| figures.calls)
+    }
 }
 
 /// All failures that have one cause. This is one row of the final table.
@@ -147,9 +161,21 @@ impl FindingTable {
         row.count == 1
     }
 
-    /// Stores how to repeat the finding with this signature.
+    /// Returns whether the latest plan that showed the finding with this signature should be saved and shrunk. This is
+    /// true for the first such plan, and for the next few if shrinking has not yet given a small enough plan.
+    pub(crate) fn needs_reproduction(&self, signature: &str) -> bool {
+        self.0.get(signature).is_some_and(|row| {
+            let is_large = row.reproduction.calls() > Some(SMALL_PLAN_CALLS);
+            row.count == 1 || is_large && row.count <= SHRUNK_PLANS_MAX
+        })
+    }
+
+    /// Stores how to repeat the finding with this signature, unless a smaller plan is stored for it already.
     pub(crate) fn set_reproduction(&mut self, signature: &str, reproduction: Reproduction) {
-        if let Some(row) = self.0.get_mut(signature) {
+        if let Some(row) = self.0.get_mut(signature)
+            && (row.reproduction.calls())
+                .is_none_or(|stored| reproduction.calls().is_some_and(|calls| calls < stored))
+        {
             row.reproduction = reproduction;
         }
     }
@@ -220,6 +246,36 @@ impl fmt::Display for SmallPlanFigures {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn later_plans_are_shrunk_until_one_is_small_and_the_smallest_is_kept() {
+        let failure = PlanFailure {
+            signature: "a".to_owned(),
+            severity: Severity::NoProgress,
+            headline: String::new(),
+            verdict: Verdict::ok(),
+        };
+        let kept_of = |sizes: &[u64]| {
+            let mut table = FindingTable::default();
+            for &calls in sizes {
+                table.count(&failure, ("live", 1), 0);
+                let small_plan = Some(SmallPlanFigures {
+                    calls,
+                    ..SmallPlanFigures::default()
+                });
+                let reproduction = Reproduction {
+                    small_plan,
+                    ..Reproduction::default()
+                };
+                if table.needs_reproduction("a") {
+                    table.set_reproduction("a", reproduction);
+                }
+            }
+            table.ranked()[0].reproduction.calls()
+        };
+        assert_eq!(kept_of(&[20, 8, 2]), Some(8));
+        assert_eq!(kept_of(&[20, 30, 40, 2]), Some(20));
+    }
 
     #[test]
     fn failures_are_grouped_by_signature_and_ranked_by_their_worst_impact() {

@@ -1,4 +1,4 @@
-//! Prepares what a user needs to repeat a new finding: a small plan, its history, an `etcdctl` script and the commands.
+//! Prepares what a user needs to repeat a finding: a small plan, its history, an `etcdctl` script and the commands.
 
 use crate::args::Args;
 use crate::cluster::TestCluster;
@@ -16,8 +16,8 @@ use std::sync::Arc;
 /// Maximum number of runs in the command that repeats a finding. The command stops at the first violation.
 const REPEAT_RUNS: u32 = 20;
 
-/// The first plan that failed for some cause.
-pub(crate) struct FirstFailure<'f> {
+/// A plan that has failed, with one of its failures.
+pub(crate) struct FailedPlan<'f> {
     pub(crate) failure: &'f PlanFailure,
     pub(crate) plan: &'f Plan,
     /// The scenario file or name from the command line, or `None` if the plan was generated.
@@ -47,24 +47,24 @@ impl PlanTester for SignatureTester<'_> {
     }
 }
 
-/// Shrinks the plan of `first` if the flags ask for that, prints the result, and saves the files that repeat it.
+/// Shrinks the plan of `failed` if the flags ask for that, prints the result, and saves the files that repeat it.
 pub(crate) async fn prepare(
-    first: &FirstFailure<'_>,
+    failed: &FailedPlan<'_>,
     cluster: &mut TestCluster,
     args: &Args,
     results: &SessionResults,
 ) -> Result<Reproduction, LiveError> {
-    let (header, signature) = (&first.history.header, &first.failure.signature);
+    let (header, signature) = (&failed.history.header, &failed.failure.signature);
     let slug = signature.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     let stem = format!("{}-{}-{slug}", header.scenario, header.seed);
     let file = |extension: &str| args.report.join(format!("{stem}.{extension}"));
     let mut reproduction = Reproduction {
-        plan: first.scenario.map_or_else(|| file("toml"), Path::to_owned),
+        plan: failed.scenario.map_or_else(|| file("toml"), Path::to_owned),
         history: results.history_file(header),
         ..Reproduction::default()
     };
-    if first.scenario.is_none() {
-        let mut plan = first.plan.clone();
+    if failed.scenario.is_none() {
+        let mut plan = failed.plan.clone();
         make_loadable(&mut plan, header.members);
         write_file(&reproduction.plan, &plan::text(&plan))?;
     }
@@ -73,12 +73,12 @@ pub(crate) async fn prepare(
     {
         results.show_progress(&format!("shrinking {signature}"));
         let run = FailedRun {
-            history: first.history.clone(),
-            verdict: first.failure.verdict.clone(),
+            history: failed.history.clone(),
+            verdict: failed.failure.verdict.clone(),
         };
         let mut tester = SignatureTester { cluster, signature };
-        let small = shrink(&mut tester, first.plan, run, budget).await?;
-        reproduction = save_small_plan(small, first.failure, &file, results)?;
+        let small = shrink(&mut tester, failed.plan, run, budget).await?;
+        reproduction = save_small_plan(small, failed.failure, &file, results)?;
     }
     let (seed, runs) = (header.seed.to_string(), REPEAT_RUNS.to_string());
     let flags = ["--seed", &seed, "--plans", &runs, "--until-violation"];

@@ -124,7 +124,7 @@ impl SessionResults {
     }
 
     /// Counts and prints the result of a finished plan, whose failures are `failures`. Saves the plan's history if the
-    /// plan failed or was the first one to run. Returns the failures whose cause no earlier plan has shown.
+    /// plan failed or was the first one to run. Returns the failures for which the plan should be saved and shrunk.
     pub(crate) fn add<'f>(
         &mut self,
         result: &PlanResult,
@@ -167,7 +167,9 @@ impl SessionResults {
         if failures.is_empty() && verdict.kind != VerdictKind::Ok {
             self.print_verdict("", verdict, &result.history)?;
         }
-        Ok(new)
+        let is_needed =
+            |failure: &&PlanFailure| self.findings.needs_reproduction(&failure.signature);
+        Ok(failures.iter().filter(is_needed).collect())
     }
 
     /// Stores how to repeat the finding with this signature. `took` is the time that shrinking its plan has taken.
@@ -176,9 +178,10 @@ impl SessionResults {
         signature: &str,
         reproduction: Reproduction,
         took: Duration,
-    ) {
+    ) -> Result<(), LiveError> {
         self.start += took;
         self.findings.set_reproduction(signature, reproduction);
+        self.save_findings()
     }
 
     /// Prints `text` above the progress line. Does nothing if the output format is JSON.
@@ -193,17 +196,7 @@ impl SessionResults {
     /// Clears the progress line and saves the findings as JSON. In text format, prints the summary and the findings.
     pub(crate) fn finish(&self) -> Result<(), LiveError> {
         self.progress.finish_and_clear();
-        let summary = JsonSummary {
-            rules: self.rules,
-            plans: self.plans,
-            calls: self.calls,
-            wall_ms: self.elapsed().as_millis(),
-            undecided: self.failed[2],
-            tolerated: &self.tolerated,
-            findings: self.findings.ranked(),
-        };
-        let json = serde_json::to_string_pretty(&summary).map_err(io::Error::from)?;
-        write_file(&self.directory.join(FINDINGS_FILE), &(json + "\n"))?;
+        self.save_findings()?;
         let mut lines = Vec::new();
         if let Some(rules) = self.rules {
             lines.push(format!("checked by the rules of {rules}"));
@@ -214,10 +207,25 @@ impl SessionResults {
         );
         lines.push(self.summary());
         self.print_text(&(lines.join("\n") + "\n"))?;
-        if !summary.findings.is_empty() {
+        if self.has_findings() {
             self.print_text(&format!("\n{}", self.findings))?;
         }
         Ok(())
+    }
+
+    /// Writes the summary and the findings so far to [`FINDINGS_FILE`].
+    fn save_findings(&self) -> Result<(), LiveError> {
+        let summary = JsonSummary {
+            rules: self.rules,
+            plans: self.plans,
+            calls: self.calls,
+            wall_ms: self.elapsed().as_millis(),
+            undecided: self.failed[2],
+            tolerated: &self.tolerated,
+            findings: self.findings.ranked(),
+        };
+        let json = serde_json::to_string_pretty(&summary).map_err(io::Error::from)?;
+        write_file(&self.directory.join(FINDINGS_FILE), &(json + "\n"))
     }
 
     fn count(&mut self, result: &PlanResult) {

@@ -8,7 +8,7 @@ use crate::faults::FaultInjector;
 use crate::findings::PlanFailure;
 use crate::interrupt::InterruptFlag;
 use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
-use crate::reproduction::{self, FirstFailure};
+use crate::reproduction::{self, FailedPlan};
 use crate::results::SessionResults;
 use crate::runner::PlanRunner;
 use gatehouse_clients::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
@@ -78,15 +78,15 @@ async fn run_plans(
         }
         let failures = PlanFailure::all_of(&run);
         for failure in results.add(&run.result, &failures)? {
-            let first = FirstFailure {
+            let failed = FailedPlan {
                 failure,
                 plan: &plan,
                 scenario: scenario.map(|scenario| scenario.file.as_path()),
                 history: &run.result.history,
             };
             let start = Instant::now();
-            let reproduction = reproduction::prepare(&first, cluster, args, results).await?;
-            results.add_reproduction(&failure.signature, reproduction, start.elapsed());
+            let reproduction = reproduction::prepare(&failed, cluster, args, results).await?;
+            results.add_reproduction(&failure.signature, reproduction, start.elapsed())?;
         }
         let is_violation = run.result.verdict.kind == VerdictKind::Violation;
         if !cluster.can_continue() || args.until_violation && is_violation {

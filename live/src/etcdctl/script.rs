@@ -1,7 +1,9 @@
 //! Assembles the `etcdctl` script of a history: one command for each call, with comments on the calls that went wrong.
 
 use super::command::{GrantedLeases, Inexpressible, command};
-use super::words::{Word, as_arguments};
+use super::words::{Word, as_arguments, shell_quoted};
+use crate::agreement::MEMBER_AGREEMENT;
+use crate::namespace::ROOT;
 use crate::shrink::{FailedRun, RecordedCall, recorded_calls};
 use gatehouse_judge::record::{Op, Outcome};
 use gatehouse_judge::words;
@@ -14,13 +16,17 @@ use std::collections::BTreeSet;
 /// Returns the reason if `etcdctl` cannot send one of the calls.
 pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> {
     let calls = recorded_calls(&run.history);
-    let members: BTreeSet<u64> = calls.iter().map(|call| call.member).collect();
+    let compares_members = run.verdict.property.as_deref() == Some(MEMBER_AGREEMENT);
+    let members: BTreeSet<u64> = match compares_members {
+        true => (1..=run.history.header.members).collect(),
+        false => calls.iter().map(|call| call.member).collect(),
+    };
     let mut lines = vec![
         "#!/bin/sh".to_owned(),
         comment(&format!("Finding: {headline}")),
         comment("Run this on an empty cluster. It enables authentication, with weak passwords."),
     ];
-    for (position, member) in (1..).zip(members) {
+    for (position, member) in (1..).zip(&members) {
         lines.push(format!(
             "n{member}=${{{position}:?argument {position} must be the URL of a member}}"
         ));
@@ -42,7 +48,34 @@ pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> 
         let line = command_line(call, &calls, &mut leases);
         lines.push(line.map_err(|what| format!("etcdctl cannot send {what}"))?);
     }
+    if compares_members {
+        lines.push(comment(&format!("In the test: {}", run.verdict.sentence)));
+        lines.extend(state_listing(&calls, &members));
+    }
     Ok(lines.join("\n") + "\n")
+}
+
+/// Returns commands that print the keys, users and roles at each of `members`. They log in with the password that one
+/// of `calls` gave to root.
+fn state_listing(calls: &[RecordedCall<'_>], members: &BTreeSet<u64>) -> Vec<String> {
+    let credentials = calls.iter().find_map(|call| match call.op {
+        Op::UserAdd { user, password } if user == ROOT => Some(format!(
+            " --user {ROOT} --password {}",
+            shell_quoted(password)
+        )),
+        _ => None,
+    });
+    let credentials = credentials.unwrap_or_default();
+    let mut lines = Vec::new();
+    for member in members {
+        lines.push(format!("echo \"state of $n{member}:\""));
+        for command in ["get --from-key ''", "user list", "role list"] {
+            lines.push(format!(
+                "etcdctl \"--endpoints=$n{member}\"{credentials} {command}"
+            ));
+        }
+    }
+    lines
 }
 
 fn comment(text: &str) -> String {
@@ -91,6 +124,10 @@ mod tests {
 
     /// Returns the script of a run in which `ops` succeed. Calls after a login use its token.
     fn script_of(ops: &[Value]) -> Result<String, String> {
+        script(&run_of(ops), "first line\necho second line")
+    }
+
+    fn run_of(ops: &[Value]) -> FailedRun {
         let (mut events, mut token) = (Vec::new(), None);
         for (call, op) in (1..).zip(ops) {
             let op: Box<Op> = serde_json::from_value(op.clone()).unwrap();
@@ -108,14 +145,13 @@ mod tests {
             token = next_token;
         }
         let events = events.into_iter().map(|what| Event { at_us: 0, what });
-        let run = FailedRun {
+        FailedRun {
             history: History {
                 header: Header::new("test", 1),
                 events: events.collect(),
             },
             verdict: Verdict::violation("P1", String::new(), vec![1]),
-        };
-        script(&run, "first line\necho second line")
+        }
     }
 
     /// Runs the script of `ops` with a stand-in for `etcdctl`, which prints its arguments and its input.
@@ -165,6 +201,16 @@ mod tests {
         let expected = "[--endpoints=URL][get][--from-key][]\n\
                         [--endpoints=URL][watch][--interactive]\nwatch \"a\" \"\\x00\"\n";
         assert_eq!(output, expected);
+    }
+
+    #[test]
+    fn script_for_a_disagreement_ends_by_reading_every_member() {
+        let mut run = run_of(&[json!({"do": "user-add", "user": "root", "password": "p"})]);
+        run.history.header.members = 2;
+        run.verdict.property = Some(MEMBER_AGREEMENT.to_owned());
+        let text = script(&run, "").unwrap();
+        let read = "etcdctl \"--endpoints=$n2\" --user root --password p get --from-key ''";
+        assert!(text.contains("n2=${2:?") && text.contains(read), "{text}");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! belong to the cluster. The kernel closes the pipe when `gatehouse-live` exits. The cleaner then kills those groups
 //! and deletes the cluster's directory.
 
+use rustix::fs::statvfs;
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Write as _};
@@ -18,6 +19,13 @@ const DIRECTORY_VARIABLE: &str = "GATEHOUSE_LIVE_CLEANER_DIRECTORY";
 
 /// Start of the name of every cluster directory. The cleaner deletes no other directory.
 const DIRECTORY_PREFIX: &str = "gatehouse-live-";
+
+/// A file system in memory. Members sync their data much faster there than on a disk, and killing a process loses
+/// nothing on either.
+const MEMORY_FILE_SYSTEM: &str = "/dev/shm";
+
+/// Free space that [`MEMORY_FILE_SYSTEM`] must have to be used. Each etcd member allocates 128 MiB for its log.
+const MEMORY_FREE_BYTES_MIN: u64 = 4 << 30;
 
 /// Number of attempts to delete the directory. A killed member can still create a file before it exits.
 const DELETE_ATTEMPTS: u32 = 50;
@@ -36,7 +44,7 @@ impl Cleaner {
     pub(super) fn start() -> io::Result<Cleaner> {
         let directory = tempfile::Builder::new()
             .prefix(DIRECTORY_PREFIX)
-            .tempdir()?;
+            .tempdir_in(parent_directory())?;
         // This path works even if the program's file has been replaced since the start.
         let process = Command::new("/proc/self/exe")
             .arg0("gatehouse-live-cleaner")
@@ -81,6 +89,17 @@ impl Drop for Cleaner {
         if !self.process.wait().is_ok_and(|status| status.success()) {
             let _ = fs::remove_dir_all(&self.directory);
         }
+    }
+}
+
+/// Returns the directory in which a cluster's directory is created. That is `TMPDIR` if it is set, and otherwise a file
+/// system in memory if it has enough free space.
+fn parent_directory() -> PathBuf {
+    let free_bytes =
+        statvfs(MEMORY_FILE_SYSTEM).map_or(0, |it| it.f_bavail.saturating_mul(it.f_frsize));
+    match env::var_os("TMPDIR") {
+        None if free_bytes >= MEMORY_FREE_BYTES_MIN => PathBuf::from(MEMORY_FILE_SYSTEM),
+        _ => env::temp_dir(),
     }
 }
 

@@ -117,6 +117,9 @@ impl<T: PlanTester> Search<'_, T> {
             if self.plan.clients.len() > 1 {
                 self.adopt_sequential_variant(acceptance).await?;
             }
+            // A shorter set-up makes every further run faster.
+            self.adopt_first(shorter_setups(&self.plan), acceptance)
+                .await?;
             for section in SECTIONS {
                 let mut size = section.len(&self.plan).div_ceil(2);
                 if matches!(section, ShrinkablePlanSection::Setup) {

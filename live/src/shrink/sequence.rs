@@ -15,6 +15,10 @@ const SETUP_CLIENT: &str = "setup";
 /// Delay of the traffic to a member that is made to lag, in milliseconds. It is shorter than the election timeout.
 const LAG_MS: RandomRange = RandomRange { low: 40, high: 40 };
 
+/// Timeout of a Lock or Campaign call in a sequential plan, in milliseconds. It is short, because no other client can
+/// release a lock that is held.
+const QUEUE_TIMEOUT_MS: u64 = 150;
+
 /// A call in a history, with its outcome.
 pub(crate) struct RecordedCall<'h> {
     pub(crate) number: u64,
@@ -28,12 +32,13 @@ pub(crate) struct RecordedCall<'h> {
 }
 
 impl RecordedCall<'_> {
-    /// Returns whether the call is a login or a write, and was not rejected.
+    /// Returns whether the call is a write and was not rejected.
     fn may_have_changed_state(&self) -> bool {
         let is_read = self.op.is_maintenance()
             || matches!(
                 self.op,
-                Op::Get { .. }
+                Op::Login { .. }
+                    | Op::Get { .. }
                     | Op::GetWith { .. }
                     | Op::Watch { .. }
                     | Op::WatchWith { .. }
@@ -170,6 +175,9 @@ fn step_of(call: &RecordedCall<'_>) -> PlanStep {
     if let Op::Proclaim { elected, .. } | Op::Resign { elected, .. } = &mut step.op {
         // The client fills in the revision that it gets in the new run.
         *elected = 0;
+    }
+    if matches!(call.op, Op::Lock { .. } | Op::Campaign { .. }) {
+        step.when.timeout_ms = Some(QUEUE_TIMEOUT_MS);
     }
     let is_login = matches!(call.op, Op::Login { .. });
     let login = is_login.then_some(call.number).or(call.token);
