@@ -19,17 +19,17 @@ use tonic::{Code, Request, Status};
 /// Id of the property that all members hold the same state.
 pub(crate) const MEMBER_AGREEMENT: &str = "P9";
 
-/// Number of consecutive readings in which a difference must be the same before it is reported. The members are not
-/// read at one instant, so a single reading can differ because a lease expired or a delayed write took effect.
+/// Number of times that all members are read before a difference between them is reported. The difference must be the
+/// same each time. Members are not read at one instant, so they can seem to differ once if a delayed write takes effect.
 const CONFIRMING_READINGS: usize = 3;
 
 /// Timeout for reading all members once.
 const READING_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Time after which no further reading starts.
+/// Total time for which the comparison of the members is retried if a member cannot be read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Delay between two readings.
+/// Delay before the members are read again.
 const READING_DELAY: Duration = Duration::from_millis(20);
 
 /// Maximum number of differences that a verdict lists.

@@ -32,7 +32,7 @@ const START_ATTEMPTS: u32 = 3;
 /// Interval at which the processes of a local cluster are checked for an exit.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The cluster that the command line describes.
+/// The cluster to test, as selected by `--endpoints` or `--server`.
 #[derive(Clone)]
 pub(crate) enum ClusterChoice {
     /// A running cluster, with the shell commands that inject faults into it.
@@ -114,7 +114,7 @@ impl TestCluster {
         })
     }
 
-    /// Returns whether a further plan can run. This is false once the user's cluster is down or has diverged.
+    /// Returns whether a further plan can run. This is false once a cluster at `--endpoints` is down or has diverged.
     pub(crate) fn can_continue(&self) -> bool {
         !self.is_damaged || self.local().is_some()
     }

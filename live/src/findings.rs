@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-/// Number of calls at or below which a small plan is good enough. While a finding's small plan has more calls, later
-/// plans that show the finding are shrunk too.
-const SMALL_PLAN_CALLS: u64 = 8;
+/// Number of calls that a shrunk plan should not exceed. If a finding's shrunk plan has more calls, the next plan that
+/// shows the finding is shrunk too.
+const SHRUNK_CALLS_GOAL: u64 = 8;
 
 /// Maximum number of plans that are shrunk for one finding.
 const SHRUNK_PLANS_MAX: u64 = 3;
 
-/// The harm that a finding shows. More severe harm sorts first.
+/// The severity of a finding, by which the final table is sorted. More severe values sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(untagged)]
 pub(crate) enum Severity {
@@ -39,7 +39,7 @@ impl fmt::Display for Severity {
     }
 }
 
-/// One cause for which one plan failed.
+/// One failure of one plan, identified by its cause. A plan can have several.
 #[derive(Clone, Debug)]
 pub(crate) struct PlanFailure {
     /// Identifier of the cause, such as `txn/nested`. It is the same in every plan that fails for this cause.
@@ -76,41 +76,41 @@ impl PlanFailure {
     }
 }
 
-/// Size and failure rate of the small plan to which a failing plan was shrunk.
+/// Size and failure rate of a shrunk plan.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct SmallPlanFigures {
+pub(crate) struct ShrunkPlanFigures {
     /// Number of calls that the clients make after the set-up.
     pub(crate) calls: u64,
     pub(crate) setup_calls: usize,
     pub(crate) faults: usize,
-    /// Number of times that the small plan was run to measure how often it fails.
+    /// Number of times that the shrunk plan was run to measure how often it fails.
     pub(crate) runs: u32,
-    /// Number of those runs that showed the finding.
+    /// Number of measuring runs in which the shrunk plan showed the finding.
     pub(crate) failures: u32,
 }
 
 /// The files and commands with which a user can examine and repeat a finding.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Reproduction {
-    /// The plan file: the small plan if there is one, and otherwise the first plan that failed.
+    /// The plan file: the shrunk plan if there is one, and otherwise the first plan that failed.
     pub(crate) plan: PathBuf,
-    /// The history of a failed run of that plan.
+    /// The history file of a run in which the plan in `plan` failed.
     pub(crate) history: PathBuf,
     /// Shell command that runs the plan again.
     pub(crate) repeat: String,
     /// Shell command that writes the HTML page of the history.
     pub(crate) page: String,
-    pub(crate) small_plan: Option<SmallPlanFigures>,
-    /// The file with the `etcdctl` script of the small plan.
+    pub(crate) shrunk_plan: Option<ShrunkPlanFigures>,
+    /// The file with the `etcdctl` script of the shrunk plan.
     pub(crate) script: Option<PathBuf>,
-    /// The reason why the small plan has no `etcdctl` script.
+    /// The reason why the shrunk plan has no `etcdctl` script.
     pub(crate) no_script_because: Option<String>,
 }
 
 impl Reproduction {
-    /// Returns the number of calls in the small plan, or `None` if the plan has not been shrunk.
+    /// Returns the number of calls in the shrunk plan, or `None` if the plan has not been shrunk.
     fn calls(&self) -> Option<u64> {
-        self.small_plan.map(|figures| figures.calls)
+        self.shrunk_plan.map(|figures| figures.calls)
     }
 }
 
@@ -118,16 +118,16 @@ impl Reproduction {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct FindingRow {
     signature: String,
-    /// The most severe harm among the failures.
+    /// The highest severity among the failures with this signature.
     impact: Severity,
     headline: String,
     /// Number of plans that failed for this cause.
     count: u64,
-    /// Name of the first such plan.
+    /// Name of the first plan that failed for this cause.
     scenario: String,
-    /// Seed of the first such plan.
+    /// Seed of the first plan that failed for this cause.
     seed: u64,
-    /// Time from the start until the first such plan ended, in milliseconds. The time for shrinking is not included.
+    /// Time from the start of the session until this cause was first seen, in milliseconds, without time for shrinking.
     found_after_ms: u128,
     #[serde(flatten)]
     reproduction: Reproduction,
@@ -161,11 +161,11 @@ impl FindingTable {
         row.count == 1
     }
 
-    /// Returns whether the latest plan that showed the finding with this signature should be saved and shrunk. This is
-    /// true for the first such plan, and for the next few if shrinking has not yet given a small enough plan.
+    /// Returns whether the plan that has just shown the finding `signature` should be saved and shrunk. The first plan
+    /// of a finding always is. The next few are too, as long as no shrunk plan meets [`SHRUNK_CALLS_GOAL`].
     pub(crate) fn needs_reproduction(&self, signature: &str) -> bool {
         self.0.get(signature).is_some_and(|row| {
-            let is_large = row.reproduction.calls() > Some(SMALL_PLAN_CALLS);
+            let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
             row.count == 1 || is_large && row.count <= SHRUNK_PLANS_MAX
         })
     }
@@ -191,7 +191,7 @@ impl FindingTable {
 impl fmt::Display for FindingTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rows = self.ranked();
-        let heading = ["impact", "finding", "plans", "first plan", "small plan"];
+        let heading = ["impact", "finding", "plans", "first plan", "shrunk plan"];
         let mut lines = vec![heading.map(str::to_owned)];
         lines.extend(rows.iter().map(|row| row.cells()));
         let width = |column: usize| {
@@ -221,18 +221,18 @@ impl fmt::Display for FindingTable {
 
 impl FindingRow {
     fn cells(&self) -> [String; 5] {
-        let small_plan = self.reproduction.small_plan;
+        let shrunk_plan = self.reproduction.shrunk_plan;
         [
             self.impact.to_string(),
             self.signature.clone(),
             self.count.to_string(),
             format!("{} {}", self.scenario, self.seed),
-            small_plan.map_or("-".to_owned(), |figures| figures.to_string()),
+            shrunk_plan.map_or("-".to_owned(), |figures| figures.to_string()),
         ]
     }
 }
 
-impl fmt::Display for SmallPlanFigures {
+impl fmt::Display for ShrunkPlanFigures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = |is_one| if is_one { "" } else { "s" };
         write!(f, "{} call{}", self.calls, plural(self.calls == 1))?;
@@ -259,12 +259,12 @@ mod tests {
             let mut table = FindingTable::default();
             for &calls in sizes {
                 table.count(&failure, ("live", 1), 0);
-                let small_plan = Some(SmallPlanFigures {
+                let shrunk_plan = Some(ShrunkPlanFigures {
                     calls,
-                    ..SmallPlanFigures::default()
+                    ..ShrunkPlanFigures::default()
                 });
                 let reproduction = Reproduction {
-                    small_plan,
+                    shrunk_plan,
                     ..Reproduction::default()
                 };
                 if table.needs_reproduction("a") {
@@ -300,7 +300,7 @@ mod tests {
         }
         assert_eq!(is_first, [true, true, true, false, false]);
         let expected = [
-            "impact          finding         plans  first plan  small plan",
+            "impact          finding         plans  first plan  shrunk plan",
             "data disclosed  txn/nested      3      live 3      -",
             "wrong refusal   token/rejected  1      live 2      -",
             "no progress     member/crash    1      live 1      -",

@@ -1,12 +1,12 @@
-//! Prepares what a user needs to repeat a finding: a small plan, its history, an `etcdctl` script and the commands.
+//! Prepares what a user needs to repeat a finding: a shrunk plan, its history, an `etcdctl` script and the commands.
 
 use crate::args::Args;
 use crate::cluster::TestCluster;
 use crate::error::LiveError;
 use crate::etcdctl::{script, shell_quoted};
-use crate::findings::{PlanFailure, Reproduction, SmallPlanFigures};
+use crate::findings::{PlanFailure, Reproduction, ShrunkPlanFigures};
 use crate::results::{SessionResults, write_file};
-use crate::shrink::{FailedRun, PlanTester, SmallPlan, make_loadable, shrink};
+use crate::shrink::{FailedRun, PlanTester, ShrunkPlan, make_loadable, shrink};
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
 use gatehouse_judge::record::History;
@@ -77,8 +77,8 @@ pub(crate) async fn prepare(
             verdict: failed.failure.verdict.clone(),
         };
         let mut tester = SignatureTester { cluster, signature };
-        let small = shrink(&mut tester, failed.plan, run, budget).await?;
-        reproduction = save_small_plan(small, failed.failure, &file, results)?;
+        let shrunk = shrink(&mut tester, failed.plan, run, budget).await?;
+        reproduction = save_shrunk_plan(shrunk, failed.failure, &file, results)?;
     }
     let (seed, runs) = (header.seed.to_string(), REPEAT_RUNS.to_string());
     let flags = ["--seed", &seed, "--plans", &runs, "--until-violation"];
@@ -92,37 +92,37 @@ pub(crate) async fn prepare(
     Ok(reproduction)
 }
 
-/// Saves and prints the small plan of `failure`, with its history and script. `file` maps an extension to a path.
-fn save_small_plan(
-    mut small: SmallPlan,
+/// Saves and prints the shrunk plan of `failure`, with its history and script. `file` maps an extension to a path.
+fn save_shrunk_plan(
+    mut shrunk: ShrunkPlan,
     failure: &PlanFailure,
     file: &impl Fn(&str) -> PathBuf,
     results: &SessionResults,
 ) -> Result<Reproduction, LiveError> {
-    let figures = SmallPlanFigures {
-        calls: small.plan.calls(),
-        setup_calls: small.plan.setup.len(),
-        faults: small.plan.faults.len(),
-        runs: small.runs,
-        failures: small.failures,
+    let figures = ShrunkPlanFigures {
+        calls: shrunk.plan.calls(),
+        setup_calls: shrunk.plan.setup.len(),
+        faults: shrunk.plan.faults.len(),
+        runs: shrunk.runs,
+        failures: shrunk.failures,
     };
     let mut reproduction = Reproduction {
         plan: file("toml"),
         history: file("jsonl"),
-        small_plan: Some(figures),
+        shrunk_plan: Some(figures),
         ..Reproduction::default()
     };
-    small.plan.why = format!("Shrunk from a plan in which {}.", failure.headline);
-    make_loadable(&mut small.plan, small.run.history.header.members);
-    write_file(&reproduction.plan, &plan::text(&small.plan))?;
-    save_history(&reproduction.history, &small.run.history)?;
+    shrunk.plan.why = format!("Shrunk from a plan in which {}.", failure.headline);
+    make_loadable(&mut shrunk.plan, shrunk.run.history.header.members);
+    write_file(&reproduction.plan, &plan::text(&shrunk.plan))?;
+    save_history(&reproduction.history, &shrunk.run.history)?;
     let mut text = format!(
         "{} shrunk to {figures}: {}\n",
         failure.signature,
         reproduction.plan.display()
     );
-    let not_sequential = "the finding did not appear with one call at a time, each after its own login, and no faults";
-    let run = small.etcdctl_run.ok_or_else(|| not_sequential.to_owned());
+    let not_sequential = "the finding did not appear without concurrency and faults, with a fresh login for each call";
+    let run = shrunk.etcdctl_run.ok_or_else(|| not_sequential.to_owned());
     match run.and_then(|run| script(&run, &failure.headline)) {
         Ok(script) => {
             write_file(&file("sh"), &script)?;

@@ -1,7 +1,7 @@
 //! Translates one call into the arguments and the input of an `etcdctl` command. It uses only what `etcdctl` 3.4 has,
 //! except for `auth status`.
 
-use super::words::{Word, as_input_line, go_quoted, shell_quoted};
+use super::words::{CommandWord, as_input_line, go_quoted, shell_quoted};
 use gatehouse_judge::record::{Compare, GrantKind, Op, Operand, PutOptions, Relation};
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ const OPEN_END: &str = "\0";
 /// An `etcdctl` command without its endpoint and credentials.
 #[derive(Default)]
 pub(super) struct EtcdctlCommand {
-    pub(super) words: Vec<Word>,
+    pub(super) words: Vec<CommandWord>,
     /// The lines of the command's input, each as one quoted shell word.
     pub(super) input: Vec<String>,
     /// Whether the input must stay open for a while, because the command ends when its input does.
@@ -20,14 +20,14 @@ pub(super) struct EtcdctlCommand {
 }
 
 /// Description of a call that `etcdctl` cannot send, such as `a nested transaction`.
-pub(super) type Inexpressible = String;
+pub(super) type UnsendableCall = String;
 
 /// The ids of the leases that the script has granted so far. `etcdctl` cannot choose a lease's id, so the script keeps
 /// the id of lease `N` in the variable `leaseN`.
 pub(super) type GrantedLeases = BTreeSet<u64>;
 
 /// Returns the command that sends `op`.
-pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand, Inexpressible> {
+pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand, UnsendableCall> {
     let mut command = EtcdctlCommand::default();
     command.words = match op {
         Op::Txn {
@@ -65,26 +65,32 @@ pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand,
     Ok(command)
 }
 
-fn fixed(words: &str) -> Vec<Word> {
+fn fixed(words: &str) -> Vec<CommandWord> {
     let words = words.split_whitespace();
-    words.map(|word| Word::Fixed(word.to_owned())).collect()
+    words
+        .map(|word| CommandWord::Fixed(word.to_owned()))
+        .collect()
 }
 
 /// Returns the fixed `words`, followed by `texts` as positional arguments.
-fn with_texts(words: &str, texts: &[&str]) -> Vec<Word> {
+fn with_texts(words: &str, texts: &[&str]) -> Vec<CommandWord> {
     append_texts(fixed(words), texts)
 }
 
-fn append_texts(mut words: Vec<Word>, texts: &[&str]) -> Vec<Word> {
+fn append_texts(mut words: Vec<CommandWord>, texts: &[&str]) -> Vec<CommandWord> {
     if texts.iter().any(|text| text.starts_with('-')) {
         words.extend(fixed("--"));
     }
-    words.extend(texts.iter().map(|text| Word::Text((*text).to_owned())));
+    words.extend(
+        texts
+            .iter()
+            .map(|text| CommandWord::Text((*text).to_owned())),
+    );
     words
 }
 
 /// Returns the fixed `words`, followed by the positional arguments `texts` and a key range.
-fn with_range(words: &str, texts: &[&str], key: &str, range_end: &str) -> Vec<Word> {
+fn with_range(words: &str, texts: &[&str], key: &str, range_end: &str) -> Vec<CommandWord> {
     let (flag, range) = match (key, range_end) {
         (key, "") => ("", vec![key]),
         ("\0", OPEN_END) => ("--from-key", vec![""]),
@@ -103,15 +109,15 @@ fn number_flag(flag: &str, value: i64) -> String {
     flag_if(value != 0, &format!("{flag}={value}")).to_owned()
 }
 
-fn lease_id(prefix: &str, lease: i64, leases: &GrantedLeases) -> Word {
+fn lease_id(prefix: &str, lease: i64, leases: &GrantedLeases) -> CommandWord {
     let lease = lease.cast_unsigned();
     match leases.contains(&lease) {
-        true => Word::Variable(format!("{prefix}$lease{lease}")),
-        false => Word::Fixed(format!("{prefix}{lease:x}")),
+        true => CommandWord::Variable(format!("{prefix}$lease{lease}")),
+        false => CommandWord::Fixed(format!("{prefix}{lease:x}")),
     }
 }
 
-fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<Word>, Inexpressible> {
+fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<CommandWord>, UnsendableCall> {
     let put = |texts: [&str; 2], prev_kv, lease, options: PutOptions| {
         let flags = [
             flag_if(prev_kv, "--prev-kv"),
@@ -170,7 +176,7 @@ fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<Word>, Inexpressible
     })
 }
 
-fn comparison(compare: &Compare) -> Result<String, Inexpressible> {
+fn comparison(compare: &Compare) -> Result<String, UnsendableCall> {
     if !compare.range_end().is_empty() {
         return Err("a comparison of a key range".to_owned());
     }
@@ -194,7 +200,7 @@ fn comparison(compare: &Compare) -> Result<String, Inexpressible> {
     Ok(format!("{field}({key}) {relation} {value}"))
 }
 
-fn watch(op: &Op) -> Result<Vec<Word>, Inexpressible> {
+fn watch(op: &Op) -> Result<Vec<CommandWord>, UnsendableCall> {
     let (key, range_end, start_revision, prev_kv) = match op {
         Op::Watch {
             key,
@@ -226,14 +232,14 @@ fn watch(op: &Op) -> Result<Vec<Word>, Inexpressible> {
     ))
 }
 
-fn auth(op: &Op) -> Option<Vec<Word>> {
+fn auth(op: &Op) -> Option<Vec<CommandWord>> {
     Some(match op {
         Op::AuthEnable {} => fixed("auth enable"),
         Op::AuthDisable {} => fixed("auth disable"),
         Op::AuthStatus {} => fixed("auth status"),
         Op::UserAdd { user, password } if !password.is_empty() => {
             let mut words = fixed("user add --new-user-password");
-            words.push(Word::Text(password.to_string()));
+            words.push(CommandWord::Text(password.to_string()));
             append_texts(words, &[user])
         }
         Op::UserDelete { user } => with_texts("user delete", &[user]),
@@ -268,7 +274,7 @@ fn auth(op: &Op) -> Option<Vec<Word>> {
     })
 }
 
-fn lease_or_maintenance(op: &Op, leases: &GrantedLeases) -> Option<Vec<Word>> {
+fn lease_or_maintenance(op: &Op, leases: &GrantedLeases) -> Option<Vec<CommandWord>> {
     let with_lease =
         |words: &str, lease: &i64| [fixed(words), vec![lease_id("", *lease, leases)]].concat();
     Some(match op {

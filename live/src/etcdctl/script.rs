@@ -1,7 +1,7 @@
 //! Assembles the `etcdctl` script of a history: one command for each call, with comments on the calls that went wrong.
 
-use super::command::{GrantedLeases, Inexpressible, command};
-use super::words::{Word, as_arguments, shell_quoted};
+use super::command::{GrantedLeases, UnsendableCall, command};
+use super::words::{CommandWord, as_arguments, shell_quoted};
 use crate::agreement::MEMBER_AGREEMENT;
 use crate::namespace::ROOT;
 use crate::shrink::{FailedRun, RecordedCall, recorded_calls};
@@ -87,13 +87,19 @@ fn command_line(
     call: &RecordedCall<'_>,
     calls: &[RecordedCall<'_>],
     leases: &mut GrantedLeases,
-) -> Result<String, Inexpressible> {
+) -> Result<String, UnsendableCall> {
     let command = command(call.op, leases)?;
-    let mut words = vec![Word::Variable(format!("--endpoints=$n{}", call.member))];
+    let mut words = vec![CommandWord::Variable(format!(
+        "--endpoints=$n{}",
+        call.member
+    ))];
     let login = calls.iter().find(|login| Some(login.number) == call.token);
     if let Op::Login { user, password } = login.unwrap_or(call).op {
         for (flag, text) in [("--user", user), ("--password", password)] {
-            words.extend([Word::Fixed(flag.to_owned()), Word::Text(text.to_string())]);
+            words.extend([
+                CommandWord::Fixed(flag.to_owned()),
+                CommandWord::Text(text.to_string()),
+            ]);
         }
     }
     words.extend(command.words);

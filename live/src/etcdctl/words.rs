@@ -4,12 +4,12 @@ use std::fmt::Write as _;
 
 /// One argument of an `etcdctl` command.
 #[derive(Clone, Debug)]
-pub(super) enum Word {
+pub(super) enum CommandWord {
     /// A subcommand, a flag or a number. It contains no text from the plan, and no space or quote.
     Fixed(String),
     /// Arbitrary text from the plan, such as a key.
     Text(String),
-    /// A word like `Fixed`, except that the shell must expand a variable in it, as in `--lease=$lease7`.
+    /// An argument with a shell variable that must be expanded, such as `--lease=$lease7`. It has no text from the plan.
     Variable(String),
 }
 
@@ -20,21 +20,21 @@ pub(crate) fn shell_quoted(text: &str) -> String {
 }
 
 /// Returns `words` as the arguments of a shell command, or `None` if one of them contains a zero byte.
-pub(super) fn as_arguments(words: &[Word]) -> Option<String> {
+pub(super) fn as_arguments(words: &[CommandWord]) -> Option<String> {
     let quoted = words.iter().map(|word| match word {
-        Word::Fixed(text) => Some(text.clone()),
-        Word::Text(text) => (!text.contains('\0')).then(|| shell_quoted(text)),
-        Word::Variable(text) => Some(format!("\"{text}\"")),
+        CommandWord::Fixed(text) => Some(text.clone()),
+        CommandWord::Text(text) => (!text.contains('\0')).then(|| shell_quoted(text)),
+        CommandWord::Variable(text) => Some(format!("\"{text}\"")),
     });
     Some(quoted.collect::<Option<Vec<_>>>()?.join(" "))
 }
 
 /// Returns one shell word that expands to a line of input for `etcdctl txn` or `etcdctl watch --interactive`.
-pub(super) fn as_input_line(words: &[Word]) -> String {
+pub(super) fn as_input_line(words: &[CommandWord]) -> String {
     let quoted = words.iter().map(|word| match word {
-        Word::Fixed(text) => text.clone(),
-        Word::Text(text) => go_quoted(text),
-        Word::Variable(text) => format!("'\"{text}\"'"),
+        CommandWord::Fixed(text) => text.clone(),
+        CommandWord::Text(text) => go_quoted(text),
+        CommandWord::Variable(text) => format!("'\"{text}\"'"),
     });
     format!("'{}'", quoted.collect::<Vec<_>>().join(" "))
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// The means by which faults are injected into the cluster under test.
+/// Injects faults into the cluster under test, either with shell commands or directly.
 #[derive(Clone)]
 pub(crate) enum FaultInjector {
     /// The shell commands from `--on`.

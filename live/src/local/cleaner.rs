@@ -20,8 +20,8 @@ const DIRECTORY_VARIABLE: &str = "GATEHOUSE_LIVE_CLEANER_DIRECTORY";
 /// Start of the name of every cluster directory. The cleaner deletes no other directory.
 const DIRECTORY_PREFIX: &str = "gatehouse-live-";
 
-/// A file system in memory. Members sync their data much faster there than on a disk, and killing a process loses
-/// nothing on either.
+/// Mount point of a file system in memory, on which syncs are fast. A disk would add nothing to the test, because
+/// killing a process does not lose its unsynced writes.
 const MEMORY_FILE_SYSTEM: &str = "/dev/shm";
 
 /// Free space that [`MEMORY_FILE_SYSTEM`] must have to be used. Each etcd member allocates 128 MiB for its log.
@@ -34,14 +34,14 @@ const DELETE_ATTEMPTS: u32 = 50;
 const DELETE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A temporary directory, and the child process that deletes it. Dropping this value waits for the deletion.
-pub(super) struct Cleaner {
+pub(super) struct CleanerProcess {
     directory: PathBuf,
     process: Child,
 }
 
-impl Cleaner {
+impl CleanerProcess {
     /// Creates a temporary directory and starts its cleaner process.
-    pub(super) fn start() -> io::Result<Cleaner> {
+    pub(super) fn start() -> io::Result<CleanerProcess> {
         let directory = tempfile::Builder::new()
             .prefix(DIRECTORY_PREFIX)
             .tempdir_in(parent_directory())?;
@@ -54,7 +54,7 @@ impl Cleaner {
             // In its own process group, the cleaner does not receive the terminal's Ctrl-C.
             .process_group(0)
             .spawn()?;
-        Ok(Cleaner {
+        Ok(CleanerProcess {
             directory: directory.keep(),
             process,
         })
@@ -70,7 +70,7 @@ impl Cleaner {
         self.send(&format!("add {}\n", group.as_raw_nonzero()));
     }
 
-    /// Tells the cleaner that the process group `group` is gone, so that its id may now belong to another program.
+    /// Tells the cleaner not to kill the process group `group`. The group has ended, and another program may get its id.
     pub(super) fn remove_group(&self, group: Pid) {
         self.send(&format!("remove {}\n", group.as_raw_nonzero()));
     }
@@ -83,7 +83,7 @@ impl Cleaner {
     }
 }
 
-impl Drop for Cleaner {
+impl Drop for CleanerProcess {
     fn drop(&mut self) {
         // `wait` closes the pipe first.
         if !self.process.wait().is_ok_and(|status| status.success()) {
@@ -103,8 +103,8 @@ fn parent_directory() -> PathBuf {
     }
 }
 
-/// Does the cleaner's work and returns its exit code, if this process was started as a cleaner. Otherwise returns
-/// `None` at once.
+/// If this process was started as a cleaner, waits for its parent to end, removes the parent's cluster and returns the
+/// exit code. Otherwise returns `None` at once.
 pub(crate) fn run_if_requested() -> Option<ExitCode> {
     let directory = PathBuf::from(env::var_os(DIRECTORY_VARIABLE)?);
     let name = directory.file_name().unwrap_or_default().to_string_lossy();

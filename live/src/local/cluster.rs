@@ -1,6 +1,6 @@
 //! Starts the members of a local cluster, and offers the operations from which faults are built.
 
-use super::cleaner::Cleaner;
+use super::cleaner::CleanerProcess;
 use super::process::MemberProcess;
 use super::relay::{ActiveLinkFaults, LinkFault, MemberRelay};
 use super::socket_owner::{SOCKET_TABLE, find_owner};
@@ -86,8 +86,8 @@ impl LocalCluster {
     pub(crate) async fn start(config: &ServerConfig) -> Result<LocalCluster, LiveError> {
         let failed = |what: &str, error| LiveError::Server(format!("cannot {what}: {error}"));
         File::open(SOCKET_TABLE).map_err(|error| failed(&format!("read {SOCKET_TABLE}"), error))?;
-        let cleaner =
-            Cleaner::start().map_err(|error| failed("create a temporary directory", error))?;
+        let cleaner = CleanerProcess::start()
+            .map_err(|error| failed("create a temporary directory", error))?;
         let cleaner = Arc::new(cleaner);
         let (addresses, listeners) = choose_addresses(config.members)
             .await

@@ -1,6 +1,6 @@
 //! The server process of one member of a local cluster: starts it, signals it and reads its log.
 
-use super::cleaner::Cleaner;
+use super::cleaner::CleanerProcess;
 use rustix::process::{Pid, Signal, kill_process_group, set_parent_process_death_signal};
 use std::ffi::OsString;
 use std::fs::File;
@@ -20,7 +20,8 @@ const LOG_LINE_CHARS_MAX: usize = 400;
 /// Number of bytes at the end of a member's log that are searched for the cause of an exit.
 const LOG_SEARCH_BYTES: u64 = 1 << 20;
 
-/// Texts in the line that gives the cause of an exit, in Go and in Rust. A stack trace or a usage text follows that line.
+/// Substrings that identify the log line in which a Go or Rust server says why it exits. That line is often followed by
+/// a long stack trace or usage text.
 const CAUSE_MARKERS: [&str; 5] = [
     "panic: ",
     "fatal error: ",
@@ -43,17 +44,17 @@ pub(super) struct MemberProcess {
     program: PathBuf,
     flags: Vec<OsString>,
     log: PathBuf,
-    cleaner: Arc<Cleaner>,
+    cleaner: Arc<CleanerProcess>,
     state: Mutex<ProcessState>,
 }
 
 impl MemberProcess {
-    /// Describes the process without starting it. Its output will be appended to the file `log`.
+    /// Creates the handle of a process that is not started yet. Its output will be appended to the file `log`.
     pub(super) fn new(
         program: &Path,
         flags: Vec<OsString>,
         log: PathBuf,
-        cleaner: Arc<Cleaner>,
+        cleaner: Arc<CleanerProcess>,
     ) -> MemberProcess {
         MemberProcess {
             program: program.to_owned(),

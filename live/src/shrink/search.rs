@@ -10,10 +10,11 @@ use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use std::time::{Duration, Instant};
 
-/// Number of runs that measure how often the small plan fails.
+/// Number of runs that measure how often the shrunk plan fails.
 const MEASURING_RUNS: u32 = 10;
 
-/// Numbers of attempts that each variant gets in successive phases, if no variant fails reliably.
+/// Maximum number of runs of each smaller plan, for each phase of the search. The phases are used only for a finding
+/// that no plan shows twice in a row.
 const ATTEMPTS_PER_PHASE: [u32; 3] = [2, 5, 12];
 
 /// A run that showed the finding which is being shrunk.
@@ -34,36 +35,37 @@ pub(crate) trait PlanTester {
 }
 
 /// The result of shrinking a plan.
-pub(crate) struct SmallPlan {
+pub(crate) struct ShrunkPlan {
     pub(crate) plan: Plan,
     /// A failed run of `plan`.
     pub(crate) run: FailedRun,
     /// Number of times that `plan` was run after the search.
     pub(crate) runs: u32,
-    /// Number of those runs that showed the finding.
+    /// Number of runs after the search in which `plan` showed the finding.
     pub(crate) failures: u32,
-    /// A failed run of the same calls in the way in which `etcdctl` would send them, if that shows the finding too.
+    /// A failed run in which the calls of `plan` were sent as `etcdctl` would send them: one at a time, each after its
+    /// own login. `None` if the finding does not appear that way.
     pub(crate) etcdctl_run: Option<FailedRun>,
 }
 
-/// The condition on which a variant replaces the current plan.
+/// The condition on which the shrinker accepts a smaller variant of a plan as the new smallest failing plan.
 #[derive(Clone, Copy)]
-enum Acceptance {
+enum AcceptanceRule {
     /// The variant fails twice in a row. This keeps a reliable plan from being replaced by one that failed by chance.
     FailsTwice,
     /// The variant fails once within this many runs.
     FailsWithin(u32),
 }
 
-/// Shrinks `plan`, which failed in `run`. The search stops after `budget`. The measurement that follows it stops after
-/// the same time again.
+/// Shrinks `plan`, which failed in `run`, and measures how often the result fails. The search and the measurement may
+/// each take up to `budget`.
 pub(crate) async fn shrink(
     tester: &mut impl PlanTester,
     plan: &Plan,
     run: FailedRun,
     budget: Duration,
-) -> Result<SmallPlan, LiveError> {
-    let mut search = Search {
+) -> Result<ShrunkPlan, LiveError> {
+    let mut search = ShrinkSearch {
         tester,
         plan: plan.clone(),
         seed: run.history.header.seed,
@@ -76,7 +78,7 @@ pub(crate) async fn shrink(
         faults: Vec::new(),
         ..plan.clone()
     };
-    let reliable = Acceptance::FailsTwice;
+    let reliable = AcceptanceRule::FailsTwice;
     if search.adopt_sequential_variant(reliable).await?
         || search.adopt(without_faults, reliable).await?
         || search.test(plan, reliable).await?.is_some()
@@ -85,33 +87,33 @@ pub(crate) async fn shrink(
     } else {
         for attempts in ATTEMPTS_PER_PHASE {
             search.rejected.clear();
-            search.reduce(Acceptance::FailsWithin(attempts)).await?;
+            search.reduce(AcceptanceRule::FailsWithin(attempts)).await?;
         }
     }
     search.start = Instant::now();
     search.measure().await
 }
 
-struct Search<'t, T> {
+struct ShrinkSearch<'t, T> {
     tester: &'t mut T,
     /// The smallest failing plan so far.
     plan: Plan,
     /// A failed run of `plan`.
     run: FailedRun,
-    /// The variants that have been rejected under the current acceptance condition.
+    /// The variants that did not fail in the current phase. They are not run again.
     rejected: Vec<Plan>,
     seed: u64,
     start: Instant,
     budget: Duration,
 }
 
-impl<T: PlanTester> Search<'_, T> {
+impl<T: PlanTester> ShrinkSearch<'_, T> {
     fn must_stop(&self) -> bool {
         self.start.elapsed() >= self.budget || self.tester.is_interrupted()
     }
 
     /// Removes and simplifies parts of the plan until no variant is accepted.
-    async fn reduce(&mut self, acceptance: Acceptance) -> Result<(), LiveError> {
+    async fn reduce(&mut self, acceptance: AcceptanceRule) -> Result<(), LiveError> {
         loop {
             let before = self.plan.clone();
             if self.plan.clients.len() > 1 {
@@ -149,7 +151,7 @@ impl<T: PlanTester> Search<'_, T> {
     /// Replaces the plan by the first sequential variant that is accepted. Returns whether there is one.
     async fn adopt_sequential_variant(
         &mut self,
-        acceptance: Acceptance,
+        acceptance: AcceptanceRule,
     ) -> Result<bool, LiveError> {
         let FailedRun { history, verdict } = &self.run;
         let variants = sequential_variants(&self.plan, history, &verdict.calls);
@@ -160,7 +162,7 @@ impl<T: PlanTester> Search<'_, T> {
     async fn adopt_first(
         &mut self,
         variants: Vec<Plan>,
-        acceptance: Acceptance,
+        acceptance: AcceptanceRule,
     ) -> Result<bool, LiveError> {
         for variant in variants {
             if self.adopt(variant, acceptance).await? {
@@ -174,7 +176,7 @@ impl<T: PlanTester> Search<'_, T> {
     async fn adopt_each(
         &mut self,
         variants: impl Fn(&Plan) -> Vec<Plan>,
-        acceptance: Acceptance,
+        acceptance: AcceptanceRule,
     ) -> Result<(), LiveError> {
         let mut position = 0;
         'derive: while !self.must_stop() {
@@ -190,11 +192,12 @@ impl<T: PlanTester> Search<'_, T> {
         Ok(())
     }
 
-    /// Replaces the plan by `variant` if that is different, valid and accepted. Returns whether it did.
+    /// Runs `variant`, unless it is invalid or has been tried. If it fails as `acceptance` requires, makes it the
+    /// current plan and returns `true`.
     async fn adopt(
         &mut self,
         mut variant: Plan,
-        acceptance: Acceptance,
+        acceptance: AcceptanceRule,
     ) -> Result<bool, LiveError> {
         make_loadable(&mut variant, self.run.history.header.members);
         let is_known = variant == self.plan || self.rejected.contains(&variant);
@@ -202,8 +205,10 @@ impl<T: PlanTester> Search<'_, T> {
             return Ok(false);
         }
         let acceptance = match acceptance {
-            // Timing plays no part in such plans, so a second run would be wasted.
-            Acceptance::FailsTwice if is_on_one_member(&self.plan) => Acceptance::FailsWithin(1),
+            // A sequential plan on one member does not depend on timing, so a second run would be wasted.
+            AcceptanceRule::FailsTwice if is_on_one_member(&self.plan) => {
+                AcceptanceRule::FailsWithin(1)
+            }
             acceptance => acceptance,
         };
         let Some(run) = self.test(&variant, acceptance).await? else {
@@ -218,11 +223,11 @@ impl<T: PlanTester> Search<'_, T> {
     async fn test(
         &mut self,
         plan: &Plan,
-        acceptance: Acceptance,
+        acceptance: AcceptanceRule,
     ) -> Result<Option<FailedRun>, LiveError> {
         let (runs_max, mut failures_needed) = match acceptance {
-            Acceptance::FailsTwice => (2, 2),
-            Acceptance::FailsWithin(attempts) => (attempts, 1),
+            AcceptanceRule::FailsTwice => (2, 2),
+            AcceptanceRule::FailsWithin(attempts) => (attempts, 1),
         };
         for runs_left in (1..=runs_max).rev() {
             if runs_left < failures_needed || self.must_stop() {
@@ -239,9 +244,9 @@ impl<T: PlanTester> Search<'_, T> {
     }
 
     /// Tests whether `etcdctl` could show the finding, and measures how often the plan fails.
-    async fn measure(mut self) -> Result<SmallPlan, LiveError> {
+    async fn measure(mut self) -> Result<ShrunkPlan, LiveError> {
         let scripted = as_etcdctl_would_run(&self.plan, &self.run.history);
-        let etcdctl_run = self.test(&scripted, Acceptance::FailsTwice).await?;
+        let etcdctl_run = self.test(&scripted, AcceptanceRule::FailsTwice).await?;
         let (mut runs, mut failures) = (0, 0);
         while runs < MEASURING_RUNS && !self.must_stop() {
             // Use consecutive seeds, as the command that repeats the plan does.
@@ -250,7 +255,7 @@ impl<T: PlanTester> Search<'_, T> {
             failures += u32::from(has_failed);
             runs += u32::from(has_failed || !self.tester.is_interrupted());
         }
-        Ok(SmallPlan {
+        Ok(ShrunkPlan {
             plan: self.plan,
             run: self.run,
             runs,

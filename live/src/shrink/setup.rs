@@ -1,4 +1,4 @@
-//! Guesses which set-up steps a small plan needs. A right guess saves the many runs that remove one step each.
+//! Guesses which set-up steps a shrunk plan needs. A right guess saves the many runs that remove one step each.
 
 use crate::namespace::ROOT;
 use gatehouse_clients::plan::Plan;

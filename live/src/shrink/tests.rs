@@ -58,7 +58,7 @@ impl PlanTester for FakeCluster {
     }
 }
 
-async fn shrunk(is_exposed: fn(&Plan) -> bool, period: u32, budget: Duration) -> SmallPlan {
+async fn shrunk(is_exposed: fn(&Plan) -> bool, period: u32, budget: Duration) -> ShrunkPlan {
     let mut plan = live_plan(1);
     let [add, delete] = bug_calls().map(PlanStep::plain);
     plan.clients[0].steps.push(add);
