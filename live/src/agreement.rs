@@ -20,7 +20,8 @@ use tonic::{Code, Request, Status};
 pub(crate) const MEMBER_AGREEMENT: &str = "P9";
 
 /// Number of times that all members are read before a difference between them is reported. The difference must be the
-/// same each time. Members are not read at one instant, so they can seem to differ once if a delayed write takes effect.
+/// same each time. Members are not read at one instant, so they can seem to differ once if a delayed write takes
+/// effect.
 const CONFIRMING_READINGS: usize = 3;
 
 /// Timeout for reading all members once.

@@ -27,8 +27,8 @@ const DEFAULT_SHRINK_SECONDS: u64 = 30;
 /// Runs concurrent clients against a Gatehouse or etcd cluster, and uses the responses to check that every call
 /// was correctly allowed or denied.
 ///
-/// With --server, it runs the cluster itself, injects faults, and shrinks each failing plan. With --endpoints, it uses a
-/// running cluster. There it writes only keys, users and roles with its own prefix, and removes them afterwards. It
+/// With --server, it runs the cluster itself, injects faults, and shrinks each failing plan. With --endpoints, it uses
+/// a running cluster. There it writes only keys, users and roles with its own prefix, and removes them afterwards. It
 /// enables authentication while it runs, and some plans disable and re-enable it, so use a dedicated cluster.
 ///
 /// Without scenarios, it generates plans until the time limit or Ctrl-C. It ends with a table that has one finding for

@@ -172,7 +172,7 @@ fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<CommandWord>, Unsend
             with_range(&words, &[], key, range_end)
         }
         Op::Txn { .. } => return Err("a nested transaction".to_owned()),
-        _ => return Err("all options of this read".to_owned()),
+        _ => return Err("a read that counts, sorts or filters keys".to_owned()),
     })
 }
 
@@ -217,7 +217,7 @@ fn watch(op: &Op) -> Result<Vec<CommandWord>, UnsendableCall> {
         } if !(options.no_put || options.no_delete || options.twin || options.twin_behind) => {
             (key, range_end, start_revision, options.prev_kv)
         }
-        _ => return Err("all options of this watch".to_owned()),
+        _ => return Err("a watch with event filters or duplicates".to_owned()),
     };
     // `etcdctl watch` would run whatever follows `--` as a program.
     if key.starts_with('-') || range_end.starts_with('-') {

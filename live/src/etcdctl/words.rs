@@ -9,7 +9,8 @@ pub(super) enum CommandWord {
     Fixed(String),
     /// Arbitrary text from the plan, such as a key.
     Text(String),
-    /// An argument with a shell variable that must be expanded, such as `--lease=$lease7`. It has no text from the plan.
+    /// An argument with a shell variable that must be expanded, such as `--lease=$lease7`. It has no text from the
+    /// plan.
     Variable(String),
 }
 

@@ -70,7 +70,8 @@ impl CleanerProcess {
         self.send(&format!("add {}\n", group.as_raw_nonzero()));
     }
 
-    /// Tells the cleaner not to kill the process group `group`. The group has ended, and another program may get its id.
+    /// Tells the cleaner not to kill the process group `group`. The group has ended, and another program may get its
+    /// id.
     pub(super) fn remove_group(&self, group: Pid) {
         self.send(&format!("remove {}\n", group.as_raw_nonzero()));
     }

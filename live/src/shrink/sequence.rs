@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Name under which a history records the calls of a plan's set-up.
 const SETUP_CLIENT: &str = "setup";
 
-/// Delay with which the shrinker makes a member lag behind its peers, in milliseconds. It is below the election timeout.
+/// Delay with which the shrinker makes a member lag behind its peers, in milliseconds. It is below the election
+/// timeout.
 const LAG_MS: RandomRange = RandomRange { low: 40, high: 40 };
 
 /// Timeout of a Lock or Campaign call in a sequential plan, in milliseconds. It is short, because no other client can
@@ -130,8 +131,8 @@ pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]
     variants
 }
 
-/// Returns a plan that sends the calls of `history` as an `etcdctl` script would. It has no concurrency and no faults, and
-/// every call that needs a token is preceded by its own login at the same member.
+/// Returns a plan that sends the calls of `history` as an `etcdctl` script would. It has no concurrency and no faults,
+/// and every call that needs a token is preceded by its own login at the same member.
 pub(super) fn as_etcdctl_would_run(plan: &Plan, history: &History) -> Plan {
     let calls = recorded_calls(history);
     let mut steps = Vec::new();
