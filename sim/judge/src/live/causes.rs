@@ -130,11 +130,11 @@ pub(super) const LEASE_TIME_TO_LIVE: Cause = Cause {
     headline: "LeaseTimeToLive with keys succeeded without read permission for the lease's keys",
 };
 
-pub(super) const LEASE_CONCURRENT_KEY: Cause = Cause {
-    signature: "lease-time-to-live/concurrent-key",
+pub(super) const LEASE_UNREADABLE_KEY: Cause = Cause {
+    signature: "lease/unreadable-key",
     property: "P12",
     impact: Impact::DataDisclosed,
-    headline: "LeaseTimeToLive listed an unreadable key that another call had just attached",
+    headline: "a lease listed a key that the caller may not read",
 };
 
 pub(super) const LEASE_LIST: Cause = Cause {

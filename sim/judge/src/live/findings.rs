@@ -95,10 +95,16 @@ impl Findings {
     pub(super) fn into_report(mut self, history: &History) -> Report {
         let failure = history.end().and_then(Result::err);
         if let Some(disagreement) = disagreement(history) {
-            // Members with different states contradict each other in many ways, which all have this one cause.
-            self.by_signature
-                .retain(|_, finding| finding.impact != Impact::StaleRead);
             self.add(causes::MEMBERS_DISAGREE, disagreement.into());
+        }
+        // If the store itself is inconsistent, watches, leases and locks are too, and one finding covers them all.
+        let mut root_causes = [causes::MEMBERS_DISAGREE, causes::NO_ORDER].into_iter();
+        if let Some(root) =
+            root_causes.find(|cause| self.by_signature.contains_key(cause.signature))
+        {
+            self.by_signature.retain(|signature, finding| {
+                *signature == root.signature || finding.impact != Impact::StaleRead
+            });
         }
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();
         findings.sort_by_key(|finding| finding.impact);

@@ -113,7 +113,7 @@ fn check_listed_keys(
             {
                 let objection = format!("it listed the key {shown}, which the caller may not read");
                 findings.add_call(
-                    causes::LEASE_CONCURRENT_KEY,
+                    causes::LEASE_UNREADABLE_KEY,
                     call,
                     &objection,
                     &[leased.attached_by],

@@ -53,7 +53,7 @@ fn lease_lists_only_keys_that_were_attached_and_that_the_caller_may_read() {
         .assert_findings(&[]);
     script
         .ok("alice", &list, &json!({"names": ["x"]}))
-        .assert_findings(&["lease-time-to-live/concurrent-key"]);
+        .assert_findings(&["lease/unreadable-key"]);
 }
 
 #[test]
@@ -113,11 +113,11 @@ fn leader_of_an_election_must_have_campaigned() {
 }
 
 #[test]
-fn contradictions_between_members_that_disagree_are_one_finding() {
+fn symptoms_of_an_inconsistent_store_are_one_finding() {
     let mut script = Script::new();
     script.ok("alice", &watch("a", ""), &events(&[(3, "a", "1")]));
     script.ok("alice", &get("a"), &found(3, "a", "1", 3));
-    script.assert_findings(&["order/none", "watch/wrong-events"]);
+    script.assert_findings(&["order/none"]);
     let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned(), Vec::new());
     script.push(What::Over {
         failure: Some(Box::new((&failure).into())),

@@ -1,0 +1,102 @@
+//! Runs the plans for real clusters in the simulator, and checks them as `gatehouse-live` does: from the clients' calls
+//! alone.
+
+#![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
+
+use gatehouse::planted::Bug;
+use gatehouse_judge::live::{Report, RuleSet, check};
+use gatehouse_judge::record::What;
+use gatehouse_judge::verdict::VerdictKind;
+use gatehouse_sim::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
+use gatehouse_sim::plan::{Plan, scenarios};
+use gatehouse_sim::run::{RunOptions, run};
+use std::sync::Arc;
+
+/// Runs `plan` with the planted bug `bug`, if any, and checks the clients' calls by Gatehouse's rules.
+fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
+    let options = RunOptions {
+        bug: bug.map(|slug| *Bug::named(slug).first().unwrap()),
+        general: true,
+        brief: true,
+        ..RunOptions::default()
+    };
+    let mut history = run(&Arc::new(plan), seed, &options).history;
+    history
+        .events
+        .retain(|event| matches!(event.what, What::Invoke { .. } | What::Return { .. }));
+    check(&history, RuleSet::Gatehouse)
+}
+
+fn signatures(report: &Report) -> Vec<&str> {
+    report
+        .findings
+        .iter()
+        .map(|finding| &*finding.signature)
+        .collect()
+}
+
+#[test]
+fn generated_plans_give_no_finding_on_a_correct_server() {
+    for seed in 1..=10 {
+        let report = run_and_check(generate_live_plan(seed, ClusterUse::Disposable), seed, None);
+        assert_eq!(report.verdict.kind, VerdictKind::Ok, "{seed}: {report:#?}");
+    }
+}
+
+#[test]
+fn generated_plans_give_each_planted_bug_its_own_signatures() {
+    let administration = [
+        "alarm/permission",
+        "compact/permission",
+        "membership/permission",
+    ];
+    let rows: [(&str, u64, &[&str]); 9] = [
+        ("nested-txn-unchecked/a", 2, &["txn/nested"]),
+        ("nested-txn-unchecked/b", 4, &["txn/nested"]),
+        ("maintenance-unguarded/a", 8, &["maintenance/permission"]),
+        ("maintenance-unguarded/b", 2, &administration),
+        ("maintenance-unguarded/c", 2, &["permission/wrongly-denied"]),
+        ("lease-keys-leak", 5, &["lease-time-to-live/keys"]),
+        ("watch-range-rewritten", 4, &["watch/open-ended"]),
+        ("watch-event-duplicated", 59, &["watch/wrong-events"]),
+        ("token-activation-lag", 43, &["token/valid-rejected"]),
+    ];
+    for (bug, first_seed, expected) in rows {
+        // The first seed shows the bug today. The others keep the test valid when the server's timing changes.
+        let mut reports = (first_seed..first_seed + 200).map(|seed| {
+            run_and_check(
+                generate_live_plan(seed, ClusterUse::Disposable),
+                seed,
+                Some(bug),
+            )
+        });
+        let report = reports.find(|report| !report.findings.is_empty());
+        assert_eq!(
+            report.as_ref().map(signatures).as_deref(),
+            Some(expected),
+            "{bug}"
+        );
+    }
+}
+
+#[test]
+fn adapted_scenarios_show_planted_bugs_in_the_clients_calls() {
+    for (name, bug, expected) in [
+        (
+            "watch-across-revocation",
+            "watch-survives-revocation",
+            &["watch/outlives-permission"][..],
+        ),
+        (
+            "values-before",
+            "prev-kv-unguarded/a",
+            &["kv/prev-kv", "txn/prev-kv"],
+        ),
+        ("values-before", "prev-kv-unguarded/b", &["kv/prev-kv"]),
+    ] {
+        let mut plan = Plan::clone(&scenarios::named(name).unwrap().plan);
+        adapt_to_cluster(&mut plan, ClusterUse::Disposable);
+        let report = run_and_check(plan, 1, Some(bug));
+        assert_eq!(signatures(&report), expected, "{bug}");
+    }
+}
