@@ -10,6 +10,7 @@ use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{RunOptions, run};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Runs `plan` with the planted bug `bug`, if any, and checks the clients' calls by Gatehouse's rules.
@@ -21,9 +22,15 @@ fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
         ..RunOptions::default()
     };
     let mut history = run(&Arc::new(plan), seed, &options).history;
-    history
-        .events
-        .retain(|event| matches!(event.what, What::Invoke { .. } | What::Return { .. }));
+    // The simulator records the writes that a member makes for a Lock or Election call as calls of their own.
+    let mut client_calls = BTreeSet::new();
+    history.events.retain(|event| match &event.what {
+        What::Invoke { call, client, .. } => {
+            !client.contains(" by n") && client_calls.insert(*call)
+        }
+        What::Return { call, .. } => client_calls.contains(call),
+        _ => false,
+    });
     check(&history, RuleSet::Gatehouse)
 }
 
@@ -50,7 +57,7 @@ fn generated_plans_give_each_planted_bug_its_own_signatures() {
         "compact/permission",
         "membership/permission",
     ];
-    let rows: [(&str, u64, &[&str]); 9] = [
+    let rows: [(&str, u64, &[&str]); 10] = [
         ("nested-txn-unchecked/a", 2, &["txn/nested"]),
         ("nested-txn-unchecked/b", 4, &["txn/nested"]),
         ("maintenance-unguarded/a", 8, &["maintenance/permission"]),
@@ -59,6 +66,7 @@ fn generated_plans_give_each_planted_bug_its_own_signatures() {
         ("lease-keys-leak", 5, &["lease-time-to-live/keys"]),
         ("watch-range-rewritten", 4, &["watch/open-ended"]),
         ("watch-event-duplicated", 59, &["watch/wrong-events"]),
+        ("lock-for-whoever-wakes", 11, &["lock/wrong-holder"]),
         ("token-activation-lag", 43, &["token/valid-rejected"]),
     ];
     for (bug, first_seed, expected) in rows {

@@ -23,6 +23,8 @@ pub(super) struct Decisions {
     /// The calls that were or may have been executed although some possible state denies them, by call number. Each has
     /// the cause to report if the search shows that it ran in such a state.
     pub(super) suspects: BTreeMap<u64, Cause>,
+    /// Numbers of the lock and election calls that were denied before they could write their key.
+    pub(super) denied_outright: BTreeSet<u64>,
 }
 
 /// Checks the auth decision of every call.
@@ -32,6 +34,9 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) -> Decisio
         let check = CallCheck::new(evidence, call);
         if evidence.additive_grants.contains(&call.number) {
             findings.tolerate(Tolerance::RepeatedGrantAdds);
+        }
+        if check.is_denied_outright() {
+            decisions.denied_outright.insert(call.number);
         }
         if check.run(findings) || check.is_beyond_the_search(findings) {
             decisions.settled.insert(call.number);
@@ -264,6 +269,19 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             || self.service != Service::Open
                 && additive_grants.any(|grant| grant.sent < call.interval().to)
             || lists_root_role && findings.tolerate(Tolerance::RootRoleListsStoredGrants)
+    }
+
+    /// Returns whether this is a lock or election call that was denied, and whose caller never had the permission for
+    /// its key.
+    fn is_denied_outright(&self) -> bool {
+        if self.service != Service::Queue || !self.evidence.states.cover(self.lagging) {
+            return false;
+        }
+        let needed = requirements::of(self.call.op, &[]);
+        self.call.error().is_some_and(|error| self.is_denial(error))
+            && self
+                .states(self.lagging)
+                .all(|state| self.denial_in(state, &needed).is_some())
     }
 
     /// Returns whether every server checks the call's permission at its position in the order of all calls.

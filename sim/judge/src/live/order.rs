@@ -12,14 +12,17 @@ use super::findings::Findings;
 use super::requirements::Service;
 use super::writes::Effect;
 use crate::record::{Compare, Event, History, Op, Operand, Outcome, What};
-use crate::search;
+use crate::search::{self, Assumptions};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
 
 /// Checks that some order of the calls explains all responses that the other checks have not reported or tolerated.
 pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &mut Findings) {
-    let mut authorised = decisions.settled.clone();
+    let mut assumptions = Assumptions {
+        authorised: decisions.settled.clone(),
+        ..Assumptions::default()
+    };
     let mut events = Vec::new();
     for call in evidence.calls.values() {
         let is_settled = decisions.settled.contains(&call.number);
@@ -28,9 +31,14 @@ pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &m
             Service::KeyValue | Service::Auth | Service::Open
         );
         if !is_supported {
-            authorised.insert(call.number);
+            assumptions.authorised.insert(call.number);
         }
         if !is_supported && !matches!(call.op, Op::Compact { .. }) {
+            if decisions.denied_outright.contains(&call.number) {
+                continue;
+            }
+            let revision_max = revision_after(evidence, call).unwrap_or(i64::MAX);
+            assumptions.revision_max.insert(call.number, revision_max);
             let stand_ins = stand_ins(evidence, call).into_iter();
             events.extend(stand_ins.map(|op| (call.sent, invoke(evidence, call, op))));
         } else if !is_left_out(call, is_settled || !is_supported) {
@@ -43,11 +51,11 @@ pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &m
         header: evidence.history.header.clone(),
         events: events.into_iter().map(|(_, event)| event).collect(),
     };
-    let verdict = search::check_order(&history, &authorised);
+    let verdict = search::check_order(&history, &assumptions);
     match verdict.kind {
         VerdictKind::Ok => {}
         VerdictKind::Violation => {
-            let cause = blame_suspect(&history, &authorised, decisions);
+            let cause = blame_suspect(&history, &assumptions, decisions);
             findings.add(cause.unwrap_or_else(|| cause_of(&verdict)), verdict);
         }
         _ => findings.add_undecided(verdict),
@@ -104,6 +112,19 @@ fn without_leases(op: &Op) -> Op {
     op
 }
 
+/// Returns the lowest revision in the response to a linearizable key-value call that was sent after `call` had succeeded.
+/// The writes of `call` cannot have a higher revision.
+fn revision_after(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<i64> {
+    call.reply()?;
+    let later = evidence
+        .calls
+        .values()
+        .filter(|other| other.sent > call.ended && other.op.is_data() && !other.op.is_local());
+    later
+        .filter_map(|other| Some(other.reply()?.revision))
+        .min()
+}
+
 /// Returns key-value operations with the same effects as the lease, lock or election call `call`.
 fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
     let delete = |key: &Text, range_end: Text| Op::Delete {
@@ -154,12 +175,12 @@ fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
 /// the call raced with an auth change or lost its response.
 fn blame_suspect(
     history: &History,
-    authorised: &BTreeSet<u64>,
+    assumptions: &Assumptions,
     decisions: &Decisions,
 ) -> Option<Cause> {
-    let mut lenient = authorised.clone();
+    let mut lenient = assumptions.clone();
     for (suspect, cause) in &decisions.suspects {
-        lenient.insert(*suspect);
+        lenient.authorised.insert(*suspect);
         if search::finds_order_quickly(history, &lenient) {
             return Some(*cause);
         }

@@ -56,6 +56,8 @@ pub(super) struct ObservedCall<'h> {
     pub(super) is_read_in_search: bool,
     /// Whether the search assumes that the caller was authorised, and so checks neither its token nor its permissions.
     pub(super) is_assumed_authorised: bool,
+    /// Highest key-value revision that the call can have created. It is `i64::MAX` if no limit is known.
+    pub(super) revision_max: i64,
 }
 
 /// A call that the linearization search cannot check, together with a sentence that says why.
@@ -120,6 +122,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     token_is_used: false,
                     is_read_in_search: false,
                     is_assumed_authorised: false,
+                    revision_max: i64::MAX,
                 });
             }
             What::Certified { client, .. } => {
@@ -151,11 +154,25 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
     Ok(calls)
 }
 
-/// Marks the calls whose numbers are in `authorised`, so that the search checks neither their tokens nor their
-/// permissions.
-pub(super) fn assume_authorised(calls: &mut [ObservedCall<'_>], authorised: &BTreeSet<u64>) {
-    for call in calls {
-        call.is_assumed_authorised = authorised.contains(&call.number);
+/// Facts about calls that the search takes as given, because another check has established them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Assumptions {
+    /// Numbers of the calls whose tokens and permissions the search does not check.
+    pub(crate) authorised: BTreeSet<u64>,
+    /// The highest revision that a write with an unknown outcome can have created, by call number.
+    pub(crate) revision_max: BTreeMap<u64, i64>,
+}
+
+impl Assumptions {
+    pub(super) fn apply_to(&self, calls: &mut [ObservedCall<'_>]) {
+        for call in calls {
+            call.is_assumed_authorised = self.authorised.contains(&call.number);
+            call.revision_max = self
+                .revision_max
+                .get(&call.number)
+                .copied()
+                .unwrap_or(i64::MAX);
+        }
     }
 }
 

@@ -33,6 +33,7 @@ mod tests;
 
 pub mod workload;
 
+pub(crate) use calls::Assumptions;
 pub use explain::NoOrderExplanation;
 pub(crate) use verdicts::{
     check_client_only, check_order, cross_check, finds_order_quickly, is_client_only,
@@ -44,7 +45,6 @@ pub use crate::linearizability::Budget;
 
 use crate::record::History;
 use solve::{LinearizationResult, solve};
-use std::collections::BTreeSet;
 
 pub use crate::deprecated::search_aliases::*;
 
@@ -85,13 +85,13 @@ pub enum SearchOutcome {
 /// Searches for a linearization of `history`, which is an order of its calls that explains all responses. The caller
 /// must already have checked that the history is well formed.
 pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
-    find_order_assuming(history, &BTreeSet::new(), budget)
+    find_order_assuming(history, &Assumptions::default(), budget)
 }
 
-/// Searches like [`find_order`], but assumes that the calls whose numbers are in `authorised` passed the auth checks.
+/// Searches like [`find_order`], but takes `assumptions` as given.
 fn find_order_assuming(
     history: &History,
-    authorised: &BTreeSet<u64>,
+    assumptions: &Assumptions,
     budget: Budget,
 ) -> SearchOutcome {
     let mut calls = match calls::read(history) {
@@ -101,7 +101,7 @@ fn find_order_assuming(
             return SearchOutcome::Unreadable { call, sentence };
         }
     };
-    calls::assume_authorised(&mut calls, authorised);
+    assumptions.apply_to(&mut calls);
     let order = match solve(&calls, |_| true, budget) {
         LinearizationResult::Order(order) => order,
         LinearizationResult::NoOrder(proof) => {

@@ -372,7 +372,7 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
     }
 
     fn find_twins(&mut self) {
-        let mut last: BTreeMap<(Option<u64>, bool, String), usize> = BTreeMap::new();
+        let mut last: BTreeMap<(Option<u64>, bool, i64, String), usize> = BTreeMap::new();
         for id in &self.optional {
             let call = self.call(*id);
             if matches!(call.op, Op::Login { .. }) {
@@ -381,6 +381,7 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
             let signature = (
                 call.token,
                 call.is_assumed_authorised,
+                call.revision_max,
                 format!("{:?}", call.op),
             );
             self.previous_identical[*id] = last.insert(signature, *id);

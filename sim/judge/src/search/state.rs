@@ -330,7 +330,7 @@ impl SearchState {
         {
             return CallExecutionResult::Invalid;
         }
-        if !self.accepts(call, scope) {
+        if revision >= call.revision_max || !self.accepts(call, scope) {
             return CallExecutionResult::Invalid;
         }
         if let SearchScope::Slice(slice) = scope {

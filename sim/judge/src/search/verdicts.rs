@@ -3,11 +3,12 @@
 //! those events gave.
 
 use super::solve::{LinearizationResult, solve};
-use super::{Budget, NoOrderExplanation, SearchOutcome, calls, find_order, find_order_assuming};
+use super::{
+    Assumptions, Budget, NoOrderExplanation, SearchOutcome, calls, find_order, find_order_assuming,
+};
 use crate::model::Refusal;
 use crate::record::{History, Outcome, What};
 use crate::verdict::{Verdict, VerdictKind};
-use std::collections::BTreeSet;
 
 /// Limits on the steps and the stored states of the linearization search, for a history that no other check covers. A
 /// search that reaches these limits takes some tens of seconds and a few hundred megabytes of memory.
@@ -51,14 +52,14 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
     if let Some(verdict) = find_old_revision_rejection(history) {
         return verdict;
     }
-    check_order(history, &BTreeSet::new())
+    check_order(history, &Assumptions::default())
 }
 
-/// Returns whether a short search finds a linearization of `history`, assuming that the calls whose numbers are in
-/// `authorised` passed the auth checks. Serializable reads are ignored.
-pub(crate) fn finds_order_quickly(history: &History, authorised: &BTreeSet<u64>) -> bool {
+/// Returns whether a short search finds a linearization of `history` under `assumptions`. Serializable reads are
+/// ignored.
+pub(crate) fn finds_order_quickly(history: &History, assumptions: &Assumptions) -> bool {
     calls::read(history).is_ok_and(|mut calls| {
-        calls::assume_authorised(&mut calls, authorised);
+        assumptions.apply_to(&mut calls);
         matches!(
             solve(&calls, |_| true, CROSS_CHECK_BUDGET),
             LinearizationResult::Order(_)
@@ -66,10 +67,9 @@ pub(crate) fn finds_order_quickly(history: &History, authorised: &BTreeSet<u64>)
     })
 }
 
-/// Searches for a linearization of `history`, assuming that the calls whose numbers are in `authorised` passed the auth
-/// checks. Returns the result as a verdict.
-pub(crate) fn check_order(history: &History, authorised: &BTreeSet<u64>) -> Verdict {
-    match find_order_assuming(history, authorised, FULL_BUDGET) {
+/// Searches for a linearization of `history` under `assumptions`, and returns the result as a verdict.
+pub(crate) fn check_order(history: &History, assumptions: &Assumptions) -> Verdict {
+    match find_order_assuming(history, assumptions, FULL_BUDGET) {
         SearchOutcome::Ordered => Verdict::ok(),
         SearchOutcome::Impossible(explanation) => violation(explanation),
         SearchOutcome::Misfit { call, sentence } => undecided("P4", sentence, vec![call]),

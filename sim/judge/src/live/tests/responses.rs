@@ -124,3 +124,17 @@ fn symptoms_of_an_inconsistent_store_are_one_finding() {
     });
     script.assert_findings(&["members/disagree"]);
 }
+
+#[test]
+fn lock_call_cannot_write_after_its_response_or_without_permission() {
+    let lock = json!({"do": "lock", "name": "x", "lease": 2});
+    let (mut late, mut denied) = (Script::new(), Script::new());
+    late.ok("root", &lock, &json!({}))
+        .ok("root", &get("x/2"), &json!({"revision": 2}));
+    denied.refused("alice", &lock, DENIED);
+    for mut script in [late, denied] {
+        script
+            .ok("root", &get("x/2"), &found(3, "x/2", "", 3))
+            .assert_findings(&["order/none"]);
+    }
+}
