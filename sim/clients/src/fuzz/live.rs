@@ -27,7 +27,7 @@ const AUTH_RACE_INTERVAL: u64 = 3;
 /// Time limit of one plan, in milliseconds. It is many times the usual duration.
 const LIMIT_MS: u64 = 60_000;
 
-/// Says whether anyone else depends on a real cluster, which decides the calls that plans may make.
+/// The use of a real cluster: shared with others, or started for the test. It decides which calls plans may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterUse {

@@ -127,7 +127,7 @@ fn is_auth_change(op: &Op) -> bool {
     )
 }
 
-/// Returns the changes of which `op` makes one. A grant that adds to an earlier one can result in read and write access.
+/// Returns the alternative effects of `op`. A grant that adds to an earlier one can result in read and write access.
 fn possible_effects(op: &Op, is_additive: bool) -> Vec<Op> {
     let mut effects = vec![op.clone()];
     if is_additive && let Op::GrantPermission { role, grant } = op {

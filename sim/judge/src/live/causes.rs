@@ -3,7 +3,7 @@
 
 use super::report::Impact;
 
-/// The constant parts of a [`Finding`](super::Finding). The headline documents each constant below.
+/// The cause of a violation: the parts of a [`Finding`](super::Finding) that do not depend on the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cause {
     pub(super) signature: &'static str,

@@ -15,7 +15,7 @@ use crate::record::{Op, Outcome};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The results of this check that the search for an order needs.
+/// Conclusions about the calls' auth decisions, for the search for an order.
 #[derive(Default)]
 pub(super) struct Decisions {
     /// Numbers of the calls whose auth decision the search must not check, because it was reported or is tolerated.
@@ -38,7 +38,7 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) -> Decisio
         if check.is_denied_outright() {
             decisions.denied_outright.insert(call.number);
         }
-        if check.run(findings) || check.is_beyond_the_search(findings) {
+        if check.run(findings) || check.is_exempt_from_search(findings) {
             decisions.settled.insert(call.number);
         } else if let Some(cause) = check.possible_denial().filter(|_| !call.is_refused()) {
             decisions.suspects.insert(call.number, cause);
@@ -55,7 +55,7 @@ enum Denial {
     Lacks(usize),
 }
 
-/// The check of one call.
+/// The check of one call's auth decision.
 struct CallCheck<'e, 'h> {
     evidence: &'e Evidence<'h>,
     call: &'e Call<'h>,
@@ -114,7 +114,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         }
         if !self.evidence.states.cover(self.interval) {
             if !is_in_search || call.op.is_about_leases() {
-                findings.add_uncheckable(call, "cannot be checked, because too many auth changes before it have an unknown outcome");
+                let reason = "cannot be checked, because the users and roles at its time cannot be determined";
+                findings.add_uncheckable(call, reason);
             }
             return false;
         }
@@ -164,7 +165,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         }
         // A member that still has authentication off ignores the token, so the call reaches the log without a user.
         let is_due_to_lag = error == Refusal::UserEmpty && self.may_be_off(self.lagging)
-            || !is_about_token && !self.is_decided_in_log() && self.may_deny(self.lagging);
+            || !is_about_token && !self.needs_current_state() && self.may_deny(self.lagging);
         let needs_root = error == Refusal::PermissionDenied
             && self.service == Service::ClusterInfo
             && self
@@ -204,7 +205,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             return false;
         }
         let mut interval = self.interval;
-        if findings.rules.tolerates(Tolerance::CheckOnLaggingMember) && !self.is_decided_in_log() {
+        if findings.rules.tolerates(Tolerance::CheckOnLaggingMember) && !self.needs_current_state()
+        {
             interval = self.lagging;
         }
         let Some((denial, state, needed)) = self.certain_denial(interval) else {
@@ -249,9 +251,9 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         true
     }
 
-    /// Returns whether the rule set allows a response to the call that the search for an order would reject. The search
-    /// knows only Gatehouse's rules, under which one state decides about both the token and the permission.
-    fn is_beyond_the_search(&self, findings: &mut Findings) -> bool {
+    /// Returns whether the search for an order must skip the call's auth decision. The search knows only Gatehouse's
+    /// rules, so it could reject a response that the rule set tolerates.
+    fn is_exempt_from_search(&self, findings: &mut Findings) -> bool {
         let (evidence, call) = (self.evidence, self.call);
         let is_token_in_doubt = evidence.may_have_invalid_token(call)
             || call.token.is_some()
@@ -284,8 +286,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
                 .all(|state| self.denial_in(state, &needed).is_some())
     }
 
-    /// Returns whether every server checks the call's permission at its position in the order of all calls.
-    fn is_decided_in_log(&self) -> bool {
+    /// Returns whether all rule sets require the call's permission to be checked on the cluster's current state.
+    fn needs_current_state(&self) -> bool {
         matches!(self.service, Service::KeyValue | Service::Auth)
     }
 
@@ -323,7 +325,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
 
     /// Returns the cause to report if the call ran in one of the states that deny it, or `None` if no state does.
     fn possible_denial(&self) -> Option<Cause> {
-        if !self.is_decided_in_log() {
+        if !self.needs_current_state() {
             return None;
         }
         let needed = requirements::of(self.call.op, &[]);
@@ -357,8 +359,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         lacking.map(Denial::Lacks)
     }
 
-    /// Returns the cause to report if the call was allowed despite `denial`. A call that lacks all checks accepts both
-    /// anonymous callers and invalid tokens, so the two share a cause, except where the token check is a separate step.
+    /// Returns the cause to report if the call was allowed despite `denial`. A lease, maintenance or membership call that
+    /// lacks its check accepts anonymous callers and invalid tokens alike, so both get the same cause.
     fn cause_of(&self, denial: Denial, needed: &[Requirement<'_>]) -> Cause {
         let first = needed
             .first()

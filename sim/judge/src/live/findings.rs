@@ -83,7 +83,7 @@ impl Findings {
         self.undecided.get_or_insert(verdict);
     }
 
-    /// Records that `call` cannot be checked. `reason` is the predicate of a sentence about the call.
+    /// Records that `call` cannot be checked. `reason` follows the call's description in the verdict's sentence.
     pub(super) fn add_uncheckable(&mut self, call: &Call<'_>, reason: &str) {
         self.add_undecided(Verdict {
             kind: VerdictKind::Undecided,

@@ -170,9 +170,9 @@ fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
     stand_ins.collect()
 }
 
-/// Returns the cause of a history without an order, if the history has one as soon as the suspects count as authorised.
-/// One of them must then have run without its permission. This gives a missing check the same signature, whether or not
-/// the call raced with an auth change or lost its response.
+/// Looks for a call that ran without its permission, in a history that has no order. Treats more and more suspects as
+/// authorised, and returns the cause of the one that makes an order possible. A missing check thus gets the same
+/// signature even if the call raced with an auth change or lost its response.
 fn blame_suspect(
     history: &History,
     assumptions: &Assumptions,

@@ -1,4 +1,4 @@
-//! The table of the behaviour that each rule set tolerates. No other code of the checker knows which server it checks.
+//! The table of the behaviour that each rule set tolerates. The checks ask this table, and never name a server.
 
 use crate::record::RuleSet;
 use serde::Serialize;
@@ -15,8 +15,8 @@ pub enum Tolerance {
     TokenLostAtRestart,
     /// An open watch delivers events after its user has lost the permission.
     WatchOutlivesPermission,
-    /// The member that receives a call checks the token on its own state, which may lag. It checks the permission in the
-    /// same way, except for key-value and auth calls.
+    /// The member that receives a call checks it on its own state, which may lag. This applies to the token of every
+    /// call, and to the permission of lease, lock, election, maintenance and membership calls.
     CheckOnLaggingMember,
     /// A login that overlaps an AuthDisable is rejected as if its password were wrong.
     LoginDuringAuthDisable,

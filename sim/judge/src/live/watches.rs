@@ -135,8 +135,8 @@ impl<'e, 'h> Watch<'e, 'h> {
         }
     }
 
-    /// Checks that the user could read each event when it was written. The check of the watch's creation covers the
-    /// events from before that, and the keys that the user could not even read then.
+    /// Checks that the user could read each event when it was written. Two cases are left to the check of the watch's
+    /// creation: events from before the creation, and keys that the user could never read.
     fn check_permission(&self, findings: &mut Findings) {
         let (evidence, call) = (self.evidence, self.call);
         let lifetime = evidence.lagging_interval(call);
