@@ -223,8 +223,8 @@ impl PlanNamespace {
         reply
     }
 
-    /// Returns the plan's name for a key. The key of a lock or an election ends with a lease ID in hexadecimal, which is
-    /// translated too.
+    /// Returns the plan's name for a key. The key of a lock or an election ends with a lease ID in hexadecimal, which
+    /// is translated too.
     fn strip_key_prefix(&self, key: &Text) -> Text {
         let key = key.strip_prefix(&self.key_prefix).unwrap_or(key);
         key.replace(&format!("/{:x}", self.lease_base >> 4), "/")
@@ -232,7 +232,8 @@ impl PlanNamespace {
     }
 }
 
-/// Returns a positive multiple of 16 with 58 random bits, so that a collision with another client's lease is negligible.
+/// Returns a positive multiple of 16 with 58 random bits, so that a collision with another client's lease is
+/// negligible.
 fn random_lease_base() -> i64 {
     ((random_u64() >> 6 << 4) | (1 << 62)).cast_signed()
 }

@@ -1,5 +1,5 @@
-//! Generates test plans for real clusters, which can be observed only through client responses, and adapts other plans to
-//! such clusters.
+//! Generates test plans for real clusters, which can be observed only through client responses, and adapts other plans
+//! to such clusters.
 
 use super::broad::broad_plan;
 use super::calls::whole_api::LEASE_TTL_S;
@@ -10,8 +10,8 @@ use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, Sim
 use gatehouse_judge::record::Op;
 use std::ops::RangeInclusive;
 
-/// The lease IDs that a plan may use on a real cluster. They have one hexadecimal digit, so that the keys of a lock sort in
-/// the same order after the IDs have been mapped to the cluster's.
+/// The lease IDs that a plan may use on a real cluster. They have one hexadecimal digit, so that the keys of a lock
+/// sort in the same order after the IDs have been mapped to the cluster's.
 pub const LIVE_LEASE_IDS: RangeInclusive<i64> = 1..=15;
 
 /// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
@@ -38,8 +38,8 @@ pub enum ClusterUse {
     Disposable,
 }
 
-/// Generates the plan of `seed` for a real cluster: either a [`live_plan`], or a plan that calls the whole API. The result
-/// passes [`Plan::check`], and [`adapt_to_cluster`] leaves it unchanged.
+/// Generates the plan of `seed` for a real cluster: either a [`live_plan`], or a plan that calls the whole API. The
+/// result passes [`Plan::check`], and [`adapt_to_cluster`] leaves it unchanged.
 pub fn generate_live_plan(seed: u64, cluster_use: ClusterUse) -> Plan {
     if seed.is_multiple_of(AUTH_RACE_INTERVAL) {
         let mut plan = live_plan(seed);
@@ -140,7 +140,8 @@ pub fn for_real_members(plan: &mut Plan) -> usize {
     adapt(plan, |_| false)
 }
 
-/// Does the work of [`for_real_members`], but leaves the operation of a step unchanged if `is_supported` accepts the step.
+/// Does the work of [`for_real_members`], but leaves the operation of a step unchanged if `is_supported` accepts the
+/// step.
 fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.cluster = ClusterSpec {
         members: plan.cluster.members,

@@ -1,4 +1,5 @@
-//! Generates short plans in which root, users with some or no permissions, and an anonymous client call the whole v3 API.
+//! Generates short plans in which root, users with some or no permissions, and an anonymous client call the whole v3
+//! API.
 
 use super::base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
 use super::calls::whole_api::{LEASE_TTL_S, LEASES, WholeApiCallGenerator};

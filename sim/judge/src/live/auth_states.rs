@@ -1,8 +1,8 @@
 //! Computes which states of the users and roles were possible at each moment of a history.
 //!
-//! An auth change takes effect at an unknown moment during its call, so concurrent changes give several possible states.
-//! The computed sets contain every state that a correct cluster can have had, and may contain others. A response that
-//! fits none of them is therefore certainly wrong.
+//! An auth change takes effect at an unknown moment during its call, so concurrent changes give several possible
+//! states. The computed sets contain every state that a correct cluster can have had, and may contain others. A
+//! response that fits none of them is therefore certainly wrong.
 
 use super::calls::{Call, Interval, NEVER};
 use crate::model::AuthAccounts;

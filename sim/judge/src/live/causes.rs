@@ -14,7 +14,8 @@ pub(super) struct Cause {
 }
 
 impl Cause {
-    /// Returns this cause with the impact of an unauthorised write if `is_write`, and of an unauthorised read otherwise.
+    /// Returns this cause with the impact of an unauthorised write if `is_write`, and of an unauthorised read
+    /// otherwise.
     pub(super) fn for_access(self, is_write: bool) -> Cause {
         let impact = if is_write {
             Impact::UnauthorisedWrite

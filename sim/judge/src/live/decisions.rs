@@ -291,7 +291,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         matches!(self.service, Service::KeyValue | Service::Auth)
     }
 
-    /// Returns whether the token was valid on a lagging member, and its user had the `needed` permissions during the call.
+    /// Returns whether the token was valid on a lagging member, and its user had the `needed` permissions during the
+    /// call.
     fn is_allowed_with_lagging_token(&self, needed: &[Requirement<'_>]) -> bool {
         self.evidence.token(self.call).is_some_and(|token| {
             let is_permitted = |state| {
@@ -305,8 +306,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         })
     }
 
-    /// Returns why every state of `interval` denies the call, or `None` if some state may allow it. The result describes
-    /// the state in which the caller gets furthest, and includes the requirements to which the denial refers.
+    /// Returns why every state of `interval` denies the call, or `None` if some state may allow it. The result
+    /// describes the state in which the caller gets furthest, and includes the requirements to which the denial refers.
     fn certain_denial(
         &self,
         interval: Interval,
@@ -359,8 +360,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         lacking.map(Denial::Lacks)
     }
 
-    /// Returns the cause to report if the call was allowed despite `denial`. A lease, maintenance or membership call that
-    /// lacks its check accepts anonymous callers and invalid tokens alike, so both get the same cause.
+    /// Returns the cause to report if the call was allowed despite `denial`. A lease, maintenance or membership call
+    /// that lacks its check accepts anonymous callers and invalid tokens alike, so both get the same cause.
     fn cause_of(&self, denial: Denial, needed: &[Requirement<'_>]) -> Cause {
         let first = needed
             .first()

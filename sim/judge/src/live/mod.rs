@@ -49,7 +49,8 @@ use crate::verdict::{Verdict, VerdictKind};
 use evidence::Evidence;
 use findings::Findings;
 
-/// Checks the clients' calls in `history` by `rules`, and returns all findings. Events that members recorded are ignored.
+/// Checks the clients' calls in `history` by `rules`, and returns all findings. Events that members recorded are
+/// ignored.
 ///
 /// The verdict is `Undecided` if the history is malformed, or depends on something that clients cannot see, such as the
 /// claims of a JWT or the expiry of a lease.
@@ -64,14 +65,11 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
         .iter()
         .any(|event| is_other_credential(&event.what))
     {
+        let sentence =
+            "the clients use JWTs or certificates, but only simple tokens can be checked";
         findings.add_undecided(Verdict {
             kind: VerdictKind::Undecided,
-            ..Verdict::violation(
-                "history",
-                "the clients use JWTs or certificates, but only simple tokens can be checked"
-                    .to_owned(),
-                Vec::new(),
-            )
+            ..Verdict::violation("history", sentence.to_owned(), Vec::new())
         });
     } else {
         check_calls(&Evidence::of(history, rules), &mut findings);

@@ -1,8 +1,8 @@
 //! Runs the search for an order on the part of a history that the search supports: logins, auth calls, key-value calls
 //! and compactions.
 //!
-//! Lease, lock and election calls also write keys. Each such write is replaced by a plain key-value call with an unknown
-//! outcome, so that the search can use it to explain the revisions and values that other calls saw.
+//! Lease, lock and election calls also write keys. Each such write is replaced by a plain key-value call with an
+//! unknown outcome, so that the search can use it to explain the revisions and values that other calls saw.
 
 use super::calls::Call;
 use super::causes::{self, Cause};
@@ -112,8 +112,8 @@ fn without_leases(op: &Op) -> Op {
     op
 }
 
-/// Returns the lowest revision in the response to a linearizable key-value call that was sent after `call` had succeeded.
-/// The writes of `call` cannot have a higher revision.
+/// Returns the lowest revision in the response to a linearizable key-value call that was sent after `call` had
+/// succeeded. The writes of `call` cannot have a higher revision.
 fn revision_after(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<i64> {
     call.reply()?;
     let later = evidence

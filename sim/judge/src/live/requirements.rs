@@ -1,5 +1,5 @@
-//! Splits a call into the permissions that it needs. Each one is labelled with the cause to report if a server allows the
-//! call without it. Whether a user has a permission is decided by the reference model.
+//! Splits a call into the permissions that it needs. Each one is labelled with the cause to report if a server allows
+//! the call without it. Whether a user has a permission is decided by the reference model.
 
 use super::causes::{self, Cause};
 use crate::model::{AuthAccounts, KeyRange};

@@ -1,6 +1,6 @@
-//! Checks the events of each watch. They must be in its range, have been written, come in order and without gaps, and be
-//! readable by the watch's user. Events that are missing at the end are no violation, because the client may have closed
-//! the watch before they arrived.
+//! Checks the events of each watch. They must be in its range, have been written, come in order and without gaps, and
+//! be readable by the watch's user. Events that are missing at the end are no violation, because the client may have
+//! closed the watch before they arrived.
 
 use super::calls::{Call, Interval};
 use super::causes;

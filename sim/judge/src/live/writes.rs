@@ -86,7 +86,8 @@ impl<'h> Writes<'h> {
         self.iter().filter(is_source).collect()
     }
 
-    /// Returns whether a call other than `except` can have deleted `key`, or detached it from `lease`, during `interval`.
+    /// Returns whether a call other than `except` can have deleted `key`, or detached it from `lease`, during
+    /// `interval`.
     pub(super) fn may_detach(
         &self,
         key: &str,

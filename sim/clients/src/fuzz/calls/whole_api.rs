@@ -1,5 +1,5 @@
-//! Generates calls from the whole v3 API for plans that run on real clusters. The calls do not depend on who makes them,
-//! so each kind is made both with and without the permission.
+//! Generates calls from the whole v3 API for plans that run on real clusters. The calls do not depend on who makes
+//! them, so each kind is made both with and without the permission.
 
 use super::admin::AdminCallGenerator;
 use super::key_value::KeyValueCallGenerator;

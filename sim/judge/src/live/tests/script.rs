@@ -25,8 +25,8 @@ pub(super) struct Script {
 impl Script {
     /// Returns a history that ends with authentication on, and root and alice logged in at member 1.
     ///
-    /// Alice may read and write `a..b`, and may only write `w`. Lease 1 has the key `s`, which was written at revision 2,
-    /// the current one. Leases 2 and 3 have no keys.
+    /// Alice may read and write `a..b`, and may only write `w`. Lease 1 has the key `s`, which was written at revision
+    /// 2, the current one. Leases 2 and 3 have no keys.
     pub(super) fn new() -> Script {
         let history = History {
             header: Header::new("test", 2),
