@@ -251,7 +251,8 @@ fn check_command_judges_a_real_clusters_history_by_the_rules_in_its_header() {
     let report = tempfile::tempdir().unwrap();
     let file = report.path().join("live-1.jsonl");
     let events = r#"{"at_us":1,"event":"invoke","call":1,"client":"alice","member":1,"op":{"do":"get","key":"a"}}
-{"at_us":2,"event":"return","call":1,"outcome":{"outcome":"refused","code":"InvalidArgument","message":"etcdserver: revision of auth store is old"}}"#;
+{"at_us":2,"event":"return","call":1,"outcome":{"outcome":"refused","code":"InvalidArgument","message":"etcdserver: revision of auth store is old"}}
+{"end":2}"#;
     for (rules, code, line) in [
         (
             "gatehouse",
