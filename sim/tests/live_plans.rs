@@ -13,7 +13,8 @@ use gatehouse_sim::run::{RunOptions, run};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Runs `plan` with the planted bug `bug`, if any, and checks the clients' calls by Gatehouse's rules.
+/// Runs `plan` in the simulator, with the planted bug `bug` enabled if one is given. Then checks only the clients'
+/// requests and responses, as for a real Gatehouse cluster.
 fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
     let options = RunOptions {
         bug: bug.map(|slug| *Bug::named(slug).first().unwrap()),
@@ -70,7 +71,7 @@ fn generated_plans_give_each_planted_bug_its_own_signatures() {
         ("token-activation-lag", 43, &["token/valid-rejected"]),
     ];
     for (bug, first_seed, expected) in rows {
-        // The first seed shows the bug today. The others keep the test valid when the server's timing changes.
+        // `first_seed` currently exposes the bug. The later seeds keep the test valid when the server's timing changes.
         let mut reports = (first_seed..first_seed + 200).map(|seed| {
             run_and_check(
                 generate_live_plan(seed, ClusterUse::Disposable),

@@ -9,15 +9,16 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::task::JoinHandle;
 
-/// Free disk space in bytes that a defragmentation leaves to the member's other writes. A full disk would stop the
-/// member.
+/// Minimum free disk space that a defragmentation needs in order to continue, in bytes. This space is reserved for the
+/// member's other writes, because a full disk would stop the member.
 const RESERVED_BYTES: u64 = if cfg!(simulated) { 128 << 10 } else { 32 << 20 };
 
-/// Time between two checks of whether reads still use the replaced database file.
+/// Interval at which the cleanup after a defragmentation checks whether any reader still uses the old database file.
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Maximum number of checks of whether reads still use the replaced database file. A longer read, such as a backup,
-/// closes the file itself.
+/// Maximum number of times that the cleanup after a defragmentation checks whether any reader still uses the old
+/// database file. The cleanup then stops waiting. A reader that takes longer, such as a backup, closes the file when it
+/// finishes.
 const READER_POLLS_MAX: u32 = 20;
 
 /// Cause of a failed defragmentation, after which the member continues with its current files.
@@ -31,7 +32,7 @@ pub(super) enum DefragmentError {
         "the disk has only {0} bytes of free space left, which the member needs for its writes"
     )]
     DiskAlmostFull(u64),
-    #[error("the background task stopped early")]
+    #[error("the background task stopped before it had finished copying the database")]
     Interrupted,
 }
 
@@ -80,7 +81,8 @@ impl CopyTask {
         Ok(CopyTask { task, keep_running })
     }
 
-    /// Waits until the copy has almost caught up with the store. The wait may be cancelled and repeated.
+    /// Waits until the task has copied the whole database except for the most recently changed rows, and returns the
+    /// copy. This method is cancel safe.
     ///
     /// # Errors
     /// Returns the error that stopped the task.
@@ -112,7 +114,7 @@ pub(super) fn spawn_cleanup(
         }
         drop(replaced);
         while storage.truncate_blob_file()? {
-            // A truncation holds a lock that writes need.
+            // Pause, so that writes can take the lock that each truncation holds.
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         Ok(())

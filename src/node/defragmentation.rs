@@ -12,15 +12,18 @@ pub(super) struct Defragmentation {
     pub(super) phase: Option<DefragmentPhase>,
     /// Callers that wait for the running defragmentation. They receive whether it succeeded.
     callers: Vec<oneshot::Sender<bool>>,
-    /// Callers that wait for the next defragmentation. The running one may have begun before their last compaction.
+    /// Callers that wait for the next defragmentation. The running defragmentation cannot serve them, because it may
+    /// have started before a compaction whose space they want to reclaim.
     queued: Vec<oneshot::Sender<bool>>,
 }
 
 /// Phase of a running defragmentation. The variants are in the order in which they occur.
 pub(super) enum DefragmentPhase {
-    /// The compaction to `revision` is still removing old key versions, which must not be copied.
+    /// The defragmentation waits until the compaction to `revision` has removed all old key versions, so that it does
+    /// not copy them.
     AwaitingCompaction { revision: i64 },
-    /// The store must be synced next. `passes` is the number of completed passes that moved large values.
+    /// The next step syncs the store, which frees the space of removed large values. `passes` counts the completed
+    /// passes that moved large values into gaps of the blob file.
     Syncing { passes: u8 },
     /// Large values are being moved into the gaps of the blob file. `passes` earlier passes have been completed.
     MovingBlobs { mover: BlobMover, passes: u8 },
@@ -32,7 +35,8 @@ pub(super) enum DefragmentPhase {
     CaughtUp(Box<StoreCopy>),
     /// A background task is closing the replaced database file and truncating the blob file.
     CleaningUp(JoinHandle<Result<(), StorageError>>),
-    /// The new database file is in use. The value is the result of the cleanup.
+    /// The defragmentation has ended, and the new database file is in use. The value is the result of the final
+    /// cleanup, which truncates the blob file.
     Finished(Result<(), StorageError>),
     /// The defragmentation has failed, and the previous database file is still in use.
     Failed(DefragmentError),
@@ -54,7 +58,8 @@ impl Defragmentation {
         self.queued.push(caller);
     }
 
-    /// Assigns the queued callers to a new defragmentation. Returns false if no caller needs one.
+    /// Moves the queued callers to the list of callers that the next defragmentation will answer. Returns whether any
+    /// caller is waiting, that is, whether a defragmentation should start.
     pub(super) fn start(&mut self) -> bool {
         self.callers.append(&mut self.queued);
         !self.callers.is_empty()
@@ -68,7 +73,8 @@ impl Defragmentation {
         }
     }
 
-    /// Whether the event loop has a step of a defragmentation to take, rather than a background task to wait for.
+    /// Whether the event loop has defragmentation work to do now. Returns `false` while a background task does the
+    /// work, and if no defragmentation is running or requested.
     pub(super) fn has_step(&self) -> bool {
         match self.phase {
             Some(DefragmentPhase::Copying(_) | DefragmentPhase::CleaningUp(_)) => false,
@@ -78,7 +84,7 @@ impl Defragmentation {
     }
 
     /// Waits until the background task of the current phase has ended, and enters the next phase. Never returns if the
-    /// phase has no such task. The wait may be cancelled and repeated.
+    /// phase has no background task. This method is cancel safe.
     pub(super) async fn background_task_ended(&mut self) {
         let next = match &mut self.phase {
             Some(DefragmentPhase::Copying(task)) => {
@@ -93,11 +99,11 @@ impl Defragmentation {
         self.phase = Some(next);
     }
 
-    /// Abandons the running defragmentation, and waits until its background task has ended. Its callers keep waiting.
-    /// Returns whether a defragmentation was running.
+    /// Abandons the running defragmentation, and waits until its background task has ended. The callers that requested
+    /// it get no answer yet, and wait for the next defragmentation. Returns whether a defragmentation was running.
     ///
     /// # Errors
-    /// Returns the error of a failed truncation of the blob file.
+    /// Returns an error if truncating the blob file has failed.
     pub(super) async fn interrupt(&mut self) -> Result<bool, StorageError> {
         match self.phase.take() {
             None => return Ok(false),

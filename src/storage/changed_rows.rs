@@ -20,7 +20,8 @@ impl ChangedRows {
         self.keys().values().map(BTreeSet::len).sum()
     }
 
-    /// Removes and returns all keys. A read transaction that begins afterwards sees every change that they stand for.
+    /// Removes and returns the keys of all changed rows. The changes are already committed, so a read transaction that
+    /// begins after this call sees all of them.
     pub(super) fn take(&self) -> RowKeysByTable {
         std::mem::take(&mut self.keys())
     }
@@ -30,8 +31,8 @@ impl ChangedRows {
     }
 }
 
-/// Connects the store's transactions to the [`ChangedRows`] of a running defragmentation. Transactions record nothing
-/// while there is none.
+/// Tracks the rows that write transactions change while a defragmentation copies the store. The keys go into that
+/// defragmentation's [`ChangedRows`]. Nothing is recorded while no copy is in progress.
 #[derive(Clone, Default)]
 pub(super) struct RowChangeTracker(Arc<Mutex<Weak<ChangedRows>>>);
 

@@ -12,7 +12,8 @@ thread_local! {
     static BRANCH_KEY: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Changes the further output of every [`Rng`] on the current thread. A branch of a run calls this.
+/// Mixes `key` into all further random numbers that any [`Rng`] on the current thread generates. The simulator calls
+/// this in the middle of a run, to make the rest of the run differ from other runs with the same seed.
 pub fn rekey_generators(key: u64) {
     BRANCH_KEY.set(key);
 }

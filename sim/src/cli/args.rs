@@ -343,7 +343,8 @@ impl SeedSequence {
 }
 
 impl SeedShard {
-    /// Whether the item with this number, counted from 1, belongs to the shard.
+    /// Whether the work item number `item`, counted from 1, belongs to this shard. Items are assigned to the shards
+    /// round-robin.
     pub(crate) fn contains(self, item: u64) -> bool {
         (item - 1) % self.of == self.number - 1
     }
@@ -385,7 +386,8 @@ fn parse_minutes(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_secs_f64(minutes * 60.0))
 }
 
-/// Parses a time since the start of a run. A number without a unit is in seconds, as in verdicts.
+/// Parses a virtual time since the start of a run, such as `2.5s` or `2500ms`. A number without a unit is in seconds,
+/// the unit in which the checker's verdicts print times.
 fn parse_virtual_time(text: &str) -> Result<Duration, String> {
     let units = [("us", 1.0), ("ms", 1e3), ("s", 1e6), ("", 1e6)];
     let micros = units.iter().find_map(|(unit, micros)| {

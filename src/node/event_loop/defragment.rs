@@ -77,14 +77,15 @@ impl EventLoop {
         }
     }
 
-    /// Syncs the store, which frees the space of removed large values. Then starts another pass that moves large values
-    /// into that space, if one is needed after `passes` passes.
+    /// Syncs the store, which frees the space of removed large values in the blob file. Then returns the next phase of
+    /// the defragmentation: either another pass that moves large values into the free space, or the copying of the
+    /// database. `passes` is the number of passes completed so far.
     async fn sync_for_defragmentation(
         &mut self,
         passes: u8,
     ) -> Result<DefragmentPhase, MemberError> {
         self.applier.sync_store().await?;
-        // The published view keeps removed values allocated.
+        // Replace the store snapshot that readers use, because the old one keeps the space of removed values allocated.
         self.publish(AppliedBatchResults::republish()).await?;
         let storage = &self.applier.storage;
         // A value that fitted into no gap keeps the file long. A second pass moves it into the space that other values
@@ -131,7 +132,8 @@ impl EventLoop {
         }
     }
 
-    /// Copies the last changed rows, and replaces the database file with `copy`.
+    /// Finishes the defragmented `copy` by copying the last changed rows into it, and replaces the database file with
+    /// it.
     async fn switch_to_copy(&mut self, copy: StoreCopy) -> Result<DefragmentPhase, MemberError> {
         // The copy makes all transactions of the store durable, so it has the same preconditions as a sync of the store.
         self.applier.audit.sync_changes().await;
@@ -144,7 +146,7 @@ impl EventLoop {
         blocking(|| disk.replace()).map_err(MemberError::Disk)?;
         disk.barrier().await.map_err(MemberError::Disk)?;
         let replaced = self.applier.storage.switch_to(defragmented);
-        // The published view reads from the replaced file.
+        // Replace the store snapshot that readers use, because the old one reads from the replaced file.
         self.publish(AppliedBatchResults::republish()).await?;
         let cleanup = spawn_cleanup(self.applier.storage.clone(), replaced);
         Ok(DefragmentPhase::CleaningUp(cleanup))

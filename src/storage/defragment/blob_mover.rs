@@ -14,13 +14,16 @@ use std::ops::Bound;
 /// that even a small store takes several steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 2_000 };
 
-/// Size in bytes of the large values after which one step stops selecting further ones to move.
+/// Limit on the total size of the large values that one defragmentation step moves, in bytes. The step selects no
+/// further values once it has reached the limit.
 const STEP_BYTES: u64 = 1 << 20;
 
-/// Size in bytes of the moved values after which the store is synced. It keeps each sync short.
+/// Number of bytes of large values that a defragmentation moves between two syncs of the store. Syncing this often
+/// keeps each sync short.
 const BYTES_PER_SYNC: u64 = if cfg!(simulated) { 1 << 10 } else { 4 << 20 };
 
-/// One pass over the raft log and the key versions that moves large values towards the start of the blob file.
+/// State of one defragmentation pass over the blob file, which holds the large values. The pass scans the raft log and
+/// the key versions, and moves their large values into gaps nearer the start of the file.
 pub(crate) struct BlobMover {
     defragmenter: BlobDefragmenter,
     log: UnexaminedRows<u64>,
@@ -37,23 +40,24 @@ pub(crate) struct BlobMoveStep {
     pub(crate) is_sync_due: bool,
 }
 
-/// Range of keys in one table that a [`BlobMover`] has yet to examine. Rows that are added after the start of the pass
-/// lie beyond the range, so the pass ends under any write load.
+/// Range of keys in one table that a [`BlobMover`] has yet to examine. The end of the range is fixed when the scan
+/// starts. Rows that are added later lie beyond it, so the scan finishes even under constant writes.
 struct UnexaminedRows<K> {
     start: Bound<K>,
     /// Last key of the range, or `None` if no rows are left.
     last: Option<K>,
 }
 
-/// Key type of a table whose rows can refer to the blob file.
+/// Key type of a table whose rows can refer to large values in the blob file. These tables are the raft log and the
+/// table of key versions.
 trait NumericKey: PrintableTableKey + for<'a> redb::Value<SelfType<'a> = Self> + Copy {}
 
 impl NumericKey for u64 {}
 impl NumericKey for (i64, i64) {}
 
 impl Storage {
-    /// Starts a pass that moves large values into the gaps of the blob file. Space counts as a gap only if the store
-    /// was synced after its value was removed. Returns `None` if there are no gaps.
+    /// Starts a pass that moves large values into the gaps of the blob file. Returns `None` if there are no gaps. The
+    /// space of a removed value becomes a gap only after the next sync of the store.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -83,7 +87,8 @@ impl Storage {
         self.shared.blobs.has_large_gaps()
     }
 
-    /// Syncs the blob file, which holds the large values. The caller must then await `Disk::barrier`.
+    /// Syncs the blob file, which holds the large values. The caller must then await `Disk::barrier`, because on a
+    /// simulated disk the sync is not complete until then.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -92,8 +97,8 @@ impl Storage {
         synced.map_err(|error| redb::Error::Io(error).into())
     }
 
-    /// Cuts a limited amount of free space off the end of the blob file, and returns whether more is left. Space that
-    /// an open reader still uses is not cut off. May run concurrently with the store's writer.
+    /// Shortens the blob file by removing a limited amount of free space from its end. Returns whether more space can
+    /// be removed. Space that an open reader still uses is kept. May run while another thread writes to the store.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.
@@ -109,12 +114,13 @@ impl BlobMover {
         self.log.last.is_none() && self.versions.last.is_none()
     }
 
-    /// Examines the next rows, and moves their values in one unsynced transaction. Call it from the store's writer.
+    /// Examines the next batch of rows, and moves their large values into gaps of the blob file. The moves are one
+    /// transaction, which is not synced. Only the store's single writer (the event loop) may call this.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if a row or a value is damaged, and [`StorageError::Failed`] on a disk error.
     pub(crate) fn step(&mut self, storage: &Storage) -> Result<BlobMoveStep, StorageError> {
-        // The log comes first, because values are slices of log entries and move with them.
+        // Scan the log first. A key's value is stored as a slice of its log entry, so it moves when that entry moves.
         let (rows, bytes) = match self.log.last {
             Some(_) => self.log.move_next(storage, LOG, &mut self.defragmenter)?,
             None => self
@@ -138,8 +144,8 @@ impl<K: NumericKey> UnexaminedRows<K> {
         Ok(UnexaminedRows { start, last })
     }
 
-    /// Examines the next rows of `table` and moves their values where necessary. Returns the number of examined rows,
-    /// and the size of the moved values in bytes.
+    /// Examines the next batch of rows of `table`, and moves those of their large values that lie too near the end of
+    /// the blob file. Returns the number of examined rows, and the size of the moved values in bytes.
     fn move_next(
         &mut self,
         storage: &Storage,
@@ -179,7 +185,8 @@ impl<K: NumericKey> UnexaminedRows<K> {
     }
 }
 
-/// Moves the values of the rows `keys` of `table`, and makes the rows refer to the new locations.
+/// Moves large values to new locations in the blob file, and updates the rows that refer to them. `keys` selects the
+/// rows of `table` whose values are moved.
 fn relocate<K: NumericKey>(
     tables: &TransactionTables<'_>,
     table: ChecksummedTable<K>,
@@ -190,7 +197,7 @@ fn relocate<K: NumericKey>(
         let mut rows = PanicGuard::new(tables.transaction.open_table(table)?);
         let mut blobs = tables.blobs.borrow_mut();
         for key in keys {
-            // The transaction began with the buffered writes, which may have removed the row.
+            // The row may be gone: the transaction first applied the buffered writes, which may have removed it.
             let moved = match rows.get(key)? {
                 Some(row) => {
                     defragmenter.relocate(&mut blobs, verify_checksum(table, key, row.value())?)?

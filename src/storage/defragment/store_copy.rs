@@ -1,8 +1,9 @@
 //! Copies the database into a new file while the member keeps writing to it, and then switches to that file.
 //!
-//! Each step reads the store in a new read transaction, so that no old pages stay pinned. The steps therefore see
-//! different states of the store. The copy becomes exact because every row that changes meanwhile is copied again: in
-//! the background until few such rows are left, and finally by the store's writer itself.
+//! Each step reads the store in a new read transaction, because a long transaction would keep old pages from being
+//! reused. The steps therefore see different states of the store. The copy still becomes exact, because every row that
+//! changes in the meantime is copied again. A background task does that until few changed rows are left. The store's
+//! single writer (the event loop) copies the rest.
 
 use super::table_copy::{CopyStep, CopyableTable, TABLES};
 use crate::planted::{Bug, planted};
@@ -14,15 +15,17 @@ use crate::storage::{Storage, StorageError, StoreFile};
 use redb::{ReadableDatabase as _, StorageBackend};
 use std::sync::{Arc, PoisonError};
 
-/// Number of changed rows at or below which a defragmentation stops catching up in the background. The event loop then
-/// copies these rows itself, which takes a few milliseconds.
+/// Maximum number of changed rows that a defragmentation normally leaves for its final step. A background task copies
+/// changed rows until at most this many are left. The event loop then copies the rest, which takes a few milliseconds.
 const FINAL_ROWS_MAX: usize = if cfg!(simulated) { 24 } else { 1_000 };
 
-/// Maximum number of times that a defragmentation catches up in the background with the rows that have changed. The
-/// limit makes it finish even if the member changes rows as fast as they can be copied.
+/// Maximum number of catch-up rounds in a defragmentation. In each round, a background task copies the rows that
+/// changed during the previous round. The limit ensures that the defragmentation finishes even if the member changes
+/// rows as fast as they can be copied.
 const CATCH_UP_ROUNDS_MAX: u32 = 16;
 
-/// Keys of changed rows that must be copied again, for each table. The lowest key of a table is last.
+/// Keys of the changed rows that a defragmentation must copy again, grouped by table. Each item is the table's position
+/// in `TABLES` and its keys in descending order.
 type KeysToCopy = Vec<(usize, Vec<Vec<u8>>)>;
 
 /// An unfinished copy of the store's database, made by a defragmentation.
@@ -58,8 +61,8 @@ impl ReplacedStoreFile {
 }
 
 impl Storage {
-    /// Starts copying the database to `backend`, which must be empty. Call it from the store's writer. The copy is
-    /// invalid if a raft snapshot is installed before it is finished.
+    /// Starts copying the database to `backend`, which must be empty. Only the store's single writer (the event loop)
+    /// may call this. If a raft snapshot is installed before the copy is finished, the copy is invalid.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error. The store remains usable.
@@ -78,8 +81,8 @@ impl Storage {
         })
     }
 
-    /// Makes the `defragmented` copy the store's database, and returns the previous file. Existing readers continue to
-    /// read the previous file.
+    /// Replaces the store's database with the `defragmented` copy, and returns the previous file. Existing readers
+    /// continue to read the previous file.
     pub(crate) fn switch_to(&self, defragmented: DefragmentedStore) -> ReplacedStoreFile {
         self.shared.write_buffer().reset_table_view();
         let mut current = self
@@ -91,8 +94,9 @@ impl Storage {
 }
 
 impl StoreCopy {
-    /// Copies a limited number of rows, syncs the new file, and returns the number of rows. Returns `None` instead if
-    /// so little is left that [`StoreCopy::finish`] should be called. May run concurrently with the store's writer.
+    /// Copies the next batch of rows to the new database file, and syncs that file. Returns the number of copied rows.
+    /// If only a few rows are left, copies nothing and returns `None`; the caller should then call
+    /// [`StoreCopy::finish`]. May run while another thread writes to the store.
     ///
     /// # Errors
     /// May return any [`StorageError`]. The store remains usable, except after [`StorageError::Corrupt`].
@@ -129,11 +133,15 @@ impl StoreCopy {
         })
     }
 
-    /// Copies the remaining changed rows and syncs the new file. Returns the finished copy and the number of rows.
+    /// Copies the remaining changed rows and syncs the new file. Returns the finished copy and the number of copied
+    /// rows.
     ///
-    /// Call it from the store's writer, and write nothing until [`Storage::switch_to`]. Both files then hold the same
-    /// transaction, so the write-ahead log (journal) is valid for whichever file a crash leaves. That transaction
-    /// becomes durable in the copy, so call [`Storage::sync_blobs`] first.
+    /// Only the store's single writer (the event loop) may call this, and it must write nothing more until it has
+    /// called [`Storage::switch_to`]. The old and the new file then end with the same transaction. The write-ahead log
+    /// (journal) is therefore valid for either file after a crash.
+    ///
+    /// Call [`Storage::sync_blobs`] first. This method makes the latest rows durable in the new file, so the large
+    /// values that they refer to must already be durable.
     ///
     /// # Errors
     /// Fails in the same cases as [`StoreCopy::step`].
@@ -167,8 +175,8 @@ impl StoreCopy {
     }
 }
 
-/// Runs `work` and turns a panic of redb into an error. The store is not marked as corrupt, because the panic may
-/// concern only the new file.
+/// Runs `work`, and converts a panic inside redb into an error. The running store is not marked as corrupt, because the
+/// panic may have come from the defragmentation's new file.
 fn guard<T>(work: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
     StoreHealth::default().guard(work)
 }
@@ -193,7 +201,8 @@ fn take_changed_keys(changed: &ChangedRows) -> KeysToCopy {
     keys.collect()
 }
 
-/// Copies the rows of `keys` until `step` is full, and removes the copied ones from `keys`.
+/// Copies the rows that `keys` lists to the new database file, until `step` reaches its limit of rows or bytes. Removes
+/// the keys of the copied rows from `keys`.
 fn copy_changed(step: &mut CopyStep, keys: &mut KeysToCopy) -> Result<(), StorageError> {
     for (table, keys) in keys.iter_mut() {
         TABLES[*table].copy_changed(step, keys)?;

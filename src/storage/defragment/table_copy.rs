@@ -15,12 +15,12 @@ pub(super) const TABLES: [&dyn CopyableTable; 9] = [
     &META, &USERS, &ROLES, &TOKENS, &LEASES, &MEMBERS, &V2, &LOG, &KV,
 ];
 
-/// Maximum number of rows that one transaction on the new file copies. The limit is small in the simulation build, so
-/// that even a small store takes several transactions.
+/// Maximum number of rows that a defragmentation copies to the new database file in one transaction. The limit is small
+/// in the simulation build, so that even a small store takes several transactions.
 const STEP_ROWS: usize = if cfg!(simulated) { 32 } else { 20_000 };
 
-/// Number of copied bytes after which a transaction on the new file is committed. A short sync of the new file delays
-/// the syncs of the write-ahead log only a little.
+/// Number of copied bytes after which a defragmentation commits its transaction on the new database file. The limit
+/// keeps each sync of that file short, so that it does not hold up the syncs of the write-ahead log for long.
 const STEP_BYTES: usize = 2 << 20;
 
 /// One step of copying the store: a read transaction on the store, a write transaction on the new file, and the amount
@@ -59,8 +59,9 @@ pub(super) trait CopyableTable {
     /// Returns the name of the table.
     fn table_name(&self) -> &str;
 
-    /// Copies the rows after the key `cursor` until `step` is full, and advances `cursor`. `None` stands for the start
-    /// of the table. Returns whether the end of the table was reached.
+    /// Copies the rows after the key `cursor` to the new database file, until `step` reaches its limit of rows or
+    /// bytes, and advances `cursor`. A `cursor` of `None` means the start of the table. Returns whether the end of the
+    /// table was reached.
     fn copy_next(
         &self,
         step: &mut CopyStep,
@@ -70,16 +71,16 @@ pub(super) trait CopyableTable {
     /// Sorts `keys` so that the lowest key is last.
     fn sort_descending(&self, keys: &mut [Vec<u8>]);
 
-    /// Pops keys from `keys` until `step` is full, and brings their rows up to date in the new file. A row that the
-    /// store no longer has is removed.
+    /// Updates changed rows in the new database file. Pops their keys from `keys` until `step` reaches its limit of
+    /// rows or bytes. If a row no longer exists in the store, it is removed from the new file.
     fn copy_changed(
         &self,
         step: &mut CopyStep,
         keys: &mut Vec<Vec<u8>>,
     ) -> Result<(), StorageError>;
 
-    /// Checks that the table has the same number of rows in both files. A damaged page could otherwise make rows
-    /// disappear unnoticed.
+    /// Checks that the table has the same number of rows in the store and in its defragmented copy. Without this check,
+    /// a damaged page could make the copy lose rows unnoticed.
     fn check_row_count(&self, step: &CopyStep) -> Result<(), StorageError>;
 }
 

@@ -51,12 +51,14 @@ pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
     plan_about(None, profile, plan, rng)
 }
 
-/// Fills an empty plan with the workload for the maintenance roles and one random fault scenario.
+/// Fills an empty plan with one random fault scenario, and with the workload that tests the maintenance roles, such as
+/// `gatehouse:compact`.
 pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
     plan_about(Some(WorkloadTopic::MaintenanceRoles), profile, plan, rng)
 }
 
-/// Fills an empty plan with the workload `topic`, or a random one if it is `None`, and one random fault scenario.
+/// Fills an empty plan with one workload and one random fault scenario. `topic` selects the workload. If `topic` is
+/// `None`, the workload is chosen at random.
 fn plan_about(
     topic: Option<WorkloadTopic>,
     profile: FuzzProfile,
@@ -77,7 +79,8 @@ fn plan_about(
         }
         // Installing a snapshot moves open watches past changes that their member never applied.
         WorkloadTopic::Watches if rng.chance(0.25) => Nemesis::Snapshot,
-        // Only a lagging member can decide a call without knowing of a revocation that has returned.
+        // Only a lagging member can check a call's permissions without having applied a revocation that has already
+        // returned.
         WorkloadTopic::MaintenanceRoles if rng.chance(0.3) => Nemesis::Lag,
         _ => Nemesis::choose(profile, rng),
     };

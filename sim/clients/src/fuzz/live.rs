@@ -10,24 +10,30 @@ use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, Sim
 use gatehouse_judge::record::Op;
 use std::ops::RangeInclusive;
 
-/// The lease IDs that a plan may use on a real cluster. They have one hexadecimal digit, so that the keys of a lock
-/// sort in the same order after the IDs have been mapped to the cluster's.
+/// The lease IDs that a plan may use on a real cluster. The key of a lock ends with a lease ID in hexadecimal, and the
+/// plan's IDs are mapped to other IDs on the cluster. Each ID here has a single hexadecimal digit, so that this mapping
+/// does not change the sort order of the lock keys.
 pub const LIVE_LEASE_IDS: RangeInclusive<i64> = 1..=15;
 
 /// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
 /// be shorter, because a real local network delivers a message about ten times as fast as the simulated network.
 const PAUSE_DIVISOR: u64 = 10;
 
-/// Number by which [`generate_live_plan`] divides the pauses of a [`live_plan`] once more, to run more plans a minute.
+/// Additional divisor for the pauses between steps, so that more plans per minute can run on a real cluster.
+/// [`generate_live_plan`] applies it to the result of [`live_plan`], whose pauses are already divided by
+/// `PAUSE_DIVISOR`.
 const FURTHER_PAUSE_DIVISOR: u64 = 4;
 
-/// One in this many generated plans is a [`live_plan`]. The others call the whole API.
+/// Interval between the seeds whose plan tests races with auth changes. [`generate_live_plan`] uses [`live_plan`] for
+/// the seeds that are multiples of this number. For all other seeds, it generates a plan with calls from the whole v3
+/// API.
 const AUTH_RACE_INTERVAL: u64 = 3;
 
-/// Time limit of one plan, in milliseconds. It is many times the usual duration.
+/// Time limit for running one plan on a real cluster, in milliseconds. It is many times the usual duration of a plan.
 const LIMIT_MS: u64 = 60_000;
 
-/// The use of a real cluster: shared with others, or started for the test. It decides which calls plans may make.
+/// Whether a real cluster under test is shared with other users or was started only for the test. This determines which
+/// calls a test plan may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClusterUse {
@@ -38,8 +44,9 @@ pub enum ClusterUse {
     Disposable,
 }
 
-/// Generates the plan of `seed` for a real cluster: either a [`live_plan`], or a plan that calls the whole API. The
-/// result passes [`Plan::check`], and [`adapt_to_cluster`] leaves it unchanged.
+/// Generates a test plan for a real cluster from `seed`. Depending on the seed, the plan either tests races with auth
+/// changes (see [`live_plan`]) or makes calls from the whole v3 API. The result passes [`Plan::check`], and needs no
+/// further changes by [`adapt_to_cluster`].
 pub fn generate_live_plan(seed: u64, cluster_use: ClusterUse) -> Plan {
     if seed.is_multiple_of(AUTH_RACE_INTERVAL) {
         let mut plan = live_plan(seed);
@@ -74,8 +81,8 @@ fn as_live_plan(plan: Plan, seed: u64) -> Plan {
 
 /// Adapts `plan` to a real cluster, and returns the number of steps that were removed or replaced.
 ///
-/// Unlike [`for_real_members`], this keeps the watches and the lease, lock, election and maintenance calls that
-/// [`gatehouse_judge::live::check`] can verify, as far as they are safe for `cluster_use`.
+/// Watches and lease, lock, election and maintenance calls are kept if [`gatehouse_judge::live::check`] can verify them
+/// and `cluster_use` allows them. In contrast, [`for_real_members`] removes all of these calls.
 pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
     let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
     let has_checkable_leases = plan
@@ -86,7 +93,7 @@ pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
     let (members, spares) = (plan.cluster.members, plan.cluster.spares);
     let is_disposable = cluster_use == ClusterUse::Disposable;
     let omitted = adapt(plan, |step| match &step.op {
-        // Revision 1 of a plan is the last revision before it, which belongs to other clients.
+        // A plan's revision 1 maps to the cluster's last revision before the plan started, which other clients wrote.
         Op::Watch { start_revision, .. } => *start_revision != 1 && !step.when.resume,
         Op::WatchWith {
             start_revision,
@@ -105,7 +112,7 @@ pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
         | Op::MemberRemove { old: machine }
         | Op::MoveLeader { to: machine }
         | Op::AlarmDisarm { of: machine } => is_disposable && *machine > members,
-        // The permission for this call depends on the leases of all clients.
+        // Whether a user may list the leases depends on all leases in the cluster, including those of other clients.
         Op::Leases {} => is_disposable && has_checkable_leases,
         op => op.is_about_leases() && !op.has_options() && has_checkable_leases,
     });
@@ -113,7 +120,8 @@ pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
     omitted
 }
 
-/// Returns whether every lease that `op` names is in [`LIVE_LEASE_IDS`], and no lease that it grants can expire.
+/// Returns whether the checker can verify the leases in `op` on a real cluster. Every lease ID in `op` must be in
+/// [`LIVE_LEASE_IDS`]. If `op` grants a lease, the TTL must be so long that the lease cannot expire during the plan.
 fn has_checkable_leases(op: &Op) -> bool {
     match op {
         Op::LeaseGrant { lease, ttl } => LIVE_LEASE_IDS.contains(lease) && *ttl >= LEASE_TTL_S,
@@ -133,15 +141,16 @@ fn has_checkable_leases(op: &Op) -> bool {
     }
 }
 
-/// Reduces `plan` to logins, auth calls and key-value calls without leases, which the search for a linearization can
-/// verify on its own. Returns the number of steps that were removed or replaced. Also removes every setting that only
-/// simulated members accept.
+/// Adapts `plan` to a real cluster by keeping only logins, auth calls and key-value calls without leases. The
+/// linearizability check can verify these calls without any other check. Also removes every setting that only simulated
+/// members accept. Returns the number of steps that were removed or replaced.
 pub fn for_real_members(plan: &mut Plan) -> usize {
     adapt(plan, |_| false)
 }
 
-/// Does the work of [`for_real_members`], but leaves the operation of a step unchanged if `is_supported` accepts the
-/// step.
+/// Adapts `plan` to a real cluster: removes the settings that only the simulator supports, and simplifies, replaces or
+/// removes the steps that cannot be checked there. A step keeps its operation if `is_supported` returns `true` for it.
+/// Returns the number of steps that were removed or replaced.
 fn adapt(plan: &mut Plan, is_supported: impl Fn(&PlanStep) -> bool) -> usize {
     plan.cluster = ClusterSpec {
         members: plan.cluster.members,

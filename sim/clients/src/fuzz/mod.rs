@@ -112,6 +112,6 @@ fn v3_plan(profile: FuzzProfile, seed: u64) -> Plan {
 /// Fraction of the seeds that produce a focused plan: a short plan with one workload and one fault scenario.
 const FOCUSED_SHARE: f64 = 0.55;
 
-/// Fraction of the focused plans that test the maintenance roles. This topic is chosen with its own RNG, so that the
-/// plans of all other seeds do not depend on it.
+/// Fraction of the focused (single-workload) plans that test the maintenance roles, such as `gatehouse:compact`. A
+/// separate RNG makes this choice, so that it does not change the plans that the other seeds generate.
 const MAINTENANCE_ROLES_SHARE: f64 = 0.07;

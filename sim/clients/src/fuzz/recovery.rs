@@ -1,8 +1,8 @@
-//! Generates plans in which one member forces a new cluster in the middle of a workload.
+//! Generates plans in which one member is restarted with `--force-new-cluster` in the middle of a workload.
 //!
-//! The survivor is a leader, a follower or a learner, and is often cut off beforehand, so that it lacks committed
-//! entries or holds uncommitted ones. It may crash during or after the recovery. The former members may return, and a
-//! new member may join.
+//! That member, the survivor, is a leader, a follower or a learner. It is often cut off from its peers beforehand, so
+//! that it lacks committed entries or holds uncommitted ones. It may crash during or after the recovery. The former
+//! members may return, and a new member may join.
 
 use super::base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
 use super::calls::mix::WorkloadCallKind::{
@@ -21,16 +21,17 @@ use crate::plan::{
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Fraction of the seeds whose plan forces a new cluster.
+/// Fraction of the seeds whose generated plan restarts a member with `--force-new-cluster`.
 const SEED_SHARE: f64 = 0.03;
 
-/// Label of the step after which the new cluster is forced.
+/// Label of the client step that triggers the `force-new-cluster` fault. The fault starts when this step is sent.
 const DISASTER: &str = "disaster";
 
-/// Number of the spare machine.
+/// Member number of the spare machine, which is not in the cluster at the start but may join it.
 const SPARE: u64 = 4;
 
-/// Returns the plan for `profile` and `seed` if it is one that forces a new cluster.
+/// Generates a plan in which one member is restarted with `--force-new-cluster`. Only a small fraction of the seeds get
+/// such a plan. Returns `None` for all other seeds, and always for the `v2` and `auth` profiles.
 pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
     let rng = &mut part_rng(profile, seed, GeneratedPlanPart::Recovery);
     if matches!(profile, FuzzProfile::V2 | FuzzProfile::Auth) || !rng.chance(SEED_SHARE) {
@@ -64,7 +65,9 @@ pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
     Some(plan)
 }
 
-/// Adds the faults, and the operator who times them and may add a member afterwards.
+/// Adds a fault that restarts the member `survivor` with `--force-new-cluster`, and random faults before and after it.
+/// Also adds a `root` client whose first step triggers the restart. That client may then add a member to the new
+/// cluster.
 fn add_recovery(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) {
     let member = || MemberSelector::One(survivor);
     let at_ms = rng.between(900, 1_500);
@@ -130,13 +133,14 @@ fn add_workload(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) 
     workload.add(builder, "boss", 16, &mix, rng);
     workload.add_users(builder, 12, &mix, rng);
     for client in &mut builder.plan.clients[first..] {
-        // A client of one fixed member would spend the rest of the run on timeouts.
+        // A client that called only one member could time out for the rest of the run, once that member is gone.
         client.member = MemberSelector::Rotate(vec![survivor, rng.between(1, 3), survivor]);
         for step in &mut client.steps {
             step.when.timeout_ms = Some(300);
         }
     }
-    // This client logs in shortly before the recovery, if possible elsewhere, and keeps its token afterwards.
+    // This client logs in shortly before the recovery, at a member other than the survivor. It keeps using that token
+    // afterwards.
     let elsewhere = MemberSelector::One(survivor % 3 + 1);
     let holder = builder.add_client("boss", MemberSelector::One(survivor), Vec::new());
     let (mut login, mut read) = (

@@ -14,10 +14,12 @@ use gatehouse_judge::record::Op;
 /// Maximum pause before a call, in milliseconds.
 const PAUSE_MS: u64 = 8;
 
-/// Timeout of the calls that wait for other clients, in milliseconds: Lock, Campaign and Observe.
+/// Timeout of Lock, Campaign and Observe calls, in milliseconds. These calls can block while they wait for other
+/// clients.
 const QUEUE_TIMEOUT_MS: u64 = 150;
 
-/// Generates the plan of `seed`. It can contain calls that are unsafe on a cluster with other users.
+/// Generates, from `seed`, a short plan with calls from the whole v3 API. Some of the calls, such as Compact, are
+/// unsafe on a cluster that other people use.
 pub(super) fn plan(seed: u64) -> Plan {
     let rng = &mut part_rng(FuzzProfile::Auth, seed, GeneratedPlanPart::WholeApi);
     let cluster = ClusterSpec {
@@ -68,7 +70,8 @@ fn setup(rng: &mut Rng) -> Vec<PlanStep> {
     steps
 }
 
-/// Returns the client that changes users and roles, and writes keys for the other clients to see.
+/// Returns a client that logs in as `root`. It changes users and roles, writes keys for the other clients to read, and
+/// makes other random calls.
 fn root_client(calls: &mut WholeApiCallGenerator, rng: &mut Rng) -> ClientSpec {
     let auth_share = rng.one_of(&[0.0, 0.15, 0.3]);
     let mut ops = vec![login_as("root")];
@@ -89,8 +92,10 @@ fn root_client(calls: &mut WholeApiCallGenerator, rng: &mut Rng) -> ClientSpec {
     new_client("admin", ANY_MEMBER, steps(with_logins.collect()))
 }
 
-/// Returns a client that acts as `user`, or without a token if `user` is `None`. It logs in again now and then, because
-/// root may have invalidated its token, and because a lagging member is most likely to reject a new token.
+/// Returns a client that makes random calls as `user`, or without a token if `user` is `None`.
+///
+/// The client sometimes logs in again, for two reasons. First, an auth change by `root` may have invalidated its token.
+/// Second, new tokens need testing, because they are the ones that a lagging member is most likely to reject.
 fn ordinary_client(
     user: Option<&str>,
     cluster: &ClusterSpec,
@@ -111,7 +116,8 @@ fn ordinary_client(
     new_client(user.unwrap_or("anonymous"), member, steps(ops))
 }
 
-/// Turns calls into steps with short pauses. The call after a login follows it at once.
+/// Converts `ops` to plan steps, each with a short random pause before it. A step that directly follows a login gets no
+/// pause.
 fn steps(ops: Vec<Op>) -> Vec<PlanStep> {
     let mut follows_login = false;
     let step = |op: Op| {

@@ -3,15 +3,16 @@
 use gatehouse::config;
 use serde::{Deserialize, Serialize};
 
-/// Level of the members' audit logs, with the names of `--audit-level`.
+/// The audit level, which selects the calls that the members record in their audit logs. In a plan file, the levels
+/// have the same names as the values of the server's `--audit-level` flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AuditLevel {
-    /// Auth changes, logins and refusals.
+    /// The audit log records auth changes, logins and denied calls.
     Auth,
-    /// Also writes.
+    /// The audit log records writes, in addition to auth changes, logins and denied calls.
     Writes,
-    /// Also reads.
+    /// The audit log records every call, including reads.
     Reads,
 }
 

@@ -79,8 +79,8 @@ impl Plan {
         2 * self.network.latency_ms.high + queueing
     }
 
-    /// Returns the mean round-trip time in milliseconds if it is long, or `None` if it is short enough for a local
-    /// network.
+    /// Returns the mean round-trip time of the plan's network, in milliseconds. Returns `None` if that time is so short
+    /// that the network counts as local.
     pub fn long_round_trip_ms(&self) -> Option<u64> {
         let latency = self.network.latency_ms;
         Some(latency.low + latency.high).filter(|ms| *ms > LOCAL_ROUND_TRIP_MS)

@@ -203,11 +203,11 @@ pub enum FaultKind {
         /// Duration of one sync, in milliseconds.
         ms: RandomRange,
     },
-    /// Cuts the power of all members, and restarts one of them with `--force-new-cluster`, which stays set for its
-    /// later restarts. The other members boot again after `for_ms`, and must not disturb the new cluster. The fault
-    /// does nothing if the chosen member has no usable data.
+    /// Cuts the power of all members, and restarts one of them with `--force-new-cluster`. That member keeps the flag
+    /// on later restarts too. The other members boot again after `for_ms`, and must not disturb the new cluster. The
+    /// fault does nothing if the chosen member has no usable data.
     ForceNewCluster {
-        /// The member that survives.
+        /// The member that restarts with `--force-new-cluster`.
         member: MemberSelector,
     },
     /// Undoes all other faults, except disk corruption.

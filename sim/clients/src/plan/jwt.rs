@@ -23,12 +23,13 @@ pub struct JwtConfig {
     /// Members that have only the public key, and so can verify tokens but not issue them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub verify_only: Vec<u64>,
-    /// If set, members read their keys from files that can change, and also accept tokens from an identity provider.
+    /// The schedule of JWT key rotations. If it is set, members read their JWT keys from files that the simulator
+    /// rewrites during the run. They then also accept JWTs from a simulated external identity provider.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_files: Option<JwtKeyFiles>,
 }
 
-/// Maximum number of key rotations in one run.
+/// Maximum number of JWT key rotations in one run.
 pub const KEY_ROTATIONS_MAX: u64 = 4;
 
 /// Schedule on which the JWT keys of the cluster and of its identity provider rotate. A rotation has three steps: all
@@ -36,15 +37,19 @@ pub const KEY_ROTATIONS_MAX: u64 = 4;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct JwtKeyFiles {
-    /// Number of rotations, at most [`KEY_ROTATIONS_MAX`]. The run does not wait for them to finish.
+    /// Number of key rotations, at most [`KEY_ROTATIONS_MAX`]. The run may end before all rotations have finished.
     pub rotations: u64,
     /// Pause before each rotation, in milliseconds.
     pub after_ms: RandomRange,
-    /// Pause between writing the files of one member and those of the next, in milliseconds.
+    /// Pause after the simulator has rewritten one member's key files and before it rewrites the next member's, in
+    /// milliseconds.
     pub gap_ms: RandomRange,
-    /// Time for which the old key stays trusted once no member signs with it, in milliseconds.
+    /// Time for which the members still accept the old JWT key after they have all switched to signing with the new
+    /// key, in milliseconds.
     pub keep_old_ms: RandomRange,
-    /// Probability that one of a member's files is half-written for a while before each step, in percent.
+    /// Probability, in percent, that an update of a member's key files is not atomic. One of the files then stays
+    /// half-written for a short time before the update completes. The choice is made for each member in each step of a
+    /// key rotation.
     pub half_written_percent: u64,
 }
 
@@ -104,10 +109,12 @@ pub struct ExternalJwt {
     /// Whether to sign with a key that no member trusts.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
-    /// Whether the token comes from the identity provider. It then has no auth revision.
+    /// Whether the JWT is signed by the simulated external identity provider, instead of with the cluster's key. A JWT
+    /// from the provider contains no auth revision.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub provider: bool,
-    /// Whether the identity provider issues the token for another service.
+    /// Whether the JWT's audience (`aud`) claim names only another service, so that the cluster must reject the JWT.
+    /// Applies only if `provider` is set.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub wrong_audience: bool,
 }

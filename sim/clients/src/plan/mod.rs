@@ -55,10 +55,13 @@ pub struct Plan {
     /// must expose each planted bug that the field `shows` lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "seeds")]
     pub seeds: Vec<u64>,
-    /// Branches and delays that apply to every seed. Set in plans that were saved from such a run.
+    /// Changes to the normal run of each seed: switches to other random numbers in the middle of the run, and injected
+    /// delays. The field is set in a plan that was saved from a run with such changes, so that the plan reproduces that
+    /// run.
     #[serde(default, skip_serializing_if = "Variation::is_empty")]
     pub variation: Variation,
-    /// The part of the run in which `explore` tries delays.
+    /// The part of the run in which the `explore` command delays messages and server steps to search for race
+    /// conditions.
     #[serde(default, skip_serializing_if = "Race::is_default")]
     pub race: Race,
     /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
@@ -270,9 +273,9 @@ pub struct SimpleTokenConfig {
     /// Time for which a token stays valid after its last use, in milliseconds. Each member measures this time on its
     /// own clock.
     pub ttl_ms: u64,
-    /// Maximum number of live tokens per user.
+    /// Maximum number of simple tokens that one user can hold at a time.
     pub per_user_max: u64,
-    /// Maximum number of live tokens of all users together.
+    /// Maximum number of simple tokens that all users together can hold at a time.
     pub total_max: u64,
 }
 

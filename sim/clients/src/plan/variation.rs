@@ -1,44 +1,53 @@
-//! Variations of a run: continuing it with other randomness after some event, and delaying chosen messages.
+//! Variations of a run. A variation changes the random numbers after some event, or delays chosen messages.
 //!
-//! A variation is written after the seed. `7/120:3` is the run of seed 7 up to its 120th event, continued in the third
-//! other way. `7+4+17` is the run of seed 7 with delays at delay points 4 and 17 of its race.
+//! A variation is written after the seed. `7/120:3` equals the run of seed 7 for the first 120 events, and then
+//! continues with alternative random sequence number 3. `7+4+17` is the run of seed 7 with delays at the delay points 4
+//! and 17. A delay point is one opportunity for a delay, such as the sending of a raft message.
 
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// Largest key of a [`Branch`]. A branch costs one random number for each unit of its key.
+/// Maximum value of [`Branch::key`], the number that selects the random sequence with which a run continues. The limit
+/// exists because the simulator switches sequences by drawing and discarding `key` random numbers, which takes time.
 const BRANCH_KEY_MAX: u64 = 1_000_000;
 
-/// The point at which a run continues with other randomness.
+/// A point in a simulated run at which the random number generators switch to a different sequence. Up to this point,
+/// the run is identical to the original run of its seed. After it, the two runs can differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Branch {
-    /// Number of events that the branch shares with the original run.
+    /// Number of history events after which the random numbers change. These events are the same as in the original
+    /// run.
     pub event: usize,
-    /// Number that selects one of the continuations, from 1.
+    /// Number that selects the random sequence with which the run continues, starting at 1. Each number gives a
+    /// different sequence.
     pub key: u64,
 }
 
-/// The differences between a run and the plain run of its seed.
+/// Changes that make a simulated run differ from the normal run of its seed: switches to other random numbers in the
+/// middle of the run, and delays of chosen messages or server steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[non_exhaustive]
 pub struct Variation {
-    /// Branches, in ascending order of their events.
+    /// The points at which the run switches to different random numbers, earliest first.
     pub branches: Vec<Branch>,
-    /// Numbers of the delay points at which the run is delayed, in ascending order and counted from 1. Each raft
-    /// message and each passage of a delay window inside the plan's [`Race`] is a delay point.
+    /// The delay points at which the simulator injects a delay, in ascending order. A delay point is one opportunity
+    /// for a delay: a raft message is sent, or a member reaches a named place in the server's code. The points are
+    /// numbered from 1, and only those in the part of the run that the plan's [`Race`] selects are counted.
     pub delays: Vec<u64>,
 }
 
 impl Variation {
-    /// Whether the run is the plain run of its seed.
+    /// Whether this variation changes nothing, so that the run is the normal run of its seed.
     pub fn is_empty(&self) -> bool {
         self.branches.is_empty() && self.delays.is_empty()
     }
 
-    /// Returns this variation up to `event`, continued with the randomness that `key` selects.
+    /// Returns a copy of this variation in which the run switches to different random numbers after `event` events.
+    /// `key` selects the new random sequence. Existing switches (branches) at or after `event` are left out of the
+    /// copy.
     #[must_use]
     pub fn branched(&self, event: usize, key: u64) -> Variation {
         let mut variation = self.clone();
@@ -109,18 +118,22 @@ impl From<Variation> for String {
     }
 }
 
-/// The part of a run in which `explore` tries delays. By default, it lasts for as long as the clients run.
+/// Settings for the `explore` command, which searches for race conditions by delaying messages and server steps. They
+/// select the part of the run in which delays are tried, and the length of a delay. By default, delays are tried for as
+/// long as the clients run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Race {
-    /// Label of the step that starts the race when it is sent.
+    /// Label of the plan step at which the `explore` command starts to try delays. Delays are possible once this step
+    /// has been sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Label of the step that ends the race when it returns.
+    /// Label of the plan step at which the `explore` command stops trying delays. Delays are possible until this step
+    /// has returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Length of each delay, in milliseconds.
+    /// Length of each delay that the `explore` command injects, in milliseconds.
     pub delay_ms: u64,
 }
 

@@ -1,5 +1,5 @@
-//! Generates calls from the whole v3 API for plans that run on real clusters. The calls do not depend on who makes
-//! them, so each kind is made both with and without the permission.
+//! Generates calls from the whole v3 API for plans that run on real clusters. The generator ignores which user will
+//! make a call. Each kind of call is therefore made both by users who have permission for it and by users who do not.
 
 use super::admin::AdminCallGenerator;
 use super::key_value::KeyValueCallGenerator;
@@ -11,19 +11,24 @@ use gatehouse_judge::record::{Op, WatchOptions};
 /// The lease IDs that the calls use.
 pub(in crate::fuzz) const LEASES: [i64; 4] = [1, 2, 3, 4];
 
-/// TTL of every lease, in seconds. Clients cannot see when a lease expires, so it must outlast the plan.
+/// TTL of every generated lease, in seconds. It is longer than any plan runs, because on a real cluster the clients
+/// cannot observe the moment at which a lease expires.
 pub(in crate::fuzz) const LEASE_TTL_S: i64 = 600;
 
-/// Names of the lock and of the election. Their keys begin with `a/` and `b/`, so the usual permissions cover them.
+/// Name of the lock that the generated calls use. Its keys begin with `a/`, which lies in the key ranges of the
+/// generated permissions.
 const LOCK: &str = "a";
+/// Name of the election that the generated calls use. Its keys begin with `b/`, which lies in the key ranges of the
+/// generated permissions.
 const ELECTION: &str = "b";
 
-/// A kind of call, or of a short sequence of calls.
+/// The kind of a generated v3 API call. Some kinds, such as `Lock`, produce a short sequence of calls.
 #[derive(Clone, Copy)]
 enum CallKind {
     KeyValue,
     Put,
-    /// A single key-value call inside one to three transactions, so that one permission decides the whole call.
+    /// A single key-value operation inside one to three nested transactions. One permission check then decides whether
+    /// the whole call is allowed.
     Wrapped,
     Watch,
     Lease,
@@ -50,12 +55,14 @@ const KIND_WEIGHTS: [(u64, CallKind); 11] = [
     (1, CallKind::Membership),
 ];
 
-/// Generator of the calls of one plan. It uses a random subset of the kinds of calls.
+/// Generator of random calls from the whole v3 API, for one test plan. Each generator picks a random subset of the
+/// kinds of calls when it is created, and produces only those kinds.
 pub(in crate::fuzz) struct WholeApiCallGenerator {
     kinds: WeightedChoices<CallKind>,
     key_value: KeyValueCallGenerator,
     admin: AdminCallGenerator,
-    /// Number of a machine that is not a member. Calls that name a member name this one, so that they change nothing.
+    /// Member number of a machine that is not in the cluster. Generated calls that target a member, such as
+    /// MemberRemove, use this number, so that they do not change the cluster.
     spare: u64,
     proclaimed_values: u64,
 }
@@ -88,7 +95,7 @@ impl WholeApiCallGenerator {
         }]
     }
 
-    /// Generates the calls of one action on users or roles.
+    /// Generates one random admin action on users or roles, and returns the calls that perform it.
     pub(in crate::fuzz) fn auth_calls(&self, rng: &mut Rng) -> Vec<Op> {
         self.admin.generate(rng)
     }

@@ -1,4 +1,4 @@
-//! Switches the audit log on in some generated plans, and adds auth changes that are spread over the plan's faults.
+//! Enables the audit log in some generated plans, and adds a client that makes auth changes while the faults happen.
 
 use crate::fuzz::ops::{grant_role, revoke_role};
 use crate::fuzz::profile::FuzzProfile;
@@ -7,13 +7,16 @@ use crate::plan::{AuditLevel, ClientSpec, Plan};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Name of a role without permissions, and of the only user who gets it. No other topic uses either.
+/// Name of both the user and the role that the audit log workload creates. The role has no permissions, and is granted
+/// only to this user. No other workload uses the user or the role.
 const NAME: &str = "audited";
 
 /// Longest pause before an auth change, in milliseconds.
 const PAUSE_MS_MAX: u64 = 250;
 
-/// Switches the audit log on for some seeds, most often in the profile that has the most power cuts and snapshots.
+/// Enables the audit log in a random share of the plans. The share is highest for the `disk` profile, which has the
+/// most power cuts and snapshots. Except in the `v2` profile, also adds a client that makes auth changes for the log to
+/// record.
 pub(in crate::fuzz) fn add(profile: FuzzProfile, plan: &mut Plan, rng: &mut Rng) {
     let share = match profile {
         FuzzProfile::Disk => 0.3,

@@ -10,20 +10,23 @@ use crate::plan::{
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Probability that a plan with JWTs reads its keys from files that change.
+/// Probability that a generated plan that uses JWTs also rotates the JWT keys during the run.
 const SEED_SHARE: f64 = 0.3;
 
-/// Time for which the added clients run, in milliseconds. It covers one rotation.
+/// Time for which the clients that test JWT key rotation run, in milliseconds. It is long enough for one complete
+/// rotation.
 const DURATION_MS: u64 = 7_000;
 
-/// The user of the added clients. No other client changes this user, so that its tokens stay valid.
+/// Name of the user for the clients that test JWT key rotation. No other client changes this user, so that the user's
+/// tokens stay valid.
 const USER: &str = "service";
 
-/// The key that the added clients write and watch.
+/// The key in the key-value store that clients write and watch while the JWT keys rotate.
 const KEY: &str = "rotation";
 
-/// In a random share of the plans with JWTs, rotates the keys. Some of the JWTs that clients sign then come from the
-/// identity provider, and further clients use tokens from before, during and after the rotation.
+/// Adds JWT key rotations to a random share of the plans that use JWTs. In those plans, some JWTs that clients would
+/// sign themselves come from an external identity provider instead. Also adds clients that use tokens issued before,
+/// during and after a rotation.
 pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
     let config = plan.cluster.signed_tokens.as_mut();
     let Some(config) = config.filter(|_| rng.chance(SEED_SHARE)) else {
@@ -34,7 +37,8 @@ pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
         rotations: 2,
         after_ms: RandomRange { low: 0, high: 500 },
         gap_ms: RandomRange { low: 0, high: 200 },
-        // Tokens with a longer lifetime outlive their key, as they do when a stolen key is removed at once.
+        // A token can still be unexpired when its key is removed. That also happens when an operator removes a stolen
+        // key at once.
         keep_old_ms: exactly(rng.one_of(&[0, 0, 2_000])),
         half_written_percent: rng.one_of(&[0, 20]),
     });
@@ -62,7 +66,8 @@ fn provider_token(user: &str) -> PlanStep {
     step
 }
 
-/// Returns a client that gets new tokens of all kinds throughout the rotation, and keeps using the earlier ones.
+/// Returns a client that repeatedly gets a new JWT while the JWT keys rotate, either by a login or from the identity
+/// provider. The client also keeps using its earlier JWTs.
 fn token_user(rng: &mut Rng) -> ClientSpec {
     const CALLS: u64 = 28;
     let mut steps = Vec::new();
@@ -104,7 +109,8 @@ fn new_token(rng: &mut Rng) -> PlanStep {
     step
 }
 
-/// Returns a client whose watch is open when the key of its token is removed.
+/// Returns a client that keeps a watch open during a JWT key rotation. The rotation removes the key that signed the
+/// client's token.
 fn watcher() -> ClientSpec {
     let watch = Op::Watch {
         key: KEY.into(),
@@ -116,8 +122,8 @@ fn watcher() -> ClientSpec {
     new_client("token-watcher", ANY_MEMBER, steps)
 }
 
-/// Returns a client that uses the provider's token for a user before that user is created, while the user exists, and
-/// after the user is deleted.
+/// Returns a client that gets a JWT from the identity provider for a user who does not exist yet. The client creates
+/// that user and later deletes it, and makes calls with the JWT after each of the two changes.
 fn deleted_user(rng: &mut Rng) -> ClientSpec {
     let in_session = |mut step: PlanStep| {
         step.when.session = Some("guest".to_owned());

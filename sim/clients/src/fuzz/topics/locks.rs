@@ -111,8 +111,8 @@ fn round_ops(
     ]
 }
 
-/// Name of the lock or election that the clients of a focused plan compete for. The role that gives access to the lock
-/// or election has the same name.
+/// Name of the lock or election that the clients compete for in a focused plan (a short generated test plan with one
+/// workload). The role that gives access to the lock or election has the same name.
 const NAME: &str = "queue";
 
 /// The user and lease ID of each client that competes for the lock or election.

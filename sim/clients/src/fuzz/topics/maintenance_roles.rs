@@ -1,5 +1,6 @@
-//! Workload for the maintenance roles. Only focused plans have it. Three users make maintenance calls, and calls that
-//! no maintenance role allows, while root grants, revokes, deletes and recreates their roles.
+//! Workload for the maintenance roles, such as `gatehouse:compact`, which let users other than root make maintenance
+//! calls. Only focused plans have this workload. Three users make maintenance calls, and also calls that no maintenance
+//! role allows. Meanwhile, root grants, revokes, deletes and recreates their roles.
 
 use crate::fuzz::focused_builder::FocusedPlanBuilder;
 use crate::fuzz::ops::{add_user, grant_role, plain_get, plain_put, revoke_role};
@@ -8,7 +9,7 @@ use crate::plan::{MemberRole, MemberSelector, PlanStep};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Each user, with the maintenance role that it holds at the start.
+/// The users of this workload, as `(user, role)`. `role` is the maintenance role that the user has at the start.
 const HOLDERS: [(&str, &str); 3] = [
     ("compactor", "gatehouse:compact"),
     ("archivist", "gatehouse:backup"),
@@ -17,10 +18,12 @@ const HOLDERS: [(&str, &str); 3] = [
 
 const CALLS_PER_USER: usize = 14;
 
-/// Number of times that root changes who holds a role.
+/// Number of rounds in which `root` takes a maintenance role away from a user, and usually grants it again.
 const ROUNDS: u64 = 5;
 
-/// Adds the users, their clients, the client that changes their roles, and a writer whose revisions they can compact.
+/// Adds the workload for the maintenance roles: three users who each have one such role, a client for each user, and a
+/// `root` client that revokes and grants the roles. Another `root` client writes a key, so that there are revisions to
+/// compact.
 pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let members = builder.plan.cluster.members;
     for (user, role) in HOLDERS {
@@ -41,8 +44,9 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
     add_role_changes(builder, rng);
 }
 
-/// Adds a client that changes roles as root. Right after each change, it makes a call as the affected user at another
-/// member, whose decision must reflect the change.
+/// Adds a client that revokes and grants maintenance roles as `root`, through the leader. Right after each change, the
+/// client makes a maintenance call as the affected user, through another member if there is one. That member must
+/// already allow or deny the call according to the change.
 fn add_role_changes(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     let other_member = match (builder.lagging_member, builder.plan.cluster.members) {
         (Some(member), _) | (None, member @ 1) => MemberSelector::One(member),
@@ -82,8 +86,8 @@ fn add_role_changes(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     }
 }
 
-/// Returns a call that the maintenance role `role` allows. No call raises an alarm: it would stay active for ever if
-/// the call that disarms it were lost or denied.
+/// Returns a random call that the maintenance role `role` allows. The call never raises an alarm, because the alarm
+/// would stay active forever if the call to disarm it were lost or denied.
 fn call_allowed_by(role: &str, members: u64, rng: &mut Rng) -> Op {
     let member = rng.between(1, members);
     match (role, rng.between(1, 5)) {
@@ -99,7 +103,8 @@ fn call_allowed_by(role: &str, members: u64, rng: &mut Rng) -> Op {
     }
 }
 
-/// Returns a call on keys, users or members, which no maintenance role allows.
+/// Returns a random call that none of the maintenance roles allows, such as a put, a role grant or the removal of a
+/// member.
 fn call_without_role(user: &str, rng: &mut Rng) -> Op {
     match rng.between(1, 6) {
         1 => plain_get("a"),

@@ -118,7 +118,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
         .add_client("root", everywhere, Vec::new())
         .steps
         .push(resumed);
-    // The checker requires an event only if there was also no fault for a while before it, so start these clients late.
+    // The checker requires a watch event to be delivered only if no fault happened shortly before the event. Start
+    // these clients late, so that this is the case.
     for client in builder.plan.clients[first..]
         .iter_mut()
         .filter(|_| is_fault_free)

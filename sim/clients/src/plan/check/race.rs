@@ -3,8 +3,9 @@
 use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
 
-/// Longest delay at a delay point, in milliseconds. The history does not record these delays as faults, so they must fit
-/// into the slack of the checker's time limits.
+/// Maximum value of the plan field `race.delay_ms`, the length of each delay that the `explore` command injects. The
+/// history does not record these delays as faults, so the checker does not extend its time limits for them. A delay
+/// must therefore be short enough not to make a correct server miss those limits.
 const DELAY_MS_MAX: u64 = 500;
 
 impl Plan {

@@ -5,7 +5,8 @@ use crate::plan::{FaultKind, Plan};
 use gatehouse_judge::record::Op;
 
 impl Plan {
-    /// Checks that the plan has at most one `force-new-cluster` fault, and nothing that cannot be combined with it.
+    /// Checks that the plan has at most one `force-new-cluster` fault. A plan with this fault must not contain
+    /// `disk-rot` or `disk-loss` faults, v2 calls, locks or elections.
     pub(super) fn check_forced_recovery(&self) -> CheckResult {
         let kinds = || self.faults.iter().map(|fault| &fault.kind);
         let forces = |kind: &&FaultKind| matches!(kind, FaultKind::ForceNewCluster { .. });

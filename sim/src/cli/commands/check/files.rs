@@ -20,7 +20,7 @@ const RESULTS_SUFFIX: &str = ".runs.jsonl";
 /// Names of the files in which a run of Jepsen stores its history, in order of preference.
 const JEPSEN_HISTORIES: [&str; 4] = ["history.edn", "history.txt", "history.json", "jepsen.log"];
 
-/// Names of files that identify the folder of a run of Jepsen.
+/// Names of files whose presence shows that a directory is the output of one Jepsen run.
 const JEPSEN_MARKERS: [&str; 4] = [
     "results.edn",
     "test.jepsen",
@@ -75,8 +75,8 @@ fn find_recursively(folder: &Path) -> Result<Vec<PathBuf>, CommandError> {
     Ok(found)
 }
 
-/// If `folder` belongs to one run of Jepsen, returns the file with its history. The other files repeat that history, or
-/// are results and logs.
+/// Returns the history file in `folder` if `folder` is the output directory of one Jepsen run, and `None` otherwise.
+/// Only one file is returned, because the directory's other files are copies of the same history, results or logs.
 fn jepsen_history_in(folder: &Path) -> Option<PathBuf> {
     let exists = |name: &&str| folder.join(name).is_file();
     let history = JEPSEN_HISTORIES.into_iter().find(exists)?;

@@ -12,7 +12,8 @@ use serde_json::json;
 use std::io::{self, Write};
 use std::path::Path;
 
-/// Checks `history` by `rules` and prints every finding. The text output begins with `file`, if that is given.
+/// Checks a `history` from a real cluster against the rule set `rules`, and prints every violation found. If `file` is
+/// given, the text output begins with that path.
 pub(super) fn check(
     file: Option<&Path>,
     history: &History,
@@ -27,7 +28,7 @@ pub(super) fn check(
         .filter(|event| matches!(event.what, What::Invoke { .. }))
         .count();
     match args.format {
-        // The line has all fields that the line for a simulated run has.
+        // This JSON line includes every field of the JSON line that `check` prints for a simulated run.
         OutputFormat::Json => json_line(
             out,
             &json!({
@@ -63,7 +64,8 @@ pub(super) fn check(
     Ok((ExitStatus::of(verdict.kind), verdict.kind))
 }
 
-/// Prints the verdict, which describes the first finding, then the other findings and the tolerated behaviour.
+/// Prints the result of checking a real cluster's history. The overall verdict comes first, and describes the first
+/// violation. It is followed by the other violations, and then by the behaviour that the rule set `rules` tolerates.
 fn print_report(
     report: &Report,
     history: &History,

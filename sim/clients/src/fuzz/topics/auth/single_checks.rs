@@ -24,8 +24,8 @@ const PAUSE_MS_MAX: u64 = 600;
 enum AuthCheckUnderTest {
     /// The permission check for a comparison inside a nested transaction.
     InnerComparison,
-    /// The check of a permission on one single key. The user also has a permission on a range that ends at this key,
-    /// and so excludes the key.
+    /// The permission check for a key that is also the exclusive end of a permitted range. The range does not cover the
+    /// key, so only the user's separate permission on that single key allows the call.
     LastKey,
     /// The check that prevents the user `root` from being deleted, or from losing the role `root`, while auth is
     /// enabled.
