@@ -48,13 +48,13 @@ pub(super) fn check_free_space(disk: &Disk) -> Result<(), DefragmentError> {
 }
 
 /// The background task that copies the database into a new file.
-pub(super) struct CopyTask {
+pub(super) struct DatabaseCopyTask {
     task: JoinHandle<Result<StoreCopy, DefragmentError>>,
     /// Dropping this sender stops the task after its current step.
     keep_running: oneshot::Sender<()>,
 }
 
-impl CopyTask {
+impl DatabaseCopyTask {
     /// Starts copying the database of the member `member_id`. Call it from the event loop, the store's only writer.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ impl CopyTask {
         storage: &Storage,
         disk: Disk,
         member_id: u64,
-    ) -> Result<CopyTask, DefragmentError> {
+    ) -> Result<DatabaseCopyTask, DefragmentError> {
         check_free_space(&disk)?;
         let mut copy = storage.begin_copy(disk.open_replacement()?)?;
         let (keep_running, mut stopped) = oneshot::channel();
@@ -78,7 +78,7 @@ impl CopyTask {
             }
             Ok(copy)
         });
-        Ok(CopyTask { task, keep_running })
+        Ok(DatabaseCopyTask { task, keep_running })
     }
 
     /// Waits until the task has copied the whole database except for the most recently changed rows, and returns the

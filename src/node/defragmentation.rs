@@ -1,6 +1,6 @@
 //! The state of a member's defragmentation: its current phase and the callers that wait for it.
 
-use super::defragment_tasks::{CopyTask, DefragmentError};
+use super::defragment_tasks::{DatabaseCopyTask, DefragmentError};
 use crate::storage::{BlobMover, StorageError, StoreCopy};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -30,7 +30,7 @@ pub(super) enum DefragmentPhase {
     /// The new database file must be created next.
     CreatingCopy,
     /// A background task is copying the database.
-    Copying(CopyTask),
+    Copying(DatabaseCopyTask),
     /// The copy lacks only the latest changes, so the event loop can finish it and switch to it.
     CaughtUp(Box<StoreCopy>),
     /// A background task is closing the replaced database file and truncating the blob file.

@@ -3,7 +3,9 @@
 
 use super::EventLoop;
 use crate::node::apply::AppliedBatchResults;
-use crate::node::defragment_tasks::{CopyTask, DefragmentError, check_free_space, spawn_cleanup};
+use crate::node::defragment_tasks::{
+    DatabaseCopyTask, DefragmentError, check_free_space, spawn_cleanup,
+};
 use crate::node::defragmentation::DefragmentPhase;
 use crate::node::failure::MemberError;
 use crate::planted::{Bug, planted};
@@ -123,7 +125,7 @@ impl EventLoop {
 
     async fn start_copy(&mut self) -> DefragmentPhase {
         let (storage, disk) = (&self.applier.storage, self.applier.disk.clone());
-        match blocking(|| CopyTask::spawn(storage, disk, self.raft.raft.id)) {
+        match blocking(|| DatabaseCopyTask::spawn(storage, disk, self.raft.raft.id)) {
             Ok(mut task) if planted(Bug::DefragmentBlocksEventLoop) => {
                 DefragmentPhase::after_copy(task.caught_up().await)
             }

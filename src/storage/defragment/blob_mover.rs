@@ -50,10 +50,13 @@ struct UnexaminedRows<K> {
 
 /// Key type of a table whose rows can refer to large values in the blob file. These tables are the raft log and the
 /// table of key versions.
-trait NumericKey: PrintableTableKey + for<'a> redb::Value<SelfType<'a> = Self> + Copy {}
+trait BlobReferencingTableKey:
+    PrintableTableKey + for<'a> redb::Value<SelfType<'a> = Self> + Copy
+{
+}
 
-impl NumericKey for u64 {}
-impl NumericKey for (i64, i64) {}
+impl BlobReferencingTableKey for u64 {}
+impl BlobReferencingTableKey for (i64, i64) {}
 
 impl Storage {
     /// Starts a pass that moves large values into the gaps of the blob file. Returns `None` if there are no gaps. The
@@ -136,7 +139,7 @@ impl BlobMover {
     }
 }
 
-impl<K: NumericKey> UnexaminedRows<K> {
+impl<K: BlobReferencingTableKey> UnexaminedRows<K> {
     fn all(store: &ReadTransaction, table: ChecksummedTable<K>) -> Result<Self, StorageError> {
         let rows = store.open_table(table)?;
         let last = rows.last()?.map(|(key, _)| key.value());
@@ -187,7 +190,7 @@ impl<K: NumericKey> UnexaminedRows<K> {
 
 /// Moves large values to new locations in the blob file, and updates the rows that refer to them. `keys` selects the
 /// rows of `table` whose values are moved.
-fn relocate<K: NumericKey>(
+fn relocate<K: BlobReferencingTableKey>(
     tables: &TransactionTables<'_>,
     table: ChecksummedTable<K>,
     keys: &[K],

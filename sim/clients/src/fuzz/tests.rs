@@ -21,7 +21,7 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
 }
 
 #[test]
-fn plans_expect_a_successful_call_unless_no_member_can_sign_jwts() {
+fn jwt_plans_require_a_successful_call_unless_their_only_signing_member_is_lost() {
     let is_exempt = |seed: &u64| broad_plan(FuzzProfile::Jwt, *seed).expect.allowed == 0;
     let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
     assert!((1..100).contains(&exempt.len()), "{exempt:?}");
@@ -136,7 +136,7 @@ fn generated_slow_clusters_without_faults_count_as_healthy() {
 }
 
 #[test]
-fn live_plans_are_valid_and_unchanged_by_adaptation() {
+fn plans_generated_for_a_real_cluster_are_valid_and_need_no_adapting() {
     for cluster_use in [ClusterUse::Shared, ClusterUse::Disposable] {
         for seed in 1..=200 {
             let generated = generate_live_plan(seed, cluster_use);
@@ -149,7 +149,7 @@ fn live_plans_are_valid_and_unchanged_by_adaptation() {
 }
 
 #[test]
-fn calls_that_affect_a_whole_cluster_are_generated_only_for_a_disposable_one() {
+fn cluster_wide_calls_are_generated_for_disposable_clusters_but_not_shared_ones() {
     let names = |cluster_use| -> BTreeSet<&str> {
         let clients = (1..=200).flat_map(|seed| generate_live_plan(seed, cluster_use).clients);
         let steps = clients.flat_map(|client| client.steps);

@@ -4,9 +4,9 @@ use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::{self, Formatter};
 
-struct Seed(u64);
+struct TomlSeed(u64);
 
-impl Serialize for Seed {
+impl Serialize for TomlSeed {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match i64::try_from(self.0) {
             Ok(seed) => serializer.serialize_i64(seed),
@@ -15,15 +15,15 @@ impl Serialize for Seed {
     }
 }
 
-impl<'de> Deserialize<'de> for Seed {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Seed, D::Error> {
-        deserializer.deserialize_any(SeedVisitor).map(Seed)
+impl<'de> Deserialize<'de> for TomlSeed {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TomlSeed, D::Error> {
+        deserializer.deserialize_any(TomlSeedVisitor).map(TomlSeed)
     }
 }
 
-struct SeedVisitor;
+struct TomlSeedVisitor;
 
-impl Visitor<'_> for SeedVisitor {
+impl Visitor<'_> for TomlSeedVisitor {
     type Value = u64;
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -45,12 +45,12 @@ impl Visitor<'_> for SeedVisitor {
 }
 
 pub(super) fn serialize<S: Serializer>(seeds: &[u64], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(seeds.iter().copied().map(Seed))
+    serializer.collect_seq(seeds.iter().copied().map(TomlSeed))
 }
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<u64>, D::Error> {
-    let seeds = Vec::<Seed>::deserialize(deserializer)?;
+    let seeds = Vec::<TomlSeed>::deserialize(deserializer)?;
     Ok(seeds.into_iter().map(|seed| seed.0).collect())
 }

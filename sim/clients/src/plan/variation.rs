@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_variations_are_rejected_with_the_expected_form() {
+    fn error_for_a_malformed_variation_describes_the_valid_syntax() {
         for (text, expected) in [
             ("120:3", "expected /EVENT:K or +POINT"),
             ("/120", "expected EVENT:K"),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn branch_replaces_later_branches() {
+    fn adding_a_branch_to_a_variation_removes_the_branches_at_later_events() {
         let variation: Variation = "/10:1/20:2+3".parse().unwrap();
         assert_eq!(variation.branched(15, 7).to_string(), "/10:1/15:7+3");
     }

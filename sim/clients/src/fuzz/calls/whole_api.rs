@@ -24,7 +24,7 @@ const ELECTION: &str = "b";
 
 /// The kind of a generated v3 API call. Some kinds, such as `Lock`, produce a short sequence of calls.
 #[derive(Clone, Copy)]
-enum CallKind {
+enum WholeApiCallKind {
     KeyValue,
     Put,
     /// A single key-value operation inside one to three nested transactions. One permission check then decides whether
@@ -41,24 +41,24 @@ enum CallKind {
 }
 
 /// Relative weight of each kind of call.
-const KIND_WEIGHTS: [(u64, CallKind); 11] = [
-    (4, CallKind::KeyValue),
-    (4, CallKind::Put),
-    (6, CallKind::Wrapped),
-    (3, CallKind::Watch),
-    (6, CallKind::Lease),
-    (1, CallKind::Lock),
-    (1, CallKind::Election),
-    (1, CallKind::ClusterInfo),
-    (1, CallKind::Auth),
-    (2, CallKind::Maintenance),
-    (1, CallKind::Membership),
+const KIND_WEIGHTS: [(u64, WholeApiCallKind); 11] = [
+    (4, WholeApiCallKind::KeyValue),
+    (4, WholeApiCallKind::Put),
+    (6, WholeApiCallKind::Wrapped),
+    (3, WholeApiCallKind::Watch),
+    (6, WholeApiCallKind::Lease),
+    (1, WholeApiCallKind::Lock),
+    (1, WholeApiCallKind::Election),
+    (1, WholeApiCallKind::ClusterInfo),
+    (1, WholeApiCallKind::Auth),
+    (2, WholeApiCallKind::Maintenance),
+    (1, WholeApiCallKind::Membership),
 ];
 
 /// Generator of random calls from the whole v3 API, for one test plan. Each generator picks a random subset of the
 /// kinds of calls when it is created, and produces only those kinds.
 pub(in crate::fuzz) struct WholeApiCallGenerator {
-    kinds: WeightedChoices<CallKind>,
+    kinds: WeightedChoices<WholeApiCallKind>,
     key_value: KeyValueCallGenerator,
     admin: AdminCallGenerator,
     /// Member number of a machine that is not in the cluster. Generated calls that target a member, such as
@@ -81,17 +81,17 @@ impl WholeApiCallGenerator {
     /// Generates one call, or a few calls that belong together.
     pub(in crate::fuzz) fn generate(&mut self, rng: &mut Rng) -> Vec<Op> {
         vec![match self.kinds.choose(rng) {
-            CallKind::KeyValue => self.key_value.generate(rng),
-            CallKind::Put => self.put(rng),
-            CallKind::Wrapped => self.wrapped(rng),
-            CallKind::Watch => watch(rng),
-            CallKind::Lease => lease_call(rng),
-            CallKind::Lock => return lock_calls(rng),
-            CallKind::Election => return self.election_calls(rng),
-            CallKind::ClusterInfo => cluster_info(rng),
-            CallKind::Auth => return self.auth_calls(rng),
-            CallKind::Maintenance => self.maintenance(rng),
-            CallKind::Membership => self.membership(rng),
+            WholeApiCallKind::KeyValue => self.key_value.generate(rng),
+            WholeApiCallKind::Put => self.put(rng),
+            WholeApiCallKind::Wrapped => self.wrapped(rng),
+            WholeApiCallKind::Watch => watch(rng),
+            WholeApiCallKind::Lease => lease_call(rng),
+            WholeApiCallKind::Lock => return lock_calls(rng),
+            WholeApiCallKind::Election => return self.election_calls(rng),
+            WholeApiCallKind::ClusterInfo => cluster_info(rng),
+            WholeApiCallKind::Auth => return self.auth_calls(rng),
+            WholeApiCallKind::Maintenance => self.maintenance(rng),
+            WholeApiCallKind::Membership => self.membership(rng),
         }]
     }
 
