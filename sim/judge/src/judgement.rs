@@ -49,8 +49,9 @@ fn assess_with(history: &History, examine: fn(&History) -> Judgement) -> Judgeme
     }
 }
 
-/// Checks `history` with the function `examine`. If a member forced a new cluster, the former cluster and the new one
-/// are checked as two histories, and the step between them is checked for property P25.
+/// Checks `history` with the function `examine`. If a member was restarted with `--force-new-cluster`, the events
+/// before and after that restart are checked as two separate histories. The new cluster must also have every entry that
+/// the member had applied, and must accept no earlier token (property P25).
 fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let Some(recovery) = ForceNewClusterRecovery::find(history) else {
         return with_v2(history, examine);

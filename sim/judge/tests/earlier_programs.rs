@@ -10,7 +10,7 @@ use gatehouse_judge::search::{Budget, Settled, settle};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{examine, examine_briefly, judge, marks, record, synthetic, words};
 
-/// A put that is denied although authentication is off.
+/// Returns a history in which a put is denied although authentication is off.
 fn wrongly_denied_put() -> History {
     // Every field is named, so a new one would break this program.
     let header = Header {
@@ -55,7 +55,8 @@ fn wrongly_denied_put() -> History {
     }
 }
 
-/// Has no wildcard, so a new variant would break this program.
+/// Returns the request of an `Invoke` event. The `match` has no wildcard arm on purpose: this test must stop compiling
+/// if the enum `What` of release 0.3.0 gains a variant.
 fn call_of(what: &What) -> Option<&Op> {
     match what {
         What::Invoke { op, .. } => Some(op),

@@ -15,7 +15,8 @@ pub(super) fn is_event(line: &str) -> bool {
     let Some((process, stage)) = words.next().zip(words.next()) else {
         return false;
     };
-    // After a number, any keyword counts, so that a damaged type is reported and not skipped.
+    // If the first word is a number, any keyword is accepted as the event type. A misspelt type is then reported as an
+    // error, instead of the line being skipped.
     let is_number = process.bytes().all(|byte| byte.is_ascii_digit());
     matches!(stage, ":invoke" | ":ok" | ":fail" | ":info")
         && process != ":type"
@@ -97,7 +98,8 @@ fn event(text: &str, begin: usize, at: usize) -> Result<Option<JepsenEvent<'_>>,
         Some(_) => Some(reader.form()?),
         None => None,
     };
-    // A failure with a trailing reason was not caused by a failed comparison, so its value is dropped.
+    // If a `:fail` event ends with an error, the call did not fail because of a comparison. Its value then says nothing
+    // about the register, and is dropped.
     let has_reason = stage == JepsenEventType::Fail && reader.peek()?.is_some();
     let value = value.filter(|_| !has_reason);
     // The error is printed without quotes, so it may not be valid EDN.

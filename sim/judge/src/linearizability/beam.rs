@@ -1,14 +1,14 @@
-//! Beam search for a linearization of one partition (Lowe's just-in-time linearization, with a bounded number of
-//! configurations).
+//! Beam search for a linearization of one partition. This is Lowe's just-in-time linearization, with a bounded number
+//! of candidate orders (Lowe calls them `configurations`).
 //!
 //! The depth-first search does badly if calls time out. It can hide a wrong choice by using up a timed-out write, and
-//! it notices the mistake only much later, when another response needs that write. This search instead goes through the
-//! responses in real-time order and keeps several [`Configuration`]s, preferring those that have used the fewest calls
-//! with an unknown outcome.
+//! it notices the mistake only much later, when another response needs that write. The beam search instead goes through
+//! the responses in real-time order and keeps several [`Configuration`]s, preferring those that have used the fewest
+//! calls with an unknown outcome.
 //!
-//! Every configuration stands for a valid order of the calls so far, so reaching the last response proves that the
-//! partition is linearizable. Running out of configurations proves a violation only if none was dropped to keep the
-//! beam narrow. Otherwise the search returns to a checkpoint and tries again with a wider beam.
+//! Every configuration is a valid order of the calls so far, so reaching the last response proves that the partition is
+//! linearizable. Running out of configurations proves a violation only if none was dropped to keep the beam narrow.
+//! Otherwise the search returns to a checkpoint and tries again with a wider beam.
 
 use super::budget::Budget;
 use super::configuration::{Configuration, ConfigurationSet, SlotSet, keep_best};
@@ -16,10 +16,12 @@ use super::model::Model;
 use super::partition::HistoryPartition;
 use super::search::HistoryPartitionSearchResult;
 
-/// Number of configurations that the beam search keeps, unless it is recovering from a dead end.
+/// Normal width of the beam: the number of candidate orders of the calls that the beam search keeps. The search widens
+/// the beam while it recovers from a dead end.
 const WIDTH_MIN: usize = 4;
 
-/// Number of events between two checkpoints of the beam search.
+/// Number of history events between two checkpoints. A checkpoint is a copy of the beam search's state, to which the
+/// search can return after a dead end.
 const CHECKPOINT_EVENTS: usize = 32;
 
 /// Beam search for a linearization of the calls to one independent object, such as one key. A search that has run out
@@ -32,28 +34,32 @@ pub(super) struct BeamSearch<'p, 'h, M: Model> {
     beam: Beam<M::State>,
     /// Earlier copies of the beam, oldest first, from which the search can start again.
     checkpoints: Vec<Beam<M::State>>,
-    /// Index of the latest event at which the search has run out of configurations.
+    /// Index of the latest history event at which the search reached a dead end, because none of its candidate orders
+    /// could be extended.
     dead_end: usize,
     /// Number of times that the search has returned to a checkpoint to get past the event `dead_end`.
     retries: u32,
     steps: u64,
 }
 
-/// The configurations that the beam search holds at one point of the history, and the calls in progress at that point.
+/// State of the beam search at one point of the history. It holds the candidate orders of the calls so far, and the
+/// calls that are in progress at that point.
 #[derive(Clone)]
 struct Beam<S> {
     /// Index of the next event to process.
     event: usize,
     configurations: Vec<Configuration<S>>,
-    /// Whether no configuration has been dropped so far to limit the width of the beam.
+    /// Whether the beam still holds every candidate order that could lead to a linearization. It becomes false when a
+    /// candidate is dropped to limit the beam's width.
     is_exhaustive: bool,
-    /// The call in each slot. A call with a known outcome occupies a slot from its invocation to its response.
+    /// The index of each call in progress, by slot. A slot is a small number that identifies a call with a known
+    /// outcome from its invocation to its response, and is then reused.
     calls: Vec<usize>,
-    /// Slots that hold a read-only call.
+    /// The calls in progress that are read-only.
     reads: SlotSet,
-    /// Slots that hold a blind write.
+    /// The calls in progress that are blind writes, whose result does not depend on the previous state.
     writes: SlotSet,
-    /// Slots that hold a call that is neither read-only nor a blind write, such as a successful compare-and-set.
+    /// The calls in progress that are neither read-only nor blind writes, such as a successful compare-and-set.
     updates: SlotSet,
 }
 
@@ -116,8 +122,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         HistoryPartitionSearchResult::Linearizable
     }
 
-    /// Restores an earlier beam after the search has run out of configurations. Each further failure at the same point
-    /// of the history goes back four times as far.
+    /// Returns to an earlier checkpoint after a dead end, where no candidate order could be extended. Each time the
+    /// search fails again at the same point of the history, it goes back four times as far.
     fn return_to_checkpoint(&mut self) {
         if self.beam.event > self.dead_end + CHECKPOINT_EVENTS {
             self.retries = 0;
@@ -132,7 +138,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         self.beam = self.checkpoints[self.checkpoints.len() - 1].clone();
     }
 
-    /// Returns the number of configurations to keep. It doubles with each retry, until the search is past its dead end.
+    /// Returns the width of the beam, which is the number of candidate orders to keep. The width doubles each time the
+    /// search retries a dead end, and returns to normal once the search is past that dead end.
     fn width(&self) -> usize {
         if self.beam.event > self.dead_end + CHECKPOINT_EVENTS {
             return WIDTH_MIN;
@@ -140,7 +147,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         WIDTH_MIN.saturating_mul(2_usize.saturating_pow(self.retries))
     }
 
-    /// Gives a slot to the newly invoked `call`, and adds the call to every configuration.
+    /// Processes the invocation of `call`. Assigns the call a slot (its number among the calls in progress), and
+    /// records in every candidate order that the call is waiting to be appended.
     fn process_invocation(&mut self, call: usize) {
         let (beam, entry) = (&mut self.beam, &self.part.calls[call]);
         let slot = (beam.reads | beam.writes | beam.updates).first_absent();
@@ -164,8 +172,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         }
     }
 
-    /// Processes the response to `call`: extends the order of each configuration until it includes `call`, and keeps
-    /// the best results. Returns `None`, and leaves the beam unchanged, if the budget runs out.
+    /// Processes the response to `call`: extends each candidate order until it includes `call`, and keeps the best
+    /// results. Returns `None`, and leaves the beam unchanged, if the budget runs out.
     fn process_response(&mut self, call: usize, budget: Budget) -> Option<()> {
         let mut occupied = (self.beam.reads | self.beam.writes | self.beam.updates).iter();
         let slot = occupied
@@ -179,8 +187,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         while !layer.is_empty() {
             let mut unfinished = Vec::new();
             for configuration in layer {
-                // In a later layer, a write is no longer required only because another write was appended. That other
-                // write can just as well be appended after this response.
+                // After the first layer, a returning write can have stopped being required only because another write
+                // was appended. That case is skipped, because the other write can just as well be appended after this
+                // response.
                 if is_first_layer || self.beam.reads.contains(slot) {
                     self.finish_without_placing(&configuration, slot, &mut finished);
                 }
@@ -217,7 +226,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(())
     }
 
-    /// Adds the configuration `from` to `finished` if the call in `slot` does not have to be appended to it.
+    /// Handles the case that the returning call, identified by `slot`, has already taken effect in the candidate order
+    /// `from`. If so, adds `from` to `finished` without appending the call.
     fn finish_without_placing(
         &mut self,
         from: &Configuration<M::State>,
@@ -232,15 +242,16 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         }
     }
 
-    /// Adds to `layer` every configuration that results from appending one call to `from`, other than the call in the
-    /// slot `returning`.
+    /// Adds to `layer` every candidate order that results from appending one call to `from`. The call whose response is
+    /// being processed, identified by the slot `returning`, is not appended.
     fn extend(
         &mut self,
         from: &Configuration<M::State>,
         returning: usize,
         layer: &mut Vec<Configuration<M::State>>,
     ) {
-        // If only blind writes are required, no call depends on what is appended before it.
+        // A blind write is valid in every state. If all required calls are blind writes, appending another call first
+        // cannot help.
         if (from.required - self.beam.writes).is_empty() {
             return;
         }
@@ -254,8 +265,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns the configuration after appending the call in `slot` to `from`. Returns `None` if the call is invalid
-    /// there, or if it would overwrite the effect of a call that nothing has observed.
+    /// Returns the candidate order that results from appending a call with a known outcome to `from`. `slot` identifies
+    /// the call among those in progress. Returns `None` if the call is invalid there, or if it would overwrite the
+    /// effect of the previous call before any read has seen that effect.
     fn place_answered(
         &mut self,
         from: &Configuration<M::State>,
@@ -269,9 +281,12 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(after)
     }
 
-    /// Returns the configuration after appending the first unused call of `group` to `from`. `group` is an index into
-    /// the groups of identical calls with an unknown outcome. Returns `None` if the group has no unused call that has
-    /// been sent yet, or if that call is invalid or cannot help to explain any response.
+    /// Returns the candidate order that results from appending a call with an unknown outcome to `from`. Identical
+    /// calls of this kind form a group, and `group` is the index of one group. The call is the group's first one that
+    /// is not yet in `from`.
+    ///
+    /// Returns `None` if no such call has been sent yet, or if the call is invalid or cannot help to explain any
+    /// response.
     fn place_optional(
         &mut self,
         from: &Configuration<M::State>,
@@ -284,7 +299,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
             return None;
         };
         let state = self.state_after(from, call)?;
-        // A blind write of the current value is still useful if it hides another write.
+        // A blind write that leaves the state unchanged is still useful if another blind write is required. That other
+        // write can then have taken effect unnoticed, just before this one.
         let is_write = self.part.calls[call].is_write;
         let hides_write = is_write && !(from.required & self.beam.writes).is_empty();
         if state == from.state && !hides_write {
@@ -296,8 +312,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(after)
     }
 
-    /// Returns the state after `call` takes effect in the configuration `from`. Returns `None` if the call is invalid
-    /// there, or if it would overwrite the effect of a call that nothing has observed.
+    /// Returns the object's state after `call` is appended to the candidate order `from`. Returns `None` if the call is
+    /// invalid there, or if it would overwrite the effect of the previous call before any read has seen that effect.
     fn state_after(&mut self, from: &Configuration<M::State>, call: usize) -> Option<M::State> {
         if from.is_last_call_unobserved && self.part.calls[call].is_write {
             return None;
@@ -305,8 +321,10 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         self.step(&from.state, call)
     }
 
-    /// Returns a copy of `from` in which `call` has led to `state`, and in which every read that is valid in `state`
-    /// has taken effect. The caller still has to record that `call` itself is used.
+    /// Returns the candidate order that results from appending `call` to `from`. `state` is the object's state after
+    /// `call`. Every read in progress whose response is valid in `state` is appended too.
+    ///
+    /// The caller of this method must still record in the result that `call` cannot be appended a second time.
     fn successor(
         &mut self,
         from: &Configuration<M::State>,

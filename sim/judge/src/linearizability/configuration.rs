@@ -1,5 +1,5 @@
-//! Configurations of the beam search, and the rules that decide which of them to keep. A configuration summarises one
-//! valid order of the calls so far.
+//! The candidate orders of the beam search, and the rules that decide which of them to keep. A candidate order is one
+//! valid order of the calls so far, of which only a summary is stored.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -7,30 +7,35 @@ use std::ops::{BitAnd, BitOr, Sub};
 use std::rc::Rc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Cost, in the ranking of configurations, of using up a blind write with an unknown outcome. It exceeds
-/// [`CONDITIONAL_COST`] because a blind write can explain a later response in any state.
+/// Penalty that a candidate order gets in the beam search's ranking for each blind write of unknown outcome that it
+/// includes. Each such write can be used only once, and an unused one can explain a later response in any state. The
+/// penalty is therefore higher than [`CONDITIONAL_COST`].
 const WRITE_COST: usize = 3;
 
-/// Cost, in the ranking of configurations, of using up a call that has an unknown outcome and whose effect depends on
-/// the state, such as a compare-and-set.
+/// Penalty that a candidate order gets in the beam search's ranking for each conditional call of unknown outcome that
+/// it includes. A call is conditional if its effect depends on the state, like a compare-and-set.
 const CONDITIONAL_COST: usize = 2;
 
-/// Number of counters in `Configuration::used` that count as one step or one stored state in the search budget.
+/// Number of elements of `Configuration::used` that cost as much as one search step or one stored state. The search
+/// uses this ratio to charge long lists to its budget.
 const COUNTERS_PER_UNIT: usize = 32;
 
 /// Number of comparisons between two configurations that are charged to the budget as one step.
 const COMPARISONS_PER_STEP: usize = 4;
 
-/// Summary of one valid order of the calls up to some point of a history. It holds all that matters for extending the
-/// order: the object's state, and the calls that must or may still be appended.
+/// One valid order of the calls up to some point of a history, which the beam search tries to extend to a
+/// linearization. Only what matters for extending the order is stored: the object's state, and the calls that must or
+/// may still be appended.
 #[derive(Clone)]
 pub(super) struct Configuration<S> {
     pub(super) state: S,
     state_hash: u128,
     /// Calls in progress that must be appended to the order before they return.
     pub(super) required: SlotSet,
-    /// Calls in progress that may be appended to the order, apart from reads. A blind write can be in this set without
-    /// being in `required`: it may already have taken effect unnoticed, just before another blind write.
+    /// The calls in progress that may still be appended to the order. Reads are never in this set.
+    ///
+    /// A blind write can be in this set without being in `required`. Such a write may already have taken effect just
+    /// before another blind write, which overwrote it before any read saw it.
     pub(super) available: SlotSet,
     /// Whether the order ends with a blind write or a call with an unknown outcome, with no read after it. Appending a
     /// blind write is then pointless, because it would erase the effect of that last call.
@@ -42,8 +47,8 @@ pub(super) struct Configuration<S> {
 }
 
 impl<S: Hash> Configuration<S> {
-    /// Creates the configuration of the empty order. `groups` is the number of groups of identical calls with an
-    /// unknown outcome.
+    /// Creates an empty candidate order, in which the object has the state `state`. Identical calls with an unknown
+    /// outcome form a group, and `groups` is the number of these groups.
     pub(super) fn initial(state: S, groups: usize) -> Self {
         Configuration {
             state_hash: hash(&state),
@@ -88,8 +93,10 @@ impl<S> Configuration<S> {
         1 + self.used.len() / COUNTERS_PER_UNIT
     }
 
-    /// Returns whether this configuration makes `other` redundant, which must have the same state. It does if every
-    /// call that it requires is also required by `other`, and every call that `other` can append is also open to it.
+    /// Returns whether this candidate order makes `other` redundant. Both must lead to the same state of the object.
+    ///
+    /// Two conditions must hold. Every call that must still be appended to `self` must also be appended to `other`.
+    /// Every call that may still be appended to `other` may also be appended to `self`.
     fn dominates(&self, other: &Self) -> bool {
         let mut counters = self.used.iter().zip(other.used.iter());
         self.cost <= other.cost
@@ -105,18 +112,21 @@ fn hash(state: &impl Hash) -> u128 {
     hasher.digest128()
 }
 
-/// A set of configurations in which none makes another one redundant.
+/// A set of candidate orders for the beam search, without redundant ones. An order is redundant if another order in the
+/// set can be extended in every way that it can.
 pub(super) struct ConfigurationSet<S> {
-    /// Slots of the calls that are neither read-only nor blind writes. One configuration can make another redundant
-    /// only if both still require the same of these calls.
+    /// The calls in progress that are neither read-only nor blind writes, such as a compare-and-set. Two candidate
+    /// orders are compared for redundancy only if they agree on which of these calls must still be appended.
     updates: SlotSet,
-    /// The configurations, by the hash of their state and by the slots in `updates` that they require.
+    /// The candidate orders, grouped so that only orders in the same group need to be compared for redundancy. The
+    /// map's key holds the hash of an order's state, and the calls of `updates` that must still be appended to the
+    /// order.
     buckets: BTreeMap<(u128, SlotSet), Vec<Configuration<S>>>,
     size: usize,
 }
 
 impl<S> ConfigurationSet<S> {
-    /// Creates an empty set. `updates` holds the slots of the calls that are neither read-only nor blind writes.
+    /// Creates an empty set. `updates` holds the calls in progress that are neither read-only nor blind writes.
     pub(super) fn new(updates: SlotSet) -> Self {
         ConfigurationSet {
             updates,
@@ -125,8 +135,8 @@ impl<S> ConfigurationSet<S> {
         }
     }
 
-    /// Adds the configuration `new`, unless a member of the set makes it redundant, and returns whether it was added.
-    /// The work is added to the step counter `steps`.
+    /// Adds the candidate order `new`, unless an order in the set makes it redundant. Returns whether `new` was added.
+    /// Increases the search's step counter `steps` by the cost of the comparisons.
     pub(super) fn insert(&mut self, new: Configuration<S>, steps: &mut u64) -> bool {
         let key = (new.state_hash, new.required & self.updates);
         let bucket = self.buckets.entry(key).or_default();
@@ -150,8 +160,8 @@ impl<S> ConfigurationSet<S> {
     }
 }
 
-/// Keeps the `width` most promising of `configurations`, and returns whether all were kept. `writes` holds the slots of
-/// the blind writes.
+/// Keeps only the `width` most promising candidate orders in `configurations`. Returns `true` if none had to be
+/// dropped. `writes` holds the calls in progress that are blind writes.
 pub(super) fn keep_best<S>(
     configurations: &mut Vec<Configuration<S>>,
     width: usize,
@@ -163,8 +173,8 @@ pub(super) fn keep_best<S>(
     // A required call that depends on the state may yet need a call with an unknown outcome to become valid.
     let penalty = |one: &Configuration<S>| one.cost + (one.required - writes).len();
     configurations.sort_by_key(|one| (penalty(one), std::cmp::Reverse(one.available.len())));
-    // Configurations that differ only in the used calls with an unknown outcome must not crowd out all others, so each
-    // such variant ranks lower than the one before it.
+    // Many candidate orders can differ only in which calls of unknown outcome they include. They must not crowd out all
+    // other orders, so each further one of them gets an extra penalty.
     let mut variants: BTreeMap<_, usize> = BTreeMap::new();
     let mut ranked = Vec::from_iter(configurations.drain(..).map(|one| {
         let earlier = variants
@@ -184,7 +194,7 @@ pub(super) fn keep_best<S>(
 pub(super) struct SlotSet(u128);
 
 impl SlotSet {
-    /// Number of slots, and so the largest number of concurrent calls that the beam search supports.
+    /// Maximum number of calls in the set. The beam search supports at most this many concurrent calls.
     pub(super) const CAPACITY: usize = u128::BITS as usize;
 
     pub(super) fn insert(&mut self, slot: usize) {

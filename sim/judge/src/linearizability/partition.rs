@@ -177,7 +177,8 @@ impl<'h, M: Model> HistoryPartition<'h, M> {
     }
 
     /// Groups the calls that have an unknown outcome and may change the state, so that each group holds identical
-    /// requests. The calls of a group, and the first calls of the groups, are in the order in which they were sent.
+    /// requests. Within a group, the calls are sorted by send time. The groups are sorted by the send time of their
+    /// first call.
     pub(super) fn identical_optional_calls(&self) -> Vec<Vec<usize>> {
         let mut groups: Vec<Vec<usize>> = Vec::new();
         let mut group_of = vec![0; self.calls.len()];

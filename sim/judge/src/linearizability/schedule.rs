@@ -26,7 +26,7 @@ pub(super) struct NonLinearizablePartition<'p, 'h, M: Model> {
     pub(super) part: &'p HistoryPartition<'h, M>,
     /// Index, among the partition's calls, of the call that cannot be put anywhere in the order.
     pub(super) blocked: usize,
-    /// Limits within which the violation was found.
+    /// The limits on search steps and stored states under which the search found the violation.
     pub(super) budget: Budget,
 }
 
@@ -77,16 +77,17 @@ pub(super) fn search_in_rounds<'p, 'h, M: Model>(
 /// the calls to one independent object, such as one key.
 struct UndecidedPartition<'p, 'h, M: Model> {
     part: &'p HistoryPartition<'h, M>,
-    /// Highest step limit at which the depth-first search has given up. `None` if it has reached the memory limit, so
-    /// that more steps cannot help it.
+    /// Highest step limit at which the depth-first search has given up. It is `None` if that search has reached the
+    /// memory limit, in which case a higher step limit would not help.
     depth_first_steps: Option<u64>,
-    /// The beam search. `None` if it does not support this many concurrent calls, or has reached the memory limit.
+    /// The beam search of this partition. It is `None` if the partition has too many concurrent calls for a beam
+    /// search, or if that search has reached the memory limit.
     beam: Option<BeamSearch<'p, 'h, M>>,
 }
 
 impl<M: Model> UndecidedPartition<'_, '_, M> {
-    /// Continues the beam search and then restarts the depth-first search, each within the limits `round`. The steps
-    /// that they take are subtracted from `steps_left`.
+    /// Runs one round of the search: continues the beam search, and then restarts the depth-first search. Each of the
+    /// two may use the budget `round`. The steps that they take are subtracted from `steps_left`.
     fn run(
         &mut self,
         model: &M,

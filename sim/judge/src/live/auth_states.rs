@@ -9,19 +9,23 @@ use crate::model::AuthAccounts;
 use crate::record::{Grant, GrantKind, Op};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of candidates at one moment. Each change with an unknown outcome can multiply their number.
+/// Maximum number of possible auth states that are tracked for one moment of the history. Each auth change with an
+/// unknown outcome can multiply the number of possible states.
 const CANDIDATES_MAX: usize = 4_096;
 
-/// The possible auth states of a history, over time.
+/// The auth states (users, roles and permissions) that the cluster may have had at each moment of a history.
 pub(super) struct AuthStates {
-    /// The possible states, keyed by the index of the event from which they apply. They apply until the next key.
+    /// The possible auth states for each period of the history. The map's key is the index of the event at which the
+    /// period begins. A period ends where the next one begins.
     periods: BTreeMap<usize, Vec<AuthAccounts>>,
-    /// Index of the event from which the states are unknown, or [`NEVER`]. They become unknown if there are too many
-    /// of them, or if a change succeeded that is impossible in all of them.
+    /// Index of the history event from which the possible auth states are no longer known, or [`NEVER`] if they are
+    /// known to the end. Tracking stops if there are too many possible states. It also stops if an auth change
+    /// succeeded although it is invalid in every possible state.
     known_until: usize,
 }
 
-/// One way in which the changes so far can have happened: a state, and the unfinished calls whose changes it contains.
+/// One auth state that the cluster may have at some moment. `applied` holds the numbers of the calls that have already
+/// taken effect in this state, but have not returned yet.
 #[derive(Clone)]
 struct Candidate {
     accounts: AuthAccounts,
@@ -29,8 +33,10 @@ struct Candidate {
 }
 
 impl AuthStates {
-    /// Computes the states that `calls` can have produced. `additive_grants` holds the numbers of the GrantPermission
-    /// calls that may have added to an earlier permission for their range, instead of replacing it.
+    /// Computes the auth states that `calls` may have produced.
+    ///
+    /// A GrantPermission call normally replaces the role's earlier permission for the same key range. `additive_grants`
+    /// holds the numbers of the GrantPermission calls that may have left the earlier permission in place.
     pub(super) fn of(
         calls: &BTreeMap<u64, Call<'_>>,
         additive_grants: &BTreeSet<u64>,
@@ -88,8 +94,9 @@ impl AuthStates {
     }
 }
 
-/// Returns the numbers of the calls that grant a range to a role for the second time, while the role may also hold
-/// another range with the same first key. In that case etcd can keep both permissions for the range.
+/// Returns the numbers of the GrantPermission calls after which etcd may keep a role's old permission for a key range
+/// as well as the new one. This can happen if the role was granted the same range before, and was also granted a
+/// different range with the same first key.
 pub(super) fn repeated_grants(calls: &BTreeMap<u64, Call<'_>>) -> BTreeSet<u64> {
     let grants = calls.values().filter_map(|call| match call.op {
         Op::GrantPermission { role, grant } if !call.is_refused() => Some((call, role, grant)),
@@ -127,7 +134,8 @@ fn is_auth_change(op: &Op) -> bool {
     )
 }
 
-/// Returns the alternative effects of `op`. A grant that adds to an earlier one can result in read and write access.
+/// Returns the auth changes that `op` may amount to. Normally this is only `op` itself. If `is_additive` is true, `op`
+/// is a grant that may leave an earlier permission in place, so a grant of both read and write access is returned too.
 fn possible_effects(op: &Op, is_additive: bool) -> Vec<Op> {
     let mut effects = vec![op.clone()];
     if is_additive && let Op::GrantPermission { role, grant } = op {
@@ -143,8 +151,9 @@ fn possible_effects(op: &Op, is_additive: bool) -> Vec<Op> {
     effects
 }
 
-/// Adds every candidate that results from applying further `unfinished` calls, in any order. Stops once there are more
-/// than [`CANDIDATES_MAX`].
+/// Extends `candidates`, a list of possible auth states, with every state that can be reached by applying calls from
+/// `unfinished` in any order. `unfinished` holds the auth changes that have been sent but have not returned. Stops once
+/// the list is longer than [`CANDIDATES_MAX`].
 fn add_successors(candidates: &mut Vec<Candidate>, unfinished: &BTreeMap<u64, Vec<Op>>) {
     let identify =
         |candidate: &Candidate| (identity(&candidate.accounts), candidate.applied.clone());
@@ -178,7 +187,8 @@ fn distinct_states(candidates: &[Candidate]) -> Vec<AuthAccounts> {
         .collect()
 }
 
-/// Returns a value that is equal only for equivalent states. The fingerprint alone omits the users' epochs.
+/// Returns a key by which duplicate auth states are detected. It consists of the state's hash and each user's epoch,
+/// which the hash does not cover. An epoch is a number that changes whenever the user's tokens become invalid.
 fn identity(state: &AuthAccounts) -> (u128, Vec<Option<u64>>) {
     let users = state.user_names();
     let epochs = users.iter().map(|user| state.epoch(user));

@@ -9,7 +9,8 @@ use std::fmt;
 /// Event index that stands for "after the end of the history".
 pub(super) const NEVER: usize = usize::MAX;
 
-/// A stretch of the history, from just after the event with the index `from` until just before the event `to`.
+/// An interval of a history, given by two event indices. It starts just after the event `from` and ends just before the
+/// event `to`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Interval {
     pub(super) from: usize,
@@ -85,8 +86,10 @@ impl<'h> Call<'h> {
         matches!(self.outcome, Some(Outcome::Refused { .. }))
     }
 
-    /// Returns the error that the call got, if the model knows it. etcd sends the errors of its Lock, Election and
-    /// Maintenance services with the gRPC code `Unknown`, so the message counts even if the outcome is unknown.
+    /// Returns the error that the call got, or `None` if it got no error that the checker's model knows.
+    ///
+    /// An error with the gRPC code `Unknown` is recorded as an unknown outcome. Its message is still used here, because
+    /// etcd sends all errors of its Lock, Election and Maintenance services with that code.
     pub(super) fn error(&self) -> Option<Refusal> {
         match self.outcome? {
             Outcome::Refused { message, .. } => Refusal::from_message(message),
@@ -97,8 +100,8 @@ impl<'h> Call<'h> {
         }
     }
 
-    /// Returns the interval in which the call was decided and took effect. A call without a definite outcome can still
-    /// take effect after its client has given up.
+    /// Returns the interval of the history in which the call was authorised or denied, and in which it took effect. If
+    /// the outcome is unknown, the interval never ends, because the call can take effect after its client has given up.
     pub(super) fn interval(&self) -> Interval {
         let is_definite = self.reply().is_some() || self.is_refused() || self.error().is_some();
         Interval {

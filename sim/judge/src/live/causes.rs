@@ -1,9 +1,11 @@
-//! The causes that findings are grouped by. A cause is one check that a server can lack, or one promise that it can
-//! break. Calls that a server checks in one place share a cause, so that one bug gives one finding.
+//! The causes by which violations are grouped. A cause is one check that a server may have skipped, or one guarantee
+//! that it may have broken. Calls that a server checks in the same piece of code share a cause, so that one bug is
+//! reported only once.
 
 use super::report::Impact;
 
-/// The cause of a violation: the parts of a [`Finding`](super::Finding) that do not depend on the history.
+/// The cause of a violation, such as a missing permission check in nested transactions. It holds the fields of a
+/// reported [`Finding`](super::Finding) that do not depend on the particular history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cause {
     pub(super) signature: &'static str,
@@ -14,7 +16,7 @@ pub(super) struct Cause {
 }
 
 impl Cause {
-    /// Returns this cause with the impact of an unauthorised write if `is_write`, and of an unauthorised read
+    /// Returns a copy of this cause with a new `impact`: `UnauthorisedWrite` if `is_write` is true, and `DataDisclosed`
     /// otherwise.
     pub(super) fn for_access(self, is_write: bool) -> Cause {
         let impact = if is_write {

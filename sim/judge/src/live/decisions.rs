@@ -1,5 +1,6 @@
-//! Checks each call's auth decision on its own. A call may be allowed if some auth state during the call allows it, and
-//! may be denied if some such state denies it.
+//! Checks, for each call separately, whether the server was right to allow or to deny it (its auth decision). Several
+//! auth states can be possible during a call. The server may allow the call if one of these states allows it, and may
+//! deny the call if one of them denies it.
 //!
 //! Because the calls are checked independently, one wrong decision does not hide another.
 
@@ -15,19 +16,22 @@ use crate::record::{Op, Outcome};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Conclusions about the calls' auth decisions, for the search for an order.
+/// Results of checking whether the server was right to allow or to deny each call. The linearization search, which runs
+/// afterwards, uses these results.
 #[derive(Default)]
 pub(super) struct Decisions {
-    /// Numbers of the calls whose auth decision the search must not check, because it was reported or is tolerated.
+    /// Numbers of the calls whose token and permissions the linearization search must not check. The server's decision
+    /// to allow or deny such a call has already been reported as wrong, or the rule set may tolerate it.
     pub(super) settled: BTreeSet<u64>,
-    /// The calls that were or may have been executed although some possible state denies them, by call number. Each has
-    /// the cause to report if the search shows that it ran in such a state.
+    /// The calls that may have been executed without permission, keyed by call number. The server did not reject these
+    /// calls, and at least one of the auth states that were possible at the time denies them. The value is the cause to
+    /// report if the linearization search shows that the call ran in a state that denies it.
     pub(super) suspects: BTreeMap<u64, Cause>,
     /// Numbers of the lock and election calls that were denied before they could write their key.
     pub(super) denied_outright: BTreeSet<u64>,
 }
 
-/// Checks the auth decision of every call.
+/// Checks, for every call, whether the server was right to allow or to deny it.
 pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) -> Decisions {
     let mut decisions = Decisions::default();
     for call in evidence.calls.values() {
@@ -47,22 +51,27 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) -> Decisio
     decisions
 }
 
-/// The reason why a state denies a call. A caller that gets further through the checks has a greater value.
+/// The reason why a call must be denied in a given auth state. Values are ordered like the auth checks: the later the
+/// check that fails, the greater the value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Denial {
     NoValidToken,
-    /// The caller lacks the requirement with this index, and has all earlier ones.
+    /// The caller lacks a permission. The field is the index of the first missing one in the list of permissions that
+    /// the call needs.
     Lacks(usize),
 }
 
-/// The check of one call's auth decision.
+/// Checks whether the server was right to allow or to deny one call.
 struct CallCheck<'e, 'h> {
     evidence: &'e Evidence<'h>,
     call: &'e Call<'h>,
     service: Service,
-    /// The interval whose states the call's member can have had if it lags.
+    /// The interval of the history from which the auth state of the call's member may date, if that member lags behind
+    /// the cluster.
     lagging: Interval,
-    /// The interval whose states may decide the call under every rule set.
+    /// The interval of the history whose auth states every rule set accepts as the basis for allowing or denying the
+    /// call. It is the duration of the call. For a call that a member answers from its local state, it equals
+    /// `lagging`.
     interval: Interval,
 }
 
@@ -83,7 +92,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         }
     }
 
-    /// Checks the call. Returns whether its decision was reported as wrong or counted as tolerated.
+    /// Checks whether the server was right to allow or to deny the call. Returns `true` if the server's decision was
+    /// reported as a violation, or was counted as a deviation that the rule set tolerates.
     fn run(&self, findings: &mut Findings) -> bool {
         let call = self.call;
         let is_in_search = matches!(
@@ -142,7 +152,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         }
     }
 
-    /// Returns whether `error` concerns the caller, as opposed to the request.
+    /// Returns whether `error` means that the caller failed authentication or authorisation. Other errors concern the
+    /// content of the request.
     fn is_denial(&self, error: Refusal) -> bool {
         match error {
             Refusal::UserEmpty => {
@@ -155,7 +166,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         }
     }
 
-    /// Checks a call that was denied with `error`. Returns whether that was reported or tolerated.
+    /// Checks whether the server was right to deny the call with `error`. Returns `true` if the denial was reported as
+    /// a violation, or was counted as a deviation that the rule set tolerates.
     fn check_denied(&self, error: Refusal, findings: &mut Findings) -> bool {
         let (evidence, call) = (self.evidence, self.call);
         let is_about_token = error == Refusal::InvalidToken;
@@ -199,7 +211,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         true
     }
 
-    /// Checks a call that passed the server's auth checks. Returns whether that was reported or tolerated.
+    /// Checks whether the server was right to let the call pass its auth checks. Returns `true` if allowing the call
+    /// was reported as a violation, or was counted as a deviation that the rule set tolerates.
     fn check_allowed(&self, findings: &mut Findings) -> bool {
         if self.certain_denial(self.interval).is_none() {
             return false;
@@ -251,8 +264,9 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         true
     }
 
-    /// Returns whether the search for an order must skip the call's auth decision. The search knows only Gatehouse's
-    /// rules, so it could reject a response that the rule set tolerates.
+    /// Returns whether the linearization search must skip the check of this call's token and permissions. The search
+    /// implements only Gatehouse's auth rules. When a history is checked by etcd's rules, the search could therefore
+    /// reject a response that is correct for etcd.
     fn is_exempt_from_search(&self, findings: &mut Findings) -> bool {
         let (evidence, call) = (self.evidence, self.call);
         let is_token_in_doubt = evidence.may_have_invalid_token(call)
@@ -273,8 +287,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             || lists_root_role && findings.tolerate(Tolerance::RootRoleListsStoredGrants)
     }
 
-    /// Returns whether this is a lock or election call that was denied, and whose caller never had the permission for
-    /// its key.
+    /// Returns whether this is a lock or election call that was denied before it could write its key. That is certain
+    /// if the call was denied, and every auth state that its member may have had denies it.
     fn is_denied_outright(&self) -> bool {
         if self.service != Service::Queue || !self.evidence.states.cover(self.lagging) {
             return false;
@@ -286,13 +300,14 @@ impl<'e, 'h> CallCheck<'e, 'h> {
                 .all(|state| self.denial_in(state, &needed).is_some())
     }
 
-    /// Returns whether all rule sets require the call's permission to be checked on the cluster's current state.
+    /// Returns whether the server must check the call's permissions against the cluster's current auth state, even
+    /// under etcd's rules. etcd may check other calls against the outdated state of a lagging member.
     fn needs_current_state(&self) -> bool {
         matches!(self.service, Service::KeyValue | Service::Auth)
     }
 
-    /// Returns whether the token was valid on a lagging member, and its user had the `needed` permissions during the
-    /// call.
+    /// Returns whether the call is allowed if its token is checked against the outdated state of a lagging member. The
+    /// token's user must still have had the `needed` permissions at some moment during the call.
     fn is_allowed_with_lagging_token(&self, needed: &[Requirement<'_>]) -> bool {
         self.evidence.token(self.call).is_some_and(|token| {
             let is_permitted = |state| {
@@ -306,8 +321,11 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         })
     }
 
-    /// Returns why every state of `interval` denies the call, or `None` if some state may allow it. The result
-    /// describes the state in which the caller gets furthest, and includes the requirements to which the denial refers.
+    /// Returns why the call must be denied, if every auth state that was possible during `interval` denies it. Returns
+    /// `None` if some state may allow the call.
+    ///
+    /// The tuple holds the reason for the denial, the auth state to which that reason applies, and the permissions that
+    /// the call needs. Of all possible states, the one in which the caller passes the most checks is chosen.
     fn certain_denial(
         &self,
         interval: Interval,
@@ -324,7 +342,9 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         Some((denial, state, needed))
     }
 
-    /// Returns the cause to report if the call ran in one of the states that deny it, or `None` if no state does.
+    /// Returns the cause of violation to report if the call turns out to have run without permission. Returns `None` if
+    /// every auth state that was possible during the call allows it, or if it is neither a key-value call nor an auth
+    /// call.
     fn possible_denial(&self) -> Option<Cause> {
         if !self.needs_current_state() {
             return None;
@@ -360,8 +380,11 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         lacking.map(Denial::Lacks)
     }
 
-    /// Returns the cause to report if the call was allowed despite `denial`. A lease, maintenance or membership call
-    /// that lacks its check accepts anonymous callers and invalid tokens alike, so both get the same cause.
+    /// Returns the cause of violation to report if the server allowed the call, although it should have denied it for
+    /// the reason `denial`.
+    ///
+    /// For a lease, maintenance or membership call, a missing token and an invalid token give the same cause. A server
+    /// that skips the auth check of such a call accepts both.
     fn cause_of(&self, denial: Denial, needed: &[Requirement<'_>]) -> Cause {
         let first = needed
             .first()

@@ -9,26 +9,32 @@ use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{History, Op, RuleSet, What};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A history, indexed for the checks.
+/// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
+/// tokens and member outages.
 pub(super) struct Evidence<'h> {
     pub(super) history: &'h History,
     pub(super) calls: BTreeMap<u64, Call<'h>>,
     pub(super) states: AuthStates,
     pub(super) writes: Writes<'h>,
-    /// Numbers of the calls to which [`Tolerance::RepeatedGrantAdds`] applies.
+    /// Numbers of the GrantPermission calls that may have left the role's earlier permission for the same key range in
+    /// place. Only etcd's rules allow this; see [`Tolerance::RepeatedGrantAdds`].
     pub(super) additive_grants: BTreeSet<u64>,
     /// The tokens, by the call number of their login.
     tokens: BTreeMap<u64, Token<'h>>,
-    /// The intervals from a kill to the following restart, each with the number of its member.
+    /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
+    /// event that killed the member to the event that restarted it.
     outages: Vec<(u64, Interval)>,
 }
 
-/// A simple token.
+/// One of etcd's simple auth tokens (as opposed to a JWT), with the login that issued it.
 pub(super) struct Token<'h> {
     pub(super) login: Call<'h>,
     pub(super) user: &'h str,
-    /// The epochs of the user in which the token can have been issued. The set is empty if the login should have
-    /// failed. The search for an order reports such a login, and its token counts as both valid and invalid.
+    /// The epochs that the user may have had when the token was issued. An epoch is a number that changes whenever the
+    /// user's tokens become invalid, for example at a password change.
+    ///
+    /// The set is empty if the login should have failed. The linearization search reports that login as a violation, so
+    /// the other checks let a server either accept or reject the token.
     epochs: BTreeSet<u64>,
 }
 
@@ -46,7 +52,7 @@ impl Token<'_> {
 }
 
 impl<'h> Evidence<'h> {
-    /// Indexes a well-formed history.
+    /// Builds the lookup tables for `history`, which must be well formed.
     pub(super) fn of(history: &'h History, rules: RuleSet) -> Evidence<'h> {
         let calls = calls::read(history);
         let mut additive_grants = BTreeSet::new();
@@ -111,7 +117,8 @@ impl<'h> Evidence<'h> {
         })
     }
 
-    /// Returns whether some state during `interval` lets the caller of `call` read `key`.
+    /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
+    /// possible during `interval`.
     pub(super) fn may_read(&self, call: &Call<'_>, key: &str, interval: Interval) -> bool {
         let (token, key) = (self.token(call), KeyRange::new(key, ""));
         self.states.during(interval).any(|state| {
@@ -132,8 +139,11 @@ impl<'h> Evidence<'h> {
         })
     }
 
-    /// Returns the interval from which the member of `call` can have taken its state, if it lags. A member that has
-    /// answered a linearizable call is at least as up to date as the cluster was when that call was sent.
+    /// Returns the interval of the history from which the state of a lagging member may date when that member handles
+    /// `call`.
+    ///
+    /// The interval starts when the latest linearizable call that the member had already answered was sent. To answer
+    /// that call, the member had to catch up with the cluster. The interval ends with `call`.
     pub(super) fn lagging_interval(&self, call: &Call<'_>) -> Interval {
         let is_linearizable = |op: &Op| {
             let service = Service::of(op);
@@ -152,8 +162,8 @@ impl<'h> Evidence<'h> {
         }
     }
 
-    /// Returns the keys that were attached to their leases during the whole of `interval`, apart from the effects of
-    /// `call` itself.
+    /// Returns the keys that were certainly attached to a lease during the whole of `interval`. Whether `call` itself
+    /// deletes or detaches a key is ignored.
     pub(super) fn certainly_leased(&self, call: &Call<'_>, interval: Interval) -> Vec<LeasedKey> {
         let mut leased = Vec::new();
         for (put, key, _, lease) in self.writes.leased_puts() {
@@ -188,7 +198,8 @@ impl<'h> Evidence<'h> {
     }
 }
 
-/// Finds the outages of members from the fault events `kill n2` and `restart n2`.
+/// Returns the periods during which a member was down, each with the member's number. They are read from fault events
+/// such as `kill n2` and `restart n2`.
 fn outages(history: &History) -> Vec<(u64, Interval)> {
     let mut outages: Vec<(u64, Interval)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Collects the results of the checks, and applies the rule set to them.
+//! Collects the results of the checks, and decides by the rule set which deviations are tolerated.
 
 use super::calls::Call;
 use super::causes::{self, Cause};
@@ -8,7 +8,7 @@ use crate::record::{Failure, History, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The results of the checks so far.
+/// Collects the results of the checks of one history: the violations, and the counts of tolerated deviations.
 pub(super) struct Findings {
     pub(super) rules: RuleSet,
     by_signature: BTreeMap<&'static str, Finding>,
@@ -36,7 +36,8 @@ impl Findings {
         is_tolerated
     }
 
-    /// Records a violation. Of several with one signature, the first with the most severe impact is kept.
+    /// Records a violation. Only one violation is kept for each cause: the one with the most severe impact, or the
+    /// first of them if several are equally severe.
     pub(super) fn add(&mut self, cause: Cause, verdict: Verdict) {
         let known = self.by_signature.get(cause.signature);
         if known.is_none_or(|known| cause.impact < known.impact) {
@@ -45,8 +46,8 @@ impl Findings {
         }
     }
 
-    /// Records that the response of `call` is wrong. `objection` follows the word "but" in the verdict's sentence.
-    /// `related` holds the numbers of the other calls that show the violation.
+    /// Records that the response to `call` is a violation. The verdict's sentence has the form "call 7 (…) succeeded,
+    /// but `objection`". `related` holds the numbers of the other calls that are needed to show the violation.
     pub(super) fn add_call(
         &mut self,
         cause: Cause,
@@ -97,7 +98,8 @@ impl Findings {
         if let Some(disagreement) = disagreement(history) {
             self.add(causes::MEMBERS_DISAGREE, disagreement.into());
         }
-        // If the store itself is inconsistent, watches, leases and locks are too, and one finding covers them all.
+        // An inconsistent store also causes wrong watch events, lease keys and lock holders. Only the root cause is
+        // reported.
         let mut root_causes = [causes::MEMBERS_DISAGREE, causes::NO_ORDER].into_iter();
         if let Some(root) =
             root_causes.find(|cause| self.by_signature.contains_key(cause.signature))
@@ -118,7 +120,8 @@ impl Findings {
     }
 }
 
-/// Returns the failure with which `history` ends, if it says that the members held different states after the run.
+/// Returns the failure that is recorded at the end of `history`, if that failure is that the members held different
+/// states after the run.
 pub(super) fn disagreement(history: &History) -> Option<&Failure> {
     let failure = history.end()?.err()?;
     let is_disagreement = failure.property == causes::MEMBERS_DISAGREE.property;

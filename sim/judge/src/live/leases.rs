@@ -10,7 +10,8 @@ use crate::record::{Op, Pair, Reply, place_key};
 use crate::text::Text;
 use crate::words;
 
-/// Returns a call whose use of leases cannot be checked from the clients' side, with the reason.
+/// Looks for a call whose use of a lease makes the history impossible to check from the clients' responses alone. An
+/// example is the grant of a lease that may have expired. Returns the call and the reason.
 pub(super) fn find_uncheckable<'h>(evidence: &Evidence<'h>) -> Option<(Call<'h>, &'static str)> {
     let end_us = evidence.end_us();
     for call in evidence.calls.values().filter(|call| !call.is_refused()) {
@@ -23,7 +24,8 @@ pub(super) fn find_uncheckable<'h>(evidence: &Evidence<'h>) -> Option<(Call<'h>,
             ));
         }
     }
-    // A key's value must identify its lease, so that the effect of a revocation can be expressed without leases.
+    // The linearization search does not model leases. It treats a revocation as deleting each key whose value was
+    // written with the lease, so a key's value must identify its lease.
     let mut puts = evidence.writes.leased_puts();
     let (put, ..) = puts.find(|(_, key, value, lease)| {
         let mut same_value = evidence.writes.sources(key, Some(value)).into_iter();
@@ -87,7 +89,7 @@ fn check_listed_keys(
 ) {
     let leased = evidence.possibly_leased(call);
     let interval = evidence.lagging_interval(call);
-    // If the call should have been denied as a whole, the check of its decision reports that.
+    // If the whole call should have been denied, `decisions::check` reports that, and single keys are not reported.
     let needed = requirements::of(call.op, &evidence.certainly_leased(call, interval));
     let is_allowed = evidence.token(call).is_some_and(|token| {
         let mut states = evidence.states.during(interval);
@@ -149,7 +151,8 @@ fn check_not_revoked(
     }
 }
 
-/// Checks that no earlier holder still held the lock or the election when the successful `call` returned.
+/// Checks mutual exclusion for the successful Lock or Campaign call `call`. When the call returned, no other client may
+/// still have held the same lock or led the same election.
 fn check_sole_holder(evidence: &Evidence<'_>, call: &Call<'_>, findings: &mut Findings) {
     // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
     let held = |holder: &Call<'_>| -> Option<(Text, i64)> {

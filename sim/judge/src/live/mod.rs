@@ -1,5 +1,6 @@
-//! Checks the history of a real cluster, which has only the clients' calls, and reports each cause of a violation
-//! separately. `docs/live-checks.md` describes the checks and the rule sets.
+//! Checks the history of a real cluster. Such a history holds only the clients' calls. Violations are grouped by their
+//! cause, and each cause is reported once. `docs/live-checks.md` describes the checks, and the rule sets that say what
+//! etcd and Gatehouse may do.
 //!
 //! ```
 //! use gatehouse_judge::live::{RuleSet, Tolerance, check};
@@ -49,8 +50,8 @@ use crate::verdict::{Verdict, VerdictKind};
 use evidence::Evidence;
 use findings::Findings;
 
-/// Checks the clients' calls in `history` by `rules`, and returns all findings. Events that members recorded are
-/// ignored.
+/// Checks the clients' calls in `history` against the rule set `rules`, and returns a report with one violation for
+/// each cause. Events that members recorded are ignored.
 ///
 /// The verdict is `Undecided` if the history is malformed, or depends on something that clients cannot see, such as the
 /// claims of a JWT or the expiry of a lease.
@@ -84,7 +85,7 @@ fn check_calls(evidence: &Evidence<'_>, findings: &mut Findings) {
     let decisions = decisions::check(evidence, findings);
     watches::check(evidence, findings);
     leases::check(evidence, findings);
-    // The search assumes that all members have one state.
+    // The linearization search models a single store, so it is skipped if the members held different states.
     if findings::disagreement(evidence.history).is_none() {
         order::check(evidence, &decisions, findings);
     }

@@ -1,5 +1,5 @@
-//! Runs the search for an order on the part of a history that the search supports: logins, auth calls, key-value calls
-//! and compactions.
+//! Runs the linearization search on the calls that the search supports: logins, auth calls, key-value calls and
+//! compactions.
 //!
 //! Lease, lock and election calls also write keys. Each such write is replaced by a plain key-value call with an
 //! unknown outcome, so that the search can use it to explain the revisions and values that other calls saw.
@@ -17,7 +17,8 @@ use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
 
-/// Checks that some order of the calls explains all responses that the other checks have not reported or tolerated.
+/// Checks that the history is linearizable. If the server's decision to allow or deny a call has already been reported
+/// or tolerated, that decision is not checked again.
 pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &mut Findings) {
     let mut assumptions = Assumptions {
         authorised: decisions.settled.clone(),
@@ -62,8 +63,9 @@ pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &m
     }
 }
 
-/// Returns whether the search must not see `call`, because its response depends on something that the search ignores.
-/// `is_authorised` says whether the search ignores the call's token and permissions.
+/// Returns whether `call` must be left out of the linearization search. This is the case if the call's response depends
+/// on something that the search does not check, such as a lease. Pass true for `is_authorised` if the search does not
+/// check the call's token and permissions.
 fn is_left_out(call: &Call<'_>, is_authorised: bool) -> bool {
     match call.op {
         Op::RoleGet { .. } => is_authorised,
@@ -80,7 +82,8 @@ fn invoke(evidence: &Evidence<'_>, call: &Call<'_>, op: Op) -> Event {
     event
 }
 
-/// Returns the return event of `call`. A compaction loses its revision, which a server may read after later writes.
+/// Returns a copy of the return event of `call`. For a Compact call, the revision in the response is set to 0 so that
+/// it is not checked. A server may read that revision only after later writes have raised it.
 fn response(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<Event> {
     let mut event = evidence.history.events.get(call.ended)?.clone();
     if let (
@@ -112,8 +115,8 @@ fn without_leases(op: &Op) -> Op {
     op
 }
 
-/// Returns the lowest revision in the response to a linearizable key-value call that was sent after `call` had
-/// succeeded. The writes of `call` cannot have a higher revision.
+/// Returns an upper bound on the revisions that the writes of `call` created. The bound is the lowest revision that any
+/// later linearizable key-value call returned. A call is later if it was sent after `call` had succeeded.
 fn revision_after(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<i64> {
     call.reply()?;
     let later = evidence
@@ -170,9 +173,13 @@ fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
     stand_ins.collect()
 }
 
-/// Looks for a call that ran without its permission, in a history that has no order. Treats more and more suspects as
-/// authorised, and returns the cause of the one that makes an order possible. A missing check thus gets the same
-/// signature even if the call raced with an auth change or lost its response.
+/// Looks for a call that ran without permission, in a history that is not linearizable. Returns the cause of violation
+/// to report for that call.
+///
+/// `decisions.suspects` lists the calls that may have lacked permission. This function turns off the auth check for one
+/// of them after another, until the history becomes linearizable, and blames the last one. A server's missing
+/// permission check is thus reported with the same cause even if the call raced with an auth change or lost its
+/// response.
 fn blame_suspect(
     history: &History,
     assumptions: &Assumptions,

@@ -12,9 +12,10 @@ use std::fmt;
 pub struct Report {
     /// Verdict on the whole history. If there are findings, it is the verdict of the first one.
     pub verdict: Verdict,
-    /// The violations, one for each signature, with the most severe first.
+    /// The violations that were found, one for each cause, with the most severe first.
     pub findings: Vec<Finding>,
-    /// Number of calls that showed each behaviour which the rule set tolerates. Counts of zero are left out.
+    /// For each deviation that the rule set tolerates, the number of calls that showed it. Deviations that no call
+    /// showed are left out.
     pub tolerated: BTreeMap<Tolerance, u64>,
 }
 
@@ -29,19 +30,20 @@ impl Report {
     }
 }
 
-/// A violation, identified by its cause.
+/// A violation that was found in the history of a real cluster. It stands for all violations with the same cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
     /// Identifier of the cause, such as `txn/nested`. It contains no seed, key or name, so findings from different
     /// histories can be grouped by it.
     pub signature: String,
-    /// The harm that the calls in `verdict` show. Two findings with one signature can differ in impact, because one
-    /// missing check may let a caller read in one history and write in another.
+    /// The kind of harm that this violation did, such as disclosing data. Violations with the same cause can differ in
+    /// impact, because one missing check may let a caller read in one history and write in another.
     pub impact: Impact,
-    /// One-line description of the cause. It is the same for all findings with this signature.
+    /// One-line description of the violation's cause. It is the same for all findings with the same `signature`.
     pub headline: String,
-    /// One example from this history: the violated property, a description, and the calls that show it.
+    /// The verdict on one occurrence of this violation in the history. It holds the violated property, a description,
+    /// and the calls that show the violation.
     pub verdict: Verdict,
 }
 
@@ -57,7 +59,7 @@ impl Finding {
     }
 }
 
-/// The harm that a finding shows. More severe impacts sort first.
+/// The kind of harm that a violation did, such as disclosing data. More severe impacts sort first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

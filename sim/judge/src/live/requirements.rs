@@ -1,5 +1,5 @@
-//! Splits a call into the permissions that it needs. Each one is labelled with the cause to report if a server allows
-//! the call without it. Whether a user has a permission is decided by the reference model.
+//! Lists the permissions that a call needs. Each permission comes with the cause of violation to report if a server
+//! allows the call without it. The reference model decides whether a user has a permission.
 
 use super::causes::{self, Cause};
 use crate::model::{AuthAccounts, KeyRange};
@@ -8,17 +8,18 @@ use crate::text::Text;
 use crate::words;
 use std::fmt;
 
-/// A group of calls that a server authorises in the same way.
+/// Category of a call. A server authorises all calls of one category in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Service {
     KeyValue,
     Watch,
     Lease,
-    /// Locks and elections.
+    /// Calls to etcd's Lock and Election services.
     Queue,
     /// Status, MemberList and the list of alarms.
     ClusterInfo,
-    /// Maintenance and membership calls for administrators, with the cause to report if anyone else is allowed one.
+    /// Maintenance and membership calls that only administrators may make. The field is the cause of violation to
+    /// report if the server allows the call to anyone else.
     Administration(Cause),
     /// Calls on users and roles, and those that enable or disable authentication.
     Auth,
@@ -63,7 +64,8 @@ impl Service {
 #[derive(Clone, Debug)]
 pub(super) struct Requirement<'h> {
     pub(super) cause: Cause,
-    /// For a key that the call affects through a lease, the number of the call that attached the key.
+    /// If the permission is needed because its key is attached to a lease that the call uses, the number of the call
+    /// that attached the key to the lease.
     pub(super) attached_by: Option<u64>,
     permission: Permission<'h>,
 }
@@ -75,7 +77,7 @@ enum Permission<'h> {
         key: Text,
         range_end: Text,
     },
-    /// A role that allows this call, which is usually `root`.
+    /// The caller needs a role that allows the given operation. Usually only the role `root` does.
     Role(&'h Op),
 }
 
@@ -124,7 +126,8 @@ impl fmt::Display for Requirement<'_> {
     }
 }
 
-/// The causes that concern an option or a part of a call, in the order of their requirements.
+/// The causes of violation that concern one option or part of a call, such as `prev_kv` or a nested transaction. The
+/// permissions that a call needs are sorted in the order of this list, after the call's basic permissions.
 const OPTION_ORDER: [Cause; 6] = [
     causes::PREV_KV,
     causes::PUT_LEASE,
@@ -134,10 +137,11 @@ const OPTION_ORDER: [Cause; 6] = [
     causes::WATCH_OPEN_ENDED,
 ];
 
-/// Returns the permissions that `op` needs if the leases have the keys `leased`.
+/// Returns the permissions that `op` needs. `leased` lists the keys that are attached to leases.
 ///
-/// The basic permissions come before those for options. If a caller lacks several, the first one names the cause: a
-/// server that skips the whole check also skips the check of an option, but not the other way round.
+/// The call's basic permissions come first, and those for options such as `prev_kv` come after them. If a caller lacks
+/// several permissions, the first one determines the reported cause. The reason is that a server which skips the basic
+/// check also skips the check of an option, but not the other way round.
 pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<Requirement<'h>> {
     let mut list = RequirementList {
         leased,
@@ -169,7 +173,7 @@ pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<Requirement<'h>> {
 const READ: bool = false;
 const WRITE: bool = true;
 
-/// The requirements of one call, while they are being collected.
+/// Builder for the list of permissions that one call needs.
 struct RequirementList<'l, 'h> {
     leased: &'l [LeasedKey],
     requirements: Vec<Requirement<'h>>,
@@ -188,7 +192,7 @@ impl RequirementList<'_, '_> {
         });
     }
 
-    /// Adds the keys of `lease`, or of all leases if `lease` is `None`.
+    /// Adds a required permission for each key that is attached to `lease`, or to any lease if `lease` is `None`.
     fn add_leased(&mut self, cause: Cause, is_write: bool, lease: Option<i64>) {
         for leased in self.leased {
             if lease.is_none_or(|lease| lease == leased.lease) {
@@ -206,7 +210,8 @@ impl RequirementList<'_, '_> {
         }
     }
 
-    /// Adds the requirements of a key-value operation that is inside `depth` transactions.
+    /// Adds the permissions that the key-value operation `op` needs. `depth` is the number of transactions that enclose
+    /// `op`.
     fn add_key_value(&mut self, op: &Op, depth: usize) {
         let basic = |depth| {
             if depth > 1 {

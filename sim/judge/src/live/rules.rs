@@ -1,10 +1,12 @@
-//! The table of the behaviour that each rule set tolerates. The checks ask this table, and never name a server.
+//! The table of the deviations that each rule set tolerates. The checks consult this table, and never test which server
+//! they are checking.
 
 use crate::record::RuleSet;
 use serde::Serialize;
 use std::fmt;
 
-/// A behaviour that is correct under some rule sets and a violation under the others. `Display` describes it.
+/// A server behaviour that one rule set tolerates and another reports as a violation. For example, etcd may lose tokens
+/// when a member restarts, but Gatehouse may not. `Display` gives a short description.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -15,8 +17,9 @@ pub enum Tolerance {
     TokenLostAtRestart,
     /// An open watch delivers events after its user has lost the permission.
     WatchOutlivesPermission,
-    /// The member that receives a call checks it on its own state, which may lag. This applies to the token of every
-    /// call, and to the permission of lease, lock, election, maintenance and membership calls.
+    /// The member that receives a call authorises it against its own auth state, which may be outdated. This applies to
+    /// the token check of every call. It also applies to the permission check of lease, lock, election, maintenance and
+    /// membership calls.
     CheckOnLaggingMember,
     /// A login that overlaps an AuthDisable is rejected as if its password were wrong.
     LoginDuringAuthDisable,
@@ -24,15 +27,17 @@ pub enum Tolerance {
     RepeatedGrantAdds,
     /// A transaction without comparisons or operations succeeds without a token.
     AnonymousEmptyTxn,
-    /// An Observe call without the permission ends without an error and without a response.
+    /// An Observe call whose caller lacks read permission ends without an error and without a response.
     ObserveDeniedSilently,
     /// Status, MemberList or the list of alarms is denied to a user without the role `root`.
     ClusterInfoNeedsRoot,
-    /// RoleGet of `root` lists the stored permissions instead of all keys.
+    /// RoleGet for the role `root` lists the permissions that were explicitly granted to that role, instead of one
+    /// permission for all keys.
     RootRoleListsStoredGrants,
 }
 
-/// The rule sets. Each row has a behaviour, the rule sets that tolerate it, and a description for users.
+/// The definition of the rule sets. Each row holds a server behaviour, the rule sets that tolerate this behaviour, and
+/// a description of the behaviour for users.
 const TABLE: [(Tolerance, &[RuleSet], &str); 10] = [
     (
         Tolerance::OldAuthRevision,

@@ -33,7 +33,7 @@ struct Watch<'e, 'h> {
     range: KeyRange,
     /// The revision from which the client requested events, or 0.
     start_revision: i64,
-    /// The revision of the watch's member when it created the watch.
+    /// The key-value revision that the member had reached when it created the watch.
     created_at: i64,
     events: &'h [Change],
 }
@@ -135,8 +135,10 @@ impl<'e, 'h> Watch<'e, 'h> {
         }
     }
 
-    /// Checks that the user could read each event when it was written. Two cases are left to the check of the watch's
-    /// creation: events from before the creation, and keys that the user could never read.
+    /// Checks that the watch's user had read permission for each event's key at the time when the key was written.
+    ///
+    /// Two kinds of event are skipped: those from before the watch was created, and those for keys that the user could
+    /// not read at any time during the watch. The permission check for creating the watch already covers them.
     fn check_permission(&self, findings: &mut Findings) {
         let (evidence, call) = (self.evidence, self.call);
         let lifetime = evidence.lagging_interval(call);

@@ -8,7 +8,7 @@ use crate::record::{Op, Reply, place_key};
 use crate::text::Text;
 use std::collections::BTreeMap;
 
-/// One write of a call.
+/// One write that a call made or may have made: a put, a delete or the revocation of a lease.
 pub(super) struct Write<'h> {
     pub(super) call: Call<'h>,
     pub(super) effect: Effect,
@@ -116,8 +116,9 @@ impl<'h> Writes<'h> {
 }
 
 impl Write<'_> {
-    /// Returns the interval in which the write can have happened. A member deletes the key of a failed Lock or Campaign
-    /// call in the background, so only a success ends the interval.
+    /// Returns the interval of the history in which the write may have happened. The interval ends with the call's
+    /// response only if the call succeeded, and otherwise never ends. For example, a member deletes the key of a failed
+    /// Lock or Campaign call in the background, after the call has returned.
     pub(super) fn interval(&self) -> Interval {
         Interval {
             from: self.call.sent,
@@ -126,7 +127,8 @@ impl Write<'_> {
     }
 }
 
-/// Adds the effects of a key-value call or a LeaseRevoke. Without a `reply`, both branches of a transaction count.
+/// Appends to `effects` the writes that `op` makes, if it is a key-value call or a LeaseRevoke. If `reply` is `None`,
+/// it is unknown which branch of a transaction ran, so the writes of both branches are appended.
 fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<Effect>) {
     match op {
         Op::Put {
@@ -171,8 +173,9 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<Effect>) {
     }
 }
 
-/// Returns the possible effects of a Lock or Election call on the caller's key in the queue. A waiter can be rejected
-/// after its key was written, so a rejected Lock or Campaign has effects too.
+/// Returns the writes that a lock or election call may have made to the key that represents its caller in the queue of
+/// waiters. A Lock or Campaign call can be rejected after it has written that key, so such a call may have written even
+/// if it was rejected.
 fn queue_effects(call: &Call<'_>) -> Vec<Effect> {
     let (name, lease, value) = match call.op {
         Op::Lock { name, lease } | Op::Unlock { name, lease } | Op::Resign { name, lease, .. } => {

@@ -32,12 +32,12 @@ pub const FORMAT: &str = "gatehouse-history";
 /// version.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// Start of the description of the [`What::Fault`] that stops all members and forces a new cluster. The number of the
-/// surviving member follows.
+/// Prefix of the description of the [`What::Fault`] event that stops all members and restarts one of them with
+/// `--force-new-cluster`. The number of that member follows the prefix.
 #[doc(hidden)]
 pub const FORCE_NEW_CLUSTER_FAULT: &str = "force a new cluster from n";
 
-/// The [`Applied::kind`] of the log entry with which a forced new cluster begins.
+/// The [`Applied::kind`] of the first log entry that a member writes when it starts with `--force-new-cluster`.
 #[doc(hidden)]
 pub const FORCE_NEW_CLUSTER_KIND: &str = "force-new-cluster";
 
@@ -63,7 +63,9 @@ pub struct Header {
     pub scenario: String,
     /// Random seed of the run.
     pub seed: u64,
-    /// Branches and delays by which the run differs from the plain run of its seed, such as `/120:3`. Usually empty.
+    /// Suffix of the seed that says how this run deviates from the normal run of that seed. For example, `/120:3` means
+    /// that the run repeats the first 120 events, and then continues with alternative random sequence number 3.
+    /// `docs/searching.md` describes the syntax. The suffix is usually empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub variation: String,
     /// Name of the planted bug that was enabled for this run, if any. A planted bug is a deliberate bug in the server
@@ -85,8 +87,8 @@ pub struct Header {
     /// disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Whether a new leader must give every lease its full TTL again. It is false for a cluster with lease checkpoints,
-    /// and in histories of releases before 0.5.
+    /// Whether a newly elected leader must reset the remaining time of every lease to the lease's full TTL. It is false
+    /// for a cluster with lease checkpoints, and in histories of releases before 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leader_restarts_leases: bool,
     /// Rule set by which the history of a real cluster is checked. It is `None` for a simulated run.
@@ -107,7 +109,8 @@ impl Header {
         }
     }
 
-    /// Returns the name of the run within its plan: the seed, followed by the variation.
+    /// Returns the name that identifies this run among the runs of its test plan, such as `7` or `7/120:3`. The name is
+    /// the seed, followed by the field `variation`.
     pub fn run_name(&self) -> String {
         format!("{}{}", self.seed, self.variation)
     }
@@ -318,7 +321,8 @@ pub enum What {
     SignedWith {
         /// The call number that identifies the JWT, as in [`Signed::call`].
         call: u64,
-        /// Number of the key. Keys are numbered from 1, in the order in which they are introduced.
+        /// Number of the key that signed the JWT. Signing keys are numbered from 1, in the order in which they are
+        /// introduced.
         signing_key: u64,
     },
     /// A member loaded its JWT key files, when it started or because they had changed. This event is recorded only in
@@ -326,9 +330,10 @@ pub enum What {
     KeysLoaded {
         /// Member that loaded its files.
         member: u64,
-        /// Number of the oldest key that the files tell the member to trust.
+        /// Number of the oldest JWT signing key that the member trusts, according to the key files that it loaded.
         oldest_key: u64,
-        /// Number of the newest such key. The member also trusts all keys between the two.
+        /// Number of the newest JWT signing key that the member trusts. The member trusts all keys from `oldest_key` to
+        /// this one.
         newest_key: u64,
         /// Number of the key with which the member signs JWTs, if it may sign any.
         signing_key: u64,
@@ -378,16 +383,18 @@ pub enum What {
     AuditLog {
         /// Member that wrote the audit log.
         member: u64,
-        /// The lines, without their line breaks. A line that a power cut has damaged is not valid JSON.
+        /// The lines of the audit log, without their line breaks. Each is a JSON record, unless a power cut has damaged
+        /// it.
         lines: Box<[String]>,
     },
-    /// A member synced its store although it could not sync the audit records of some log entries.
+    /// A member synced its store to disk, although it had failed to sync the audit log records of some raft log
+    /// entries. A crash may therefore lose those records.
     AuditLagged {
         /// Member whose audit log could not be synced.
         member: u64,
-        /// Index of the first log entry whose record may not be durable.
+        /// Index of the first raft log entry whose audit log record may not be durable.
         first_index: u64,
-        /// Index of the last such entry.
+        /// Index of the last raft log entry whose audit log record may not be durable.
         index: u64,
     },
     /// The run ended. This is the last event. It is missing if the history is truncated, or if the program that wrote
@@ -495,8 +502,9 @@ pub struct Signed {
     /// Expiry time of the JWT, in microseconds since the start of the run. It is measured on the simulation's exact
     /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
     pub expires_us: i64,
-    /// Whether the JWT was signed with a signing key that the members do not trust. It is also set for a token from an
-    /// identity provider that members must not accept, because it is for another audience or names `root`.
+    /// Whether members must reject the JWT, regardless of its expiry. This is true if it was signed with a key that the
+    /// members do not trust. It is also true for a token from an identity provider that is meant for another audience
+    /// or names the user `root`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The server whose documented behaviour a real cluster must show. `docs/live-checks.md` lists the differences.
+/// The set of rules against which the history of a real cluster is checked: either etcd's documented behaviour or
+/// Gatehouse's. `docs/live-checks.md` lists the differences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]

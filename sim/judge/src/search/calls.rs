@@ -159,7 +159,8 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
 pub(crate) struct Assumptions {
     /// Numbers of the calls whose tokens and permissions the search does not check.
     pub(crate) authorised: BTreeSet<u64>,
-    /// The highest revision that a write with an unknown outcome can have created, by call number.
+    /// Maps the call number of a write with an unknown outcome to the highest key-value revision that the write can
+    /// have created.
     pub(crate) revision_max: BTreeMap<u64, i64>,
 }
 

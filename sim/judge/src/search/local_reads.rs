@@ -69,7 +69,7 @@ fn first_mismatch(calls: &[ObservedCall<'_>], order: &[usize]) -> Option<usize> 
         };
         states.push(next);
     }
-    // `reached[n]` is the latest send event among the first `n` calls of the order.
+    // `reached[n]` is the highest index of an invoke event among the first `n` calls of the order.
     let mut reached = vec![0];
     for id in order {
         let so_far = reached.last().copied().unwrap_or(0);

@@ -88,7 +88,8 @@ pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
     find_order_assuming(history, &Assumptions::default(), budget)
 }
 
-/// Searches like [`find_order`], but takes `assumptions` as given.
+/// Searches for a linearization like [`find_order`], but relies on the facts about calls in `assumptions` without
+/// checking them.
 fn find_order_assuming(
     history: &History,
     assumptions: &Assumptions,

@@ -130,8 +130,8 @@ pub(crate) fn cross_check(history: &History, verdict: Verdict) -> Verdict {
 }
 
 fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
-    // Prefer a contradiction within the calls of the verdict. Later calls may conflict too, but the verdict is not
-    // about them.
+    // First search only up to the last response that the verdict mentions. Later calls may contradict each other too,
+    // but the verdict is not about them.
     let prefix_outcome = find_order(&until_answered(history, &verdict.calls), CROSS_CHECK_BUDGET);
     let outcome = match prefix_outcome {
         SearchOutcome::Impossible(_) => prefix_outcome,

@@ -22,7 +22,7 @@ struct Workload {
     partitioned_calls: usize,
     /// Percentage of the calls that time out during the network partition.
     timeouts: u64,
-    /// Average number of simulation steps between two timed-out calls taking effect. Each step advances one client.
+    /// Average delay before the next timed-out call takes effect, in simulation steps. Each step advances one client.
     delay: u64,
     /// Factor by which the clients that write are slower than those that read.
     write_slowdown: u64,

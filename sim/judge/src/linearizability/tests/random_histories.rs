@@ -93,7 +93,8 @@ fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
     history
 }
 
-/// Returns whether the beam search alone finds the history linearizable. `check` would not use it on a small history.
+/// Returns whether the beam search finds the history linearizable. The test runs the beam search directly, because
+/// `check` decides small histories with the depth-first search alone.
 fn beam_search_accepts<M: Model>(model: &M, history: &History<M>) -> bool {
     group_by_part(model, history).iter().all(|ids| {
         let part = HistoryPartition::new(model, history, ids, |_| true);

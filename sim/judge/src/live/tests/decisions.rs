@@ -1,4 +1,4 @@
-//! Tests that each missing permission check has its own signature, and that races are not reported.
+//! Tests that each missing permission check is reported with its own cause, and that races are not reported.
 
 use super::script::{
     ANONYMOUS, DENIED, INVALID_TOKEN, Script, found, get, put, revoke_alices_role, txn, txn_reply,
@@ -8,7 +8,8 @@ use crate::live::{Impact, RuleSet};
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
 
-/// Returns key-value calls that alice may not make, each with a successful response and the signature for it.
+/// Returns key-value calls that alice has no permission to make. Each tuple holds the request, a successful response,
+/// and the signature (cause identifier) of the violation that this response must produce.
 fn forbidden_key_value_calls() -> Vec<(Value, Value, &'static str)> {
     let with_previous = json!({"do": "put", "key": "w", "value": "1", "prev_kv": true});
     let with_lease = json!({"do": "put", "key": "a", "value": "1", "lease": 1});
@@ -28,7 +29,8 @@ fn forbidden_key_value_calls() -> Vec<(Value, Value, &'static str)> {
     ]
 }
 
-/// Returns other calls that alice may not make, each with the signature for its success.
+/// Returns calls that alice has no permission to make, apart from key-value calls. Each tuple holds the request, and
+/// the signature (cause identifier) of the violation that must be reported if the call succeeds.
 fn other_forbidden_calls() -> Vec<(Value, &'static str)> {
     vec![
         (watch("a", "c"), "watch/permission"),

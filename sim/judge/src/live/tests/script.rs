@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 pub(super) const DENIED: &str = "permission denied";
 pub(super) const INVALID_TOKEN: &str = "invalid auth token";
 
-/// The caller of a call without a token.
+/// The user name that tests pass for a call without a token.
 pub(super) const ANONYMOUS: &str = "";
 
-/// A history under construction.
+/// Builds a test history call by call.
 #[derive(Clone)]
 pub(super) struct Script {
     history: History,
     calls: u64,
     tokens: BTreeMap<String, u64>,
-    /// The member that gets the next calls.
+    /// Number of the member to which the calls that are added next are sent.
     pub(super) member: u64,
 }
 
@@ -131,7 +131,8 @@ impl Script {
         check(&self.history, rules)
     }
 
-    /// Asserts that both rule sets give exactly the findings `signatures`, and the verdict `Ok` if there are none.
+    /// Checks the history under both etcd's and Gatehouse's rules, and asserts that each check reports exactly the
+    /// violations whose cause identifiers are `signatures`. If `signatures` is empty, the verdict must be `Ok`.
     #[track_caller]
     pub(super) fn assert_findings(&self, signatures: &[&str]) {
         for rules in [RuleSet::Gatehouse, RuleSet::Etcd] {
@@ -150,7 +151,8 @@ impl Script {
         }
     }
 
-    /// Asserts that etcd's rules count `behaviour` once, and that Gatehouse's rules report the finding `signature`.
+    /// Asserts that the history passes under etcd's rules, with exactly one tolerated occurrence of `behaviour`. Also
+    /// asserts that under Gatehouse's rules it has one violation, whose cause identifier is `signature`.
     #[track_caller]
     pub(super) fn assert_tolerated(&self, behaviour: Tolerance, signature: &str) {
         let (etcd, gatehouse) = (self.report(RuleSet::Etcd), self.report(RuleSet::Gatehouse));
@@ -177,7 +179,8 @@ pub(super) fn txn(op: &Value) -> Value {
     json!({"do": "txn", "success": [op]})
 }
 
-/// Returns the response at `revision` to a transaction whose only operation had the response `inner`.
+/// Returns a successful response to a transaction with one operation. `revision` is the revision in the response
+/// header, and `inner` is the response to the operation.
 pub(super) fn txn_reply(revision: i64, inner: &Value) -> Value {
     json!({"revision": revision, "succeeded": true, "responses": [inner]})
 }
@@ -194,7 +197,8 @@ pub(super) fn events(puts: &[(i64, &str, &str)]) -> Value {
     json!({"revision": 2, "watched": {"changes": changes.collect::<Vec<_>>(), "left": true}})
 }
 
-/// Returns the response at `revision` to a read of one key that was created at `written` and not changed since.
+/// Returns the response to a read that found one key. `revision` is the revision in the response header. The key was
+/// created at the revision `written` and has not changed since.
 pub(super) fn found(revision: i64, key: &str, value: &str, written: i64) -> Value {
     let pair = json!({"key": key, "value": value, "create_revision": written, "mod_revision": written, "version": 1});
     json!({"revision": revision, "kvs": [pair], "count": 1})

@@ -1,4 +1,5 @@
-//! Tests that each row of the rule table is counted under etcd's rules and is a finding under Gatehouse's.
+//! Tests that each behaviour in the table of tolerated deviations passes under etcd's rules, and is a violation under
+//! Gatehouse's rules.
 
 use super::script::{
     ANONYMOUS, DENIED, INVALID_TOKEN, Script, events, get, grant, put, revoke_alices_role, watch,
