@@ -204,7 +204,7 @@ fn is_user_deleted(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
 /// Usually the member was lagging and did not wait until it had applied the login's log entry. In that case the text
 /// also gives the member's applied index.
 fn describe_valid_token(pass: &ReplayState<'_>, call: &ClientCall<'_>, login: u64) -> String {
-    let valid = format!("the token of login {login} was valid throughout the call");
+    let valid = format!("the token from login call {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
         return valid;
     };

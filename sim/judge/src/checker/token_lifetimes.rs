@@ -72,8 +72,8 @@ pub(super) fn expired_early(
         return None;
     }
     let sentence = format!(
-        "the token of login {login} expired too early: it expired at index {} (time {}), only {} ms after its last \
-         refresh at index {last}; expected at least {} ms (1¼ TTLs)",
+        "the token from login call {login} expired too early: it expired at index {} (time {}), only {} ms after its \
+         last refresh at index {last}; expected at least {} ms (1¼ TTLs)",
         entry.applied.index,
         describe::time(entry.first_applied),
         unused_us / 1000,
@@ -152,8 +152,8 @@ impl TokenTimeline {
             return None;
         }
         let sentence = format!(
-            "{} used the token of login {login}, but no refresh was in the log by {}; a token must be refreshed \
-             within a quarter of its TTL after each use",
+            "{} used the token from login call {login}, but no refresh was in the log by {}; a token must be \
+             refreshed within a quarter of its TTL after each use",
             describe::call(call),
             describe::time(EventPosition {
                 at_us: due_us,
@@ -191,8 +191,8 @@ impl TokenTimeline {
         let detected_at = entry.map(|entry| entry.first_applied);
         let detected_at = detected_at.or(call.known_outcome().map(|(end, _)| end))?;
         let sentence = format!(
-            "{} was allowed at index {index}, but the token of login {login} should have expired. The token had \
-             not been used for {} ms, and the cluster had been stable for {} ms; the idle limit is {} ms (1½ TTLs)",
+            "{} was allowed at index {index}, but the token from login call {login} should have expired. The token \
+             had not been used for {} ms, and the cluster had been stable for {} ms; the idle limit is {} ms (1½ TTLs)",
             describe::call(call),
             sent_us.saturating_sub(last_us) / 1000,
             unused_us / 1000,

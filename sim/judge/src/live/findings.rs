@@ -63,7 +63,7 @@ impl Findings {
         let numbers: BTreeSet<u64> = numbers.collect();
         let token = call.token.map(|login| {
             format!(
-                "call {} was sent with the token of login {login}",
+                "call {} was sent with the token from login call {login}",
                 call.number
             )
         });

@@ -370,7 +370,7 @@ pub(super) fn describe_call(call: &ObservedCall<'_>) -> String {
 
 fn describe_call_with_result(observed: &ObservedCall<'_>) -> String {
     let token = match observed.token {
-        Some(login) => format!(", with the token of login {login}"),
+        Some(login) => format!(", with the token from login call {login}"),
         None => String::new(),
     };
     let end = if observed.ended == NEVER {

@@ -53,7 +53,10 @@ pub(crate) fn wrong_decision(
         }
         (Err(Refusal::InvalidToken), Ok(())) => {
             let reason = match call.token {
-                Some(login) => (format!("the token of login {login} was valid"), vec![login]),
+                Some(login) => (
+                    format!("the token from login call {login} was valid"),
+                    vec![login],
+                ),
                 None => ("no token was presented".to_owned(), Vec::new()),
             };
             ("P7", reason)

@@ -253,7 +253,7 @@ impl<'e> LogReplayer<'_, 'e> {
                 if call.token.is_none() {
                     format!("names {named}, but its client's certificate is {user}'s")
                 } else {
-                    format!("names {named}, but the token of login {login} is {user}'s")
+                    format!("names {named}, but the token from login call {login} is {user}'s")
                 }
             }
         };

@@ -250,7 +250,7 @@ fn log_entry_must_carry_the_user_of_the_presented_token() {
         &history,
         "P8",
         &[call],
-        &["names root, but the token of login"],
+        &["names root, but the token from login call"],
     );
 }
 
