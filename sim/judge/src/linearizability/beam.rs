@@ -226,8 +226,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(())
     }
 
-    /// Handles the case that the returning call, identified by `slot`, has already taken effect in the candidate order
-    /// `from`. If so, adds `from` to `finished` without appending the call.
+    /// Adds the candidate order `from` to `finished`, if the returning call need not be appended to `from` because it
+    /// can already have taken effect there. `slot` identifies that call among those in progress.
     fn finish_without_placing(
         &mut self,
         from: &Configuration<M::State>,

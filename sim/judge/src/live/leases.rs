@@ -151,8 +151,8 @@ fn check_not_revoked(
     }
 }
 
-/// Checks mutual exclusion for the successful Lock or Campaign call `call`. When the call returned, no other client may
-/// still have held the same lock or led the same election.
+/// Checks mutual exclusion for the successful Lock or Campaign call `call`. It is a violation if, when the call
+/// returned, an earlier caller still held the same lock or led the same election.
 fn check_sole_holder(evidence: &Evidence<'_>, call: &Call<'_>, findings: &mut Findings) {
     // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
     let held = |holder: &Call<'_>| -> Option<(Text, i64)> {
