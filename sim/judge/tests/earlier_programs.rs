@@ -82,7 +82,7 @@ fn call_of(what: &What) -> Option<&Op> {
 }
 
 #[test]
-fn frozen_history_gets_the_same_verdict() {
+fn deprecated_functions_still_find_the_violation_in_a_history() {
     let history = wrongly_denied_put();
     let verdict = judge(&history);
     assert_eq!(
@@ -109,7 +109,7 @@ fn frozen_history_gets_the_same_verdict() {
 }
 
 #[test]
-fn frozen_and_current_types_share_one_file_format() {
+fn deprecated_and_current_history_types_share_one_file_format() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("history.jsonl");
     for mut history in [wrongly_denied_put(), synthetic::history(500, 1)] {
@@ -125,7 +125,7 @@ fn frozen_and_current_types_share_one_file_format() {
 }
 
 #[test]
-fn generated_history_passes_through_the_frozen_types() {
+fn deprecated_functions_give_the_same_results_for_a_generated_history() {
     let history = synthetic::history(500, 2);
     assert_eq!(examine_briefly(&history).verdict.kind, VerdictKind::Ok);
     assert_eq!(

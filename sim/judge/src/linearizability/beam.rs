@@ -3,15 +3,15 @@
 //!
 //! The depth-first search does badly if calls time out. It can hide a wrong choice by using up a timed-out write, and
 //! it notices the mistake only much later, when another response needs that write. The beam search instead goes through
-//! the responses in real-time order and keeps several [`Configuration`]s, preferring those that have used the fewest
+//! the responses in real-time order and keeps several [`CandidateOrder`]s, preferring those that have used the fewest
 //! calls with an unknown outcome.
 //!
-//! Every configuration is a valid order of the calls so far, so reaching the last response proves that the partition is
-//! linearizable. Running out of configurations proves a violation only if none was dropped to keep the beam narrow.
-//! Otherwise the search returns to a checkpoint and tries again with a wider beam.
+//! Every candidate order is a valid order of the calls so far, so reaching the last response proves that the partition
+//! is linearizable. Running out of candidate orders proves a violation only if none was dropped to keep the beam
+//! narrow. Otherwise the search returns to a checkpoint and tries again with a wider beam.
 
 use super::budget::Budget;
-use super::configuration::{Configuration, ConfigurationSet, SlotSet, keep_best};
+use super::candidate_order::{CallSlotSet, CandidateOrder, CandidateOrderSet, keep_best};
 use super::model::Model;
 use super::partition::HistoryPartition;
 use super::search::HistoryPartitionSearchResult;
@@ -48,7 +48,7 @@ pub(super) struct BeamSearch<'p, 'h, M: Model> {
 struct Beam<S> {
     /// Index of the next event to process.
     event: usize,
-    configurations: Vec<Configuration<S>>,
+    candidates: Vec<CandidateOrder<S>>,
     /// Whether the beam still holds every candidate order that could lead to a linearization. It becomes false when a
     /// candidate is dropped to limit the beam's width.
     is_exhaustive: bool,
@@ -56,29 +56,29 @@ struct Beam<S> {
     /// outcome from its invocation to its response, and is then reused.
     calls: Vec<usize>,
     /// The calls in progress that are read-only.
-    reads: SlotSet,
+    reads: CallSlotSet,
     /// The calls in progress that are blind writes, whose result does not depend on the previous state.
-    writes: SlotSet,
+    writes: CallSlotSet,
     /// The calls in progress that are neither read-only nor blind writes, such as a successful compare-and-set.
-    updates: SlotSet,
+    updates: CallSlotSet,
 }
 
 impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// Creates a beam search for a linearization of the calls in `part`. Returns `None` if more calls are in progress
-    /// at once than a [`SlotSet`] can hold.
+    /// at once than a [`CallSlotSet`] can hold.
     pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>) -> Option<Self> {
-        if part.concurrency() > SlotSet::CAPACITY {
+        if part.concurrency() > CallSlotSet::CAPACITY {
             return None;
         }
         let groups = part.identical_optional_calls();
         let beam = Beam {
             event: 0,
-            configurations: vec![Configuration::initial(model.begin(), groups.len())],
+            candidates: vec![CandidateOrder::initial(model.begin(), groups.len())],
             is_exhaustive: true,
             calls: Vec::new(),
-            reads: SlotSet::default(),
-            writes: SlotSet::default(),
-            updates: SlotSet::default(),
+            reads: CallSlotSet::default(),
+            writes: CallSlotSet::default(),
+            updates: CallSlotSet::default(),
         };
         Some(BeamSearch {
             model,
@@ -106,7 +106,7 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
             } else if self.process_response(event.call, budget).is_none() {
                 return HistoryPartitionSearchResult::OverBudget;
             }
-            if !self.beam.configurations.is_empty() {
+            if !self.beam.candidates.is_empty() {
                 self.beam.event += 1;
                 if self.beam.event.is_multiple_of(CHECKPOINT_EVENTS) {
                     self.checkpoints.push(self.beam.clone());
@@ -159,15 +159,15 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
             (false, true) => beam.writes.insert(slot),
             (false, false) => beam.updates.insert(slot),
         }
-        for configuration in &mut beam.configurations {
+        for candidate in &mut beam.candidates {
             self.steps += 1;
-            let state = &configuration.state;
+            let state = &candidate.state;
             let is_valid = || self.model.step(state, entry.call, entry.answer).is_some();
             if !(entry.is_read && is_valid()) {
-                configuration.required.insert(slot);
+                candidate.required.insert(slot);
             }
             if !entry.is_read {
-                configuration.available.insert(slot);
+                candidate.available.insert(slot);
             }
         }
     }
@@ -179,29 +179,29 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         let slot = occupied
             .find(|slot| self.beam.calls[*slot] == call)
             .expect("a call occupies a slot until its response");
-        let mut finished = ConfigurationSet::new(self.beam.updates);
-        let mut visited = ConfigurationSet::new(self.beam.updates);
+        let mut finished = CandidateOrderSet::new(self.beam.updates);
+        let mut visited = CandidateOrderSet::new(self.beam.updates);
         let mut is_exhaustive = self.beam.is_exhaustive;
-        let mut layer = self.beam.configurations.clone();
+        let mut layer = self.beam.candidates.clone();
         let mut is_first_layer = true;
         while !layer.is_empty() {
             let mut unfinished = Vec::new();
-            for configuration in layer {
+            for candidate in layer {
                 // After the first layer, a returning write can have stopped being required only because another write
                 // was appended. That case is skipped, because the other write can just as well be appended after this
                 // response.
                 if is_first_layer || self.beam.reads.contains(slot) {
-                    self.finish_without_placing(&configuration, slot, &mut finished);
+                    self.finish_without_placing(&candidate, slot, &mut finished);
                 }
-                if configuration.available.contains(slot)
-                    && let Some(mut after) = self.place_answered(&configuration, slot)
+                if candidate.available.contains(slot)
+                    && let Some(mut after) = self.place_answered(&candidate, slot)
                 {
                     after.is_last_call_unobserved = false;
                     finished.insert(after, &mut self.steps);
                 }
-                let is_open = (configuration.required | configuration.available).contains(slot);
-                if is_open && visited.insert(configuration.clone(), &mut self.steps) {
-                    unfinished.push(configuration);
+                let is_open = (candidate.required | candidate.available).contains(slot);
+                if is_open && visited.insert(candidate.clone(), &mut self.steps) {
+                    unfinished.push(candidate);
                 }
                 if self.steps > budget.steps || visited.size() + finished.size() > budget.states {
                     return None;
@@ -209,17 +209,17 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
             }
             is_exhaustive &= keep_best(&mut unfinished, self.width(), self.beam.writes);
             (layer, is_first_layer) = (Vec::new(), false);
-            for configuration in &unfinished {
-                self.extend(configuration, slot, &mut layer);
-                if self.steps > budget.steps || layer.len() * configuration.size() > budget.states {
+            for candidate in &unfinished {
+                self.extend(candidate, slot, &mut layer);
+                if self.steps > budget.steps || layer.len() * candidate.size() > budget.states {
                     return None;
                 }
             }
         }
-        let mut configurations = finished.into_vec();
-        is_exhaustive &= keep_best(&mut configurations, self.width(), self.beam.writes);
+        let mut candidates = finished.into_vec();
+        is_exhaustive &= keep_best(&mut candidates, self.width(), self.beam.writes);
         let beam = &mut self.beam;
-        (beam.configurations, beam.is_exhaustive) = (configurations, is_exhaustive);
+        (beam.candidates, beam.is_exhaustive) = (candidates, is_exhaustive);
         for slots in [&mut beam.reads, &mut beam.writes, &mut beam.updates] {
             slots.remove(slot);
         }
@@ -230,9 +230,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// can already have taken effect there. `slot` identifies that call among those in progress.
     fn finish_without_placing(
         &mut self,
-        from: &Configuration<M::State>,
+        from: &CandidateOrder<M::State>,
         slot: usize,
-        finished: &mut ConfigurationSet<M::State>,
+        finished: &mut CandidateOrderSet<M::State>,
     ) {
         if !from.required.contains(slot) {
             let mut unchanged = from.clone();
@@ -246,9 +246,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// being processed, identified by the slot `returning`, is not appended.
     fn extend(
         &mut self,
-        from: &Configuration<M::State>,
+        from: &CandidateOrder<M::State>,
         returning: usize,
-        layer: &mut Vec<Configuration<M::State>>,
+        layer: &mut Vec<CandidateOrder<M::State>>,
     ) {
         // A blind write is valid in every state. If all required calls are blind writes, appending another call first
         // cannot help.
@@ -270,9 +270,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// effect of the previous call before any read has seen that effect.
     fn place_answered(
         &mut self,
-        from: &Configuration<M::State>,
+        from: &CandidateOrder<M::State>,
         slot: usize,
-    ) -> Option<Configuration<M::State>> {
+    ) -> Option<CandidateOrder<M::State>> {
         let call = self.beam.calls[slot];
         let state = self.state_after(from, call)?;
         let mut after = self.successor(from, call, state);
@@ -289,9 +289,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// response.
     fn place_optional(
         &mut self,
-        from: &Configuration<M::State>,
+        from: &CandidateOrder<M::State>,
         group: usize,
-    ) -> Option<Configuration<M::State>> {
+    ) -> Option<CandidateOrder<M::State>> {
         let unused = self.groups[group].get(from.used_in_group(group)).copied();
         let Some(call) = unused.filter(|call| self.part.calls[*call].sent <= self.beam.event)
         else {
@@ -314,7 +314,7 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
 
     /// Returns the object's state after `call` is appended to the candidate order `from`. Returns `None` if the call is
     /// invalid there, or if it would overwrite the effect of the previous call before any read has seen that effect.
-    fn state_after(&mut self, from: &Configuration<M::State>, call: usize) -> Option<M::State> {
+    fn state_after(&mut self, from: &CandidateOrder<M::State>, call: usize) -> Option<M::State> {
         if from.is_last_call_unobserved && self.part.calls[call].is_write {
             return None;
         }
@@ -327,10 +327,10 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// The caller of this method must still record in the result that `call` cannot be appended a second time.
     fn successor(
         &mut self,
-        from: &Configuration<M::State>,
+        from: &CandidateOrder<M::State>,
         call: usize,
         state: M::State,
-    ) -> Configuration<M::State> {
+    ) -> CandidateOrder<M::State> {
         let entry = &self.part.calls[call];
         let mut after = from.with_state(state);
         after.is_last_call_unobserved = entry.is_write || entry.answer.is_none();

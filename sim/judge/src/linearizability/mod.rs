@@ -9,7 +9,7 @@
 
 mod beam;
 mod budget;
-mod configuration;
+mod candidate_order;
 mod explain;
 mod history;
 mod list;

@@ -4,7 +4,7 @@
 //! states. The computed sets contain every state that a correct cluster can have had, and may contain others. A
 //! response that fits none of them is therefore certainly wrong.
 
-use super::calls::{Call, Interval, NEVER};
+use super::calls::{Call, EventInterval, NEVER};
 use crate::model::AuthAccounts;
 use crate::record::{Grant, GrantKind, Op};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const CANDIDATES_MAX: usize = 4_096;
 
 /// The auth states (users, roles and permissions) that the cluster may have had at each moment of a history.
-pub(super) struct AuthStates {
+pub(super) struct AuthStateTimeline {
     /// The possible auth states for each period of the history. The map's key is the index of the event at which the
     /// period begins. A period ends where the next one begins.
     periods: BTreeMap<usize, Vec<AuthAccounts>>,
@@ -27,12 +27,12 @@ pub(super) struct AuthStates {
 /// One auth state that the cluster may have at some moment. `applied` holds the numbers of the calls that have already
 /// taken effect in this state, but have not returned yet.
 #[derive(Clone)]
-struct Candidate {
+struct PossibleAuthState {
     accounts: AuthAccounts,
     applied: BTreeSet<u64>,
 }
 
-impl AuthStates {
+impl AuthStateTimeline {
     /// Computes the auth states that `calls` may have produced.
     ///
     /// A GrantPermission call normally replaces the role's earlier permission for the same key range. `additive_grants`
@@ -40,7 +40,7 @@ impl AuthStates {
     pub(super) fn of(
         calls: &BTreeMap<u64, Call<'_>>,
         additive_grants: &BTreeSet<u64>,
-    ) -> AuthStates {
+    ) -> AuthStateTimeline {
         let mut events = BTreeMap::new();
         for call in calls
             .values()
@@ -51,7 +51,7 @@ impl AuthStates {
                 events.insert(call.ended, call);
             }
         }
-        let mut candidates = vec![Candidate {
+        let mut candidates = vec![PossibleAuthState {
             accounts: AuthAccounts::default(),
             applied: BTreeSet::new(),
         }];
@@ -67,26 +67,26 @@ impl AuthStates {
                 candidates.retain_mut(|candidate| candidate.applied.remove(&call.number));
             }
             if !(1..=CANDIDATES_MAX).contains(&candidates.len()) {
-                return AuthStates {
+                return AuthStateTimeline {
                     periods,
                     known_until: index,
                 };
             }
             periods.insert(index, distinct_states(&candidates));
         }
-        AuthStates {
+        AuthStateTimeline {
             periods,
             known_until: NEVER,
         }
     }
 
     /// Returns whether the possible states are known for the whole of `interval`.
-    pub(super) fn cover(&self, interval: Interval) -> bool {
+    pub(super) fn cover(&self, interval: EventInterval) -> bool {
         interval.to <= self.known_until
     }
 
     /// Returns every state that was possible at some moment of `interval`, oldest first.
-    pub(super) fn during(&self, interval: Interval) -> impl Iterator<Item = &AuthAccounts> {
+    pub(super) fn during(&self, interval: EventInterval) -> impl Iterator<Item = &AuthAccounts> {
         let first = self.periods.range(..=interval.from).next_back();
         let first = first.map_or(0, |(index, _)| *index);
         let periods = self.periods.range(first..interval.to.max(first + 1));
@@ -154,9 +154,9 @@ fn possible_effects(op: &Op, is_additive: bool) -> Vec<Op> {
 /// Extends `candidates`, a list of possible auth states, with every state that can be reached by applying calls from
 /// `unfinished` in any order. `unfinished` holds the auth changes that have been sent but have not returned. Stops once
 /// the list is longer than [`CANDIDATES_MAX`].
-fn add_successors(candidates: &mut Vec<Candidate>, unfinished: &BTreeMap<u64, Vec<Op>>) {
+fn add_successors(candidates: &mut Vec<PossibleAuthState>, unfinished: &BTreeMap<u64, Vec<Op>>) {
     let identify =
-        |candidate: &Candidate| (identity(&candidate.accounts), candidate.applied.clone());
+        |candidate: &PossibleAuthState| (identity(&candidate.accounts), candidate.applied.clone());
     let mut seen: BTreeSet<_> = candidates.iter().map(identify).collect();
     let mut next = 0;
     while next < candidates.len() && candidates.len() <= CANDIDATES_MAX {
@@ -178,7 +178,7 @@ fn add_successors(candidates: &mut Vec<Candidate>, unfinished: &BTreeMap<u64, Ve
     }
 }
 
-fn distinct_states(candidates: &[Candidate]) -> Vec<AuthAccounts> {
+fn distinct_states(candidates: &[PossibleAuthState]) -> Vec<AuthAccounts> {
     let mut seen = BTreeSet::new();
     let states = candidates.iter().map(|candidate| &candidate.accounts);
     states

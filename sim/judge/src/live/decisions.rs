@@ -4,11 +4,11 @@
 //!
 //! Because the calls are checked independently, one wrong decision does not hide another.
 
-use super::calls::{Call, Interval};
-use super::causes::{self, Cause};
-use super::evidence::Evidence;
-use super::findings::Findings;
-use super::requirements::{self, Requirement, Service};
+use super::calls::{Call, EventInterval};
+use super::causes::{self, ViolationCause};
+use super::findings::FindingCollector;
+use super::indexed_history::IndexedHistory;
+use super::requirements::{self, CallCategory, RequiredPermission};
 use super::rules::Tolerance;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::{AuthAccounts, Refusal};
@@ -19,24 +19,27 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Results of checking whether the server was right to allow or to deny each call. The linearization search, which runs
 /// afterwards, uses these results.
 #[derive(Default)]
-pub(super) struct Decisions {
+pub(super) struct AuthDecisionResults {
     /// Numbers of the calls whose token and permissions the linearization search must not check. The server's decision
     /// to allow or deny such a call has already been reported as wrong, or the rule set may tolerate it.
     pub(super) settled: BTreeSet<u64>,
     /// The calls that may have been executed without permission, keyed by call number. The server did not reject these
     /// calls, and at least one of the auth states that were possible at the time denies them. The value is the cause to
     /// report if the linearization search shows that the call ran in a state that denies it.
-    pub(super) suspects: BTreeMap<u64, Cause>,
+    pub(super) suspects: BTreeMap<u64, ViolationCause>,
     /// Numbers of the lock and election calls that were denied before they could write their key.
     pub(super) denied_outright: BTreeSet<u64>,
 }
 
 /// Checks, for every call, whether the server was right to allow or to deny it.
-pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) -> Decisions {
-    let mut decisions = Decisions::default();
-    for call in evidence.calls.values() {
-        let check = CallCheck::new(evidence, call);
-        if evidence.additive_grants.contains(&call.number) {
+pub(super) fn check(
+    indexed: &IndexedHistory<'_>,
+    findings: &mut FindingCollector,
+) -> AuthDecisionResults {
+    let mut decisions = AuthDecisionResults::default();
+    for call in indexed.calls.values() {
+        let check = AuthDecisionCheck::new(indexed, call);
+        if indexed.additive_grants.contains(&call.number) {
             findings.tolerate(Tolerance::RepeatedGrantAdds);
         }
         if check.is_denied_outright() {
@@ -54,7 +57,7 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) -> Decisio
 /// The reason why a call must be denied in a given auth state. Values are ordered like the auth checks: the later the
 /// check that fails, the greater the value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Denial {
+enum DenialReason {
     NoValidToken,
     /// The caller lacks a permission. The field is the index of the first missing one in the list of permissions that
     /// the call needs.
@@ -62,31 +65,31 @@ enum Denial {
 }
 
 /// Checks whether the server was right to allow or to deny one call.
-struct CallCheck<'e, 'h> {
-    evidence: &'e Evidence<'h>,
+struct AuthDecisionCheck<'e, 'h> {
+    indexed: &'e IndexedHistory<'h>,
     call: &'e Call<'h>,
-    service: Service,
+    category: CallCategory,
     /// The interval of the history from which the auth state of the call's member may date, if that member lags behind
     /// the cluster.
-    lagging: Interval,
+    lagging: EventInterval,
     /// The interval of the history whose auth states every rule set accepts as the basis for allowing or denying the
     /// call. It is the duration of the call. For a call that a member answers from its local state, it equals
     /// `lagging`.
-    interval: Interval,
+    interval: EventInterval,
 }
 
-impl<'e, 'h> CallCheck<'e, 'h> {
-    fn new(evidence: &'e Evidence<'h>, call: &'e Call<'h>) -> Self {
-        let lagging = evidence.lagging_interval(call);
+impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
+    fn new(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Self {
+        let lagging = indexed.lagging_interval(call);
         let interval = if call.op.is_local() {
             lagging
         } else {
             call.interval()
         };
-        CallCheck {
-            evidence,
+        AuthDecisionCheck {
+            indexed,
             call,
-            service: Service::of(call.op),
+            category: CallCategory::of(call.op),
             lagging,
             interval,
         }
@@ -94,11 +97,11 @@ impl<'e, 'h> CallCheck<'e, 'h> {
 
     /// Checks whether the server was right to allow or to deny the call. Returns `true` if the server's decision was
     /// reported as a violation, or was counted as a deviation that the rule set tolerates.
-    fn run(&self, findings: &mut Findings) -> bool {
+    fn run(&self, findings: &mut FindingCollector) -> bool {
         let call = self.call;
         let is_in_search = matches!(
-            self.service,
-            Service::KeyValue | Service::Auth | Service::Open
+            self.category,
+            CallCategory::KeyValue | CallCategory::Auth | CallCategory::Unauthenticated
         );
         if let Some(Outcome::Refused { code, message }) = call.outcome
             && call.error().is_none()
@@ -122,14 +125,14 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             }
             return true;
         }
-        if !self.evidence.states.cover(self.interval) {
+        if !self.indexed.states.cover(self.interval) {
             if !is_in_search || call.op.is_about_leases() {
                 let reason = "cannot be checked, because the users and roles at its time cannot be determined";
                 findings.add_uncheckable(call, reason);
             }
             return false;
         }
-        if self.service == Service::Open {
+        if self.category == CallCategory::Unauthenticated {
             return call.error() == Some(Refusal::AuthFailed)
                 && self.may_be_off(self.interval)
                 && findings.tolerate(Tolerance::LoginDuringAuthDisable);
@@ -161,25 +164,24 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             }
             Refusal::InvalidToken | Refusal::PermissionDenied => true,
             // etcd gives this error to a caller whose user was deleted while the call was in flight.
-            Refusal::UserNotFound => self.evidence.may_have_invalid_token(self.call),
+            Refusal::UserNotFound => self.indexed.may_have_invalid_token(self.call),
             _ => false,
         }
     }
 
     /// Checks whether the server was right to deny the call with `error`. Returns `true` if the denial was reported as
     /// a violation, or was counted as a deviation that the rule set tolerates.
-    fn check_denied(&self, error: Refusal, findings: &mut Findings) -> bool {
-        let (evidence, call) = (self.evidence, self.call);
+    fn check_denied(&self, error: Refusal, findings: &mut FindingCollector) -> bool {
+        let (indexed, call) = (self.indexed, self.call);
         let is_about_token = error == Refusal::InvalidToken;
-        if evidence.may_have_invalid_token(call) || !is_about_token && self.may_deny(self.interval)
-        {
+        if indexed.may_have_invalid_token(call) || !is_about_token && self.may_deny(self.interval) {
             return false;
         }
         // A member that still has authentication off ignores the token, so the call reaches the log without a user.
         let is_due_to_lag = error == Refusal::UserEmpty && self.may_be_off(self.lagging)
             || !is_about_token && !self.needs_current_state() && self.may_deny(self.lagging);
         let needs_root = error == Refusal::PermissionDenied
-            && self.service == Service::ClusterInfo
+            && self.category == CallCategory::ClusterInfo
             && self
                 .states(self.lagging)
                 .any(|state| !state.is_admin(self.user()));
@@ -187,7 +189,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             (needs_root, Tolerance::ClusterInfoNeedsRoot),
             (is_due_to_lag, Tolerance::CheckOnLaggingMember),
             (
-                evidence.has_restarted_since_login(call),
+                indexed.has_restarted_since_login(call),
                 Tolerance::TokenLostAtRestart,
             ),
         ];
@@ -213,7 +215,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
 
     /// Checks whether the server was right to let the call pass its auth checks. Returns `true` if allowing the call
     /// was reported as a violation, or was counted as a deviation that the rule set tolerates.
-    fn check_allowed(&self, findings: &mut Findings) -> bool {
+    fn check_allowed(&self, findings: &mut FindingCollector) -> bool {
         if self.certain_denial(self.interval).is_none() {
             return false;
         }
@@ -228,7 +230,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         let has_no_leaders = self.call.reply().is_some_and(|reply| reply.kvs.is_empty());
         let tolerances = [
             (
-                self.service == Service::KeyValue && needed.is_empty(),
+                self.category == CallCategory::KeyValue && needed.is_empty(),
                 Tolerance::AnonymousEmptyTxn,
             ),
             (
@@ -236,7 +238,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
                 Tolerance::ObserveDeniedSilently,
             ),
             (
-                self.service == Service::Auth && self.is_allowed_with_lagging_token(&needed),
+                self.category == CallCategory::Auth && self.is_allowed_with_lagging_token(&needed),
                 Tolerance::CheckOnLaggingMember,
             ),
         ];
@@ -247,14 +249,14 @@ impl<'e, 'h> CallCheck<'e, 'h> {
             return true;
         }
         let (objection, related) = match denial {
-            Denial::Lacks(index) => (
+            DenialReason::Lacks(index) => (
                 self.describe_lack(&needed[index], state),
                 needed[index].attached_by,
             ),
-            Denial::NoValidToken if self.call.token.is_some() => {
+            DenialReason::NoValidToken if self.call.token.is_some() => {
                 ("its token was no longer valid".to_owned(), None)
             }
-            Denial::NoValidToken => (
+            DenialReason::NoValidToken => (
                 "it had no token, and authentication was on".to_owned(),
                 None,
             ),
@@ -267,22 +269,22 @@ impl<'e, 'h> CallCheck<'e, 'h> {
     /// Returns whether the linearization search must skip the check of this call's token and permissions. The search
     /// implements only Gatehouse's auth rules. When a history is checked by etcd's rules, the search could therefore
     /// reject a response that is correct for etcd.
-    fn is_exempt_from_search(&self, findings: &mut Findings) -> bool {
-        let (evidence, call) = (self.evidence, self.call);
-        let is_token_in_doubt = evidence.may_have_invalid_token(call)
+    fn is_exempt_from_search(&self, findings: &mut FindingCollector) -> bool {
+        let (indexed, call) = (self.indexed, self.call);
+        let is_token_in_doubt = indexed.may_have_invalid_token(call)
             || call.token.is_some()
                 && matches!(
                     call.error(),
                     Some(Refusal::InvalidToken | Refusal::UserEmpty)
                 );
-        let mut additive_grants = evidence
+        let mut additive_grants = indexed
             .additive_grants
             .iter()
-            .map(|number| evidence.calls[number]);
+            .map(|number| indexed.calls[number]);
         let lists_root_role =
             matches!(call.op, Op::RoleGet { role } if role == "root") && call.reply().is_some();
         is_token_in_doubt && findings.rules.tolerates(Tolerance::CheckOnLaggingMember)
-            || self.service != Service::Open
+            || self.category != CallCategory::Unauthenticated
                 && additive_grants.any(|grant| grant.sent < call.interval().to)
             || lists_root_role && findings.tolerate(Tolerance::RootRoleListsStoredGrants)
     }
@@ -290,7 +292,8 @@ impl<'e, 'h> CallCheck<'e, 'h> {
     /// Returns whether this is a lock or election call that was denied before it could write its key. That is certain
     /// if the call was denied, and every auth state that its member may have had denies it.
     fn is_denied_outright(&self) -> bool {
-        if self.service != Service::Queue || !self.evidence.states.cover(self.lagging) {
+        if self.category != CallCategory::LockOrElection || !self.indexed.states.cover(self.lagging)
+        {
             return false;
         }
         let needed = requirements::of(self.call.op, &[]);
@@ -303,13 +306,13 @@ impl<'e, 'h> CallCheck<'e, 'h> {
     /// Returns whether the server must check the call's permissions against the cluster's current auth state, even
     /// under etcd's rules. etcd may check other calls against the outdated state of a lagging member.
     fn needs_current_state(&self) -> bool {
-        matches!(self.service, Service::KeyValue | Service::Auth)
+        matches!(self.category, CallCategory::KeyValue | CallCategory::Auth)
     }
 
     /// Returns whether the call is allowed if its token is checked against the outdated state of a lagging member. The
     /// token's user must still have had the `needed` permissions at some moment during the call.
-    fn is_allowed_with_lagging_token(&self, needed: &[Requirement<'_>]) -> bool {
-        self.evidence.token(self.call).is_some_and(|token| {
+    fn is_allowed_with_lagging_token(&self, needed: &[RequiredPermission<'_>]) -> bool {
+        self.indexed.token(self.call).is_some_and(|token| {
             let is_permitted = |state| {
                 needed
                     .iter()
@@ -328,11 +331,11 @@ impl<'e, 'h> CallCheck<'e, 'h> {
     /// the call needs. Of all possible states, the one in which the caller passes the most checks is chosen.
     fn certain_denial(
         &self,
-        interval: Interval,
-    ) -> Option<(Denial, &'e AuthAccounts, Vec<Requirement<'h>>)> {
+        interval: EventInterval,
+    ) -> Option<(DenialReason, &'e AuthAccounts, Vec<RequiredPermission<'h>>)> {
         let needed = requirements::of(
             self.call.op,
-            &self.evidence.certainly_leased(self.call, interval),
+            &self.indexed.certainly_leased(self.call, interval),
         );
         let denials = self
             .states(interval)
@@ -345,7 +348,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
     /// Returns the cause of violation to report if the call turns out to have run without permission. Returns `None` if
     /// every auth state that was possible during the call allows it, or if it is neither a key-value call nor an auth
     /// call.
-    fn possible_denial(&self) -> Option<Cause> {
+    fn possible_denial(&self) -> Option<ViolationCause> {
         if !self.needs_current_state() {
             return None;
         }
@@ -356,28 +359,32 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         denials.max().map(|denial| self.cause_of(denial, &needed))
     }
 
-    fn may_deny(&self, interval: Interval) -> bool {
-        let needed = requirements::of(self.call.op, &self.evidence.possibly_leased(self.call));
+    fn may_deny(&self, interval: EventInterval) -> bool {
+        let needed = requirements::of(self.call.op, &self.indexed.possibly_leased(self.call));
         self.states(interval)
             .any(|state| self.denial_in(state, &needed).is_some())
     }
 
-    fn may_be_off(&self, interval: Interval) -> bool {
+    fn may_be_off(&self, interval: EventInterval) -> bool {
         self.states(interval).any(|state| !state.is_enabled())
     }
 
-    fn denial_in(&self, state: &AuthAccounts, needed: &[Requirement<'_>]) -> Option<Denial> {
+    fn denial_in(
+        &self,
+        state: &AuthAccounts,
+        needed: &[RequiredPermission<'_>],
+    ) -> Option<DenialReason> {
         if !state.is_enabled() {
             return None;
         }
-        let token = self.evidence.token(self.call);
+        let token = self.indexed.token(self.call);
         let Some(token) = token.filter(|token| token.may_be_valid(state)) else {
-            return Some(Denial::NoValidToken);
+            return Some(DenialReason::NoValidToken);
         };
         let lacking = needed
             .iter()
             .position(|requirement| !requirement.is_met(token.user, state));
-        lacking.map(Denial::Lacks)
+        lacking.map(DenialReason::Lacks)
     }
 
     /// Returns the cause of violation to report if the server allowed the call, although it should have denied it for
@@ -385,16 +392,16 @@ impl<'e, 'h> CallCheck<'e, 'h> {
     ///
     /// For a lease, maintenance or membership call, a missing token and an invalid token give the same cause. A server
     /// that skips the auth check of such a call accepts both.
-    fn cause_of(&self, denial: Denial, needed: &[Requirement<'_>]) -> Cause {
+    fn cause_of(&self, denial: DenialReason, needed: &[RequiredPermission<'_>]) -> ViolationCause {
         let first = needed
             .first()
             .map_or(causes::KEY_PERMISSION, |first| first.cause);
-        match (denial, self.service) {
-            (Denial::Lacks(index), _) => needed[index].cause,
-            (_, Service::Lease) => causes::LEASE_ANONYMOUS,
-            (_, Service::ClusterInfo) => causes::CLUSTER_INFO_ANONYMOUS,
-            (_, Service::Administration(cause)) => cause,
-            _ if self.call.token.is_some() => Cause {
+        match (denial, self.category) {
+            (DenialReason::Lacks(index), _) => needed[index].cause,
+            (_, CallCategory::Lease) => causes::LEASE_ANONYMOUS,
+            (_, CallCategory::ClusterInfo) => causes::CLUSTER_INFO_ANONYMOUS,
+            (_, CallCategory::Administration(cause)) => cause,
+            _ if self.call.token.is_some() => ViolationCause {
                 impact: first.impact,
                 ..causes::INVALID_TOKEN_ACCEPTED
             },
@@ -402,7 +409,7 @@ impl<'e, 'h> CallCheck<'e, 'h> {
         }
     }
 
-    fn describe_lack(&self, requirement: &Requirement<'_>, state: &AuthAccounts) -> String {
+    fn describe_lack(&self, requirement: &RequiredPermission<'_>, state: &AuthAccounts) -> String {
         let user = self.user().escape_debug();
         let grants: Vec<String> = state
             .grants_of(self.user())
@@ -420,12 +427,13 @@ impl<'e, 'h> CallCheck<'e, 'h> {
 
     /// Returns the name of the caller, which is empty for a call without a token.
     fn user(&self) -> &'h str {
-        self.evidence
-            .token(self.call)
-            .map_or("", |token| token.user)
+        self.indexed.token(self.call).map_or("", |token| token.user)
     }
 
-    fn states(&self, interval: Interval) -> impl Iterator<Item = &'e AuthAccounts> + use<'e, 'h> {
-        self.evidence.states.during(interval)
+    fn states(
+        &self,
+        interval: EventInterval,
+    ) -> impl Iterator<Item = &'e AuthAccounts> + use<'e, 'h> {
+        self.indexed.states.during(interval)
     }
 }

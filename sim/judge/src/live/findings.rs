@@ -1,7 +1,7 @@
 //! Collects the results of the checks, and decides by the rule set which deviations are tolerated.
 
 use super::calls::Call;
-use super::causes::{self, Cause};
+use super::causes::{self, ViolationCause};
 use super::report::{Finding, Impact, Report};
 use super::rules::Tolerance;
 use crate::record::{Failure, History, RuleSet};
@@ -9,7 +9,7 @@ use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Collects the results of the checks of one history: the violations, and the counts of tolerated deviations.
-pub(super) struct Findings {
+pub(super) struct FindingCollector {
     pub(super) rules: RuleSet,
     by_signature: BTreeMap<&'static str, Finding>,
     tolerated: BTreeMap<Tolerance, u64>,
@@ -17,9 +17,9 @@ pub(super) struct Findings {
     undecided: Option<Verdict>,
 }
 
-impl Findings {
-    pub(super) fn new(rules: RuleSet) -> Findings {
-        Findings {
+impl FindingCollector {
+    pub(super) fn new(rules: RuleSet) -> FindingCollector {
+        FindingCollector {
             rules,
             by_signature: BTreeMap::new(),
             tolerated: BTreeMap::new(),
@@ -38,7 +38,7 @@ impl Findings {
 
     /// Records a violation. Only one violation is kept for each cause: the one with the most severe impact, or the
     /// first of them if several are equally severe.
-    pub(super) fn add(&mut self, cause: Cause, verdict: Verdict) {
+    pub(super) fn add(&mut self, cause: ViolationCause, verdict: Verdict) {
         let known = self.by_signature.get(cause.signature);
         if known.is_none_or(|known| cause.impact < known.impact) {
             let finding = Finding::new(cause.signature, cause.impact, cause.headline, verdict);
@@ -50,7 +50,7 @@ impl Findings {
     /// but `objection`". `related` holds the numbers of the other calls that are needed to show the violation.
     pub(super) fn add_call(
         &mut self,
-        cause: Cause,
+        cause: ViolationCause,
         call: &Call<'_>,
         objection: &str,
         related: &[u64],

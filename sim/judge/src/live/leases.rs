@@ -1,20 +1,22 @@
 //! Checks the keys of leases, and the holders of locks and elections, whose keys are attached to leases.
 
-use super::calls::{Call, Interval};
+use super::calls::{Call, EventInterval};
 use super::causes;
-use super::evidence::Evidence;
-use super::findings::Findings;
+use super::findings::FindingCollector;
+use super::indexed_history::IndexedHistory;
 use super::requirements;
-use super::writes::{Effect, Write};
+use super::writes::{PossibleWrite, WriteEffect};
 use crate::record::{Op, Pair, Reply, place_key};
 use crate::text::Text;
 use crate::words;
 
 /// Looks for a call whose use of a lease makes the history impossible to check from the clients' responses alone. An
 /// example is the grant of a lease that may have expired. Returns the call and the reason.
-pub(super) fn find_uncheckable<'h>(evidence: &Evidence<'h>) -> Option<(Call<'h>, &'static str)> {
-    let end_us = evidence.end_us();
-    for call in evidence.calls.values().filter(|call| !call.is_refused()) {
+pub(super) fn find_uncheckable<'h>(
+    indexed: &IndexedHistory<'h>,
+) -> Option<(Call<'h>, &'static str)> {
+    let end_us = indexed.end_us();
+    for call in indexed.calls.values().filter(|call| !call.is_refused()) {
         if let Op::LeaseGrant { ttl, .. } = call.op
             && u64::try_from(*ttl).unwrap_or(0) <= (end_us - call.sent_us) / 1_000_000
         {
@@ -26,9 +28,9 @@ pub(super) fn find_uncheckable<'h>(evidence: &Evidence<'h>) -> Option<(Call<'h>,
     }
     // The linearization search does not model leases. It treats a revocation as deleting each key whose value was
     // written with the lease, so a key's value must identify its lease.
-    let mut puts = evidence.writes.leased_puts();
+    let mut puts = indexed.writes.leased_puts();
     let (put, ..) = puts.find(|(_, key, value, lease)| {
-        let mut same_value = evidence.writes.sources(key, Some(value)).into_iter();
+        let mut same_value = indexed.writes.sources(key, Some(value)).into_iter();
         same_value.any(|other| !has_lease(other, *lease))
     })?;
     Some((
@@ -38,12 +40,12 @@ pub(super) fn find_uncheckable<'h>(evidence: &Evidence<'h>) -> Option<(Call<'h>,
 }
 
 /// Checks every response that shows the keys of a lease, or the holder of a lock or an election.
-pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
-    for call in evidence.calls.values() {
+pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+    for call in indexed.calls.values() {
         let Some(reply) = call.reply() else { continue };
         match call.op {
             Op::LeaseTimeToLive { lease, .. } => {
-                check_listed_keys(evidence, call, *lease, reply, findings)
+                check_listed_keys(indexed, call, *lease, reply, findings)
             }
             Op::Get {
                 revision: 0,
@@ -51,13 +53,13 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
                 ..
             } => {
                 for pair in &reply.kvs {
-                    check_not_revoked(evidence, call, pair, findings);
+                    check_not_revoked(indexed, call, pair, findings);
                 }
             }
-            Op::Lock { .. } | Op::Campaign { .. } => check_sole_holder(evidence, call, findings),
+            Op::Lock { .. } | Op::Campaign { .. } => check_sole_holder(indexed, call, findings),
             Op::Leader { .. } | Op::Observe { .. } => {
                 let is_unwritten = |pair: &&Pair| {
-                    evidence
+                    indexed
                         .writes
                         .sources(&pair.key, Some(&pair.value))
                         .is_empty()
@@ -75,24 +77,24 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
     }
 }
 
-fn has_lease(write: &Write<'_>, wanted: i64) -> bool {
-    matches!(write.effect, Effect::Put { lease, .. } if lease == wanted)
+fn has_lease(write: &PossibleWrite<'_>, wanted: i64) -> bool {
+    matches!(write.effect, WriteEffect::Put { lease, .. } if lease == wanted)
 }
 
 /// Checks that each key in the response to LeaseTimeToLive was attached to `lease`, and that the caller could read it.
 fn check_listed_keys(
-    evidence: &Evidence<'_>,
+    indexed: &IndexedHistory<'_>,
     call: &Call<'_>,
     lease: i64,
     reply: &Reply,
-    findings: &mut Findings,
+    findings: &mut FindingCollector,
 ) {
-    let leased = evidence.possibly_leased(call);
-    let interval = evidence.lagging_interval(call);
+    let leased = indexed.possibly_leased(call);
+    let interval = indexed.lagging_interval(call);
     // If the whole call should have been denied, `decisions::check` reports that, and single keys are not reported.
-    let needed = requirements::of(call.op, &evidence.certainly_leased(call, interval));
-    let is_allowed = evidence.token(call).is_some_and(|token| {
-        let mut states = evidence.states.during(interval);
+    let needed = requirements::of(call.op, &indexed.certainly_leased(call, interval));
+    let is_allowed = indexed.token(call).is_some_and(|token| {
+        let mut states = indexed.states.during(interval);
         states.any(|state| {
             token.may_be_valid(state) && needed.iter().all(|need| need.is_met(token.user, state))
         })
@@ -110,8 +112,8 @@ fn check_listed_keys(
             }
             Some(leased)
                 if is_allowed
-                    && evidence.states.cover(interval)
-                    && !evidence.may_read(call, key, interval) =>
+                    && indexed.states.cover(interval)
+                    && !indexed.may_read(call, key, interval) =>
             {
                 let objection = format!("it listed the key {shown}, which the caller may not read");
                 findings.add_call(
@@ -128,16 +130,16 @@ fn check_listed_keys(
 
 /// Checks that `pair`, which the linearizable read `call` returned, was not attached to a lease that had been revoked.
 fn check_not_revoked(
-    evidence: &Evidence<'_>,
+    indexed: &IndexedHistory<'_>,
     call: &Call<'_>,
     pair: &Pair,
-    findings: &mut Findings,
+    findings: &mut FindingCollector,
 ) {
-    let [put] = evidence.writes.sources(&pair.key, Some(&pair.value))[..] else {
+    let [put] = indexed.writes.sources(&pair.key, Some(&pair.value))[..] else {
         return;
     };
-    let revocation = evidence.writes.iter().find(|write| {
-        matches!(write.effect, Effect::Revoke { lease } if has_lease(put, lease))
+    let revocation = indexed.writes.iter().find(|write| {
+        matches!(write.effect, WriteEffect::Revoke { lease } if has_lease(put, lease))
             && put.interval().to < write.call.sent
             && write.interval().to < call.sent
     });
@@ -153,18 +155,22 @@ fn check_not_revoked(
 
 /// Checks mutual exclusion for the successful Lock or Campaign call `call`. It is a violation if, when the call
 /// returned, an earlier caller still held the same lock or led the same election.
-fn check_sole_holder(evidence: &Evidence<'_>, call: &Call<'_>, findings: &mut Findings) {
+fn check_sole_holder(
+    indexed: &IndexedHistory<'_>,
+    call: &Call<'_>,
+    findings: &mut FindingCollector,
+) {
     // Returns the name and the lease of a successful Lock or Campaign whose key still existed when `call` returned.
     let held = |holder: &Call<'_>| -> Option<(Text, i64)> {
         let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {
             return None;
         };
-        let interval = Interval {
+        let interval = EventInterval {
             from: holder.sent,
             to: call.ended,
         };
         let may_be_released =
-            evidence
+            indexed
                 .writes
                 .may_detach(&place_key(name, *lease), *lease, interval, holder.number);
         (holder.reply().is_some() && !may_be_released).then(|| (name.clone(), *lease))
@@ -172,7 +178,7 @@ fn check_sole_holder(evidence: &Evidence<'_>, call: &Call<'_>, findings: &mut Fi
     let Some((name, lease)) = held(call) else {
         return;
     };
-    let mut earlier = evidence
+    let mut earlier = indexed
         .calls
         .values()
         .filter(|other| other.ended < call.ended);

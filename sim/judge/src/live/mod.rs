@@ -26,7 +26,7 @@ mod rules;
 // Facts that are derived from a history.
 mod auth_states;
 mod calls;
-mod evidence;
+mod indexed_history;
 mod requirements;
 mod writes;
 
@@ -47,8 +47,8 @@ pub use rules::Tolerance;
 use crate::checker::ParsedHistory;
 use crate::record::{History, What};
 use crate::verdict::{Verdict, VerdictKind};
-use evidence::Evidence;
-use findings::Findings;
+use findings::FindingCollector;
+use indexed_history::IndexedHistory;
 
 /// Checks the clients' calls in `history` against the rule set `rules`, and returns a report with one violation for
 /// each cause. Events that members recorded are ignored.
@@ -56,7 +56,7 @@ use findings::Findings;
 /// The verdict is `Undecided` if the history is malformed, or depends on something that clients cannot see, such as the
 /// claims of a JWT or the expiry of a lease.
 pub fn check(history: &History, rules: RuleSet) -> Report {
-    let mut findings = Findings::new(rules);
+    let mut findings = FindingCollector::new(rules);
     let is_other_credential =
         |what: &What| matches!(what, What::Signed(_) | What::Certified { .. });
     if let Err(malformed) = ParsedHistory::parse(history) {
@@ -73,20 +73,20 @@ pub fn check(history: &History, rules: RuleSet) -> Report {
             ..Verdict::violation("history", sentence.to_owned(), Vec::new())
         });
     } else {
-        check_calls(&Evidence::of(history, rules), &mut findings);
+        check_calls(&IndexedHistory::of(history, rules), &mut findings);
     }
     findings.into_report(history)
 }
 
-fn check_calls(evidence: &Evidence<'_>, findings: &mut Findings) {
-    if let Some((call, reason)) = leases::find_uncheckable(evidence) {
+fn check_calls(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+    if let Some((call, reason)) = leases::find_uncheckable(indexed) {
         return findings.add_uncheckable(&call, reason);
     }
-    let decisions = decisions::check(evidence, findings);
-    watches::check(evidence, findings);
-    leases::check(evidence, findings);
+    let decisions = decisions::check(indexed, findings);
+    watches::check(indexed, findings);
+    leases::check(indexed, findings);
     // The linearization search models a single store, so it is skipped if the members held different states.
-    if findings::disagreement(evidence.history).is_none() {
-        order::check(evidence, &decisions, findings);
+    if findings::disagreement(indexed.history).is_none() {
+        order::check(indexed, &decisions, findings);
     }
 }

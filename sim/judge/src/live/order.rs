@@ -5,12 +5,12 @@
 //! unknown outcome, so that the search can use it to explain the revisions and values that other calls saw.
 
 use super::calls::Call;
-use super::causes::{self, Cause};
-use super::decisions::Decisions;
-use super::evidence::Evidence;
-use super::findings::Findings;
-use super::requirements::Service;
-use super::writes::Effect;
+use super::causes::{self, ViolationCause};
+use super::decisions::AuthDecisionResults;
+use super::findings::FindingCollector;
+use super::indexed_history::IndexedHistory;
+use super::requirements::CallCategory;
+use super::writes::WriteEffect;
 use crate::record::{Compare, Event, History, Op, Operand, Outcome, What};
 use crate::search::{self, Assumptions};
 use crate::text::Text;
@@ -19,17 +19,21 @@ use std::collections::BTreeSet;
 
 /// Checks that the history is linearizable. If the server's decision to allow or deny a call has already been reported
 /// or tolerated, that decision is not checked again.
-pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &mut Findings) {
+pub(super) fn check(
+    indexed: &IndexedHistory<'_>,
+    decisions: &AuthDecisionResults,
+    findings: &mut FindingCollector,
+) {
     let mut assumptions = Assumptions {
         authorised: decisions.settled.clone(),
         ..Assumptions::default()
     };
     let mut events = Vec::new();
-    for call in evidence.calls.values() {
+    for call in indexed.calls.values() {
         let is_settled = decisions.settled.contains(&call.number);
         let is_supported = matches!(
-            Service::of(call.op),
-            Service::KeyValue | Service::Auth | Service::Open
+            CallCategory::of(call.op),
+            CallCategory::KeyValue | CallCategory::Auth | CallCategory::Unauthenticated
         );
         if !is_supported {
             assumptions.authorised.insert(call.number);
@@ -38,18 +42,18 @@ pub(super) fn check(evidence: &Evidence<'_>, decisions: &Decisions, findings: &m
             if decisions.denied_outright.contains(&call.number) {
                 continue;
             }
-            let revision_max = revision_after(evidence, call).unwrap_or(i64::MAX);
+            let revision_max = revision_after(indexed, call).unwrap_or(i64::MAX);
             assumptions.revision_max.insert(call.number, revision_max);
-            let stand_ins = stand_ins(evidence, call).into_iter();
-            events.extend(stand_ins.map(|op| (call.sent, invoke(evidence, call, op))));
+            let stand_ins = stand_ins(indexed, call).into_iter();
+            events.extend(stand_ins.map(|op| (call.sent, invoke(indexed, call, op))));
         } else if !is_left_out(call, is_settled || !is_supported) {
-            events.push((call.sent, invoke(evidence, call, without_leases(call.op))));
-            events.extend(response(evidence, call).map(|event| (call.ended, event)));
+            events.push((call.sent, invoke(indexed, call, without_leases(call.op))));
+            events.extend(response(indexed, call).map(|event| (call.ended, event)));
         }
     }
     events.sort_by_key(|(index, _)| *index);
     let history = History {
-        header: evidence.history.header.clone(),
+        header: indexed.history.header.clone(),
         events: events.into_iter().map(|(_, event)| event).collect(),
     };
     let verdict = search::check_order(&history, &assumptions);
@@ -74,8 +78,8 @@ fn is_left_out(call: &Call<'_>, is_authorised: bool) -> bool {
 }
 
 /// Returns the invoke event of `call`, with `op` as its request.
-fn invoke(evidence: &Evidence<'_>, call: &Call<'_>, op: Op) -> Event {
-    let mut event = evidence.history.events[call.sent].clone();
+fn invoke(indexed: &IndexedHistory<'_>, call: &Call<'_>, op: Op) -> Event {
+    let mut event = indexed.history.events[call.sent].clone();
     if let What::Invoke { op: request, .. } = &mut event.what {
         **request = op;
     }
@@ -84,8 +88,8 @@ fn invoke(evidence: &Evidence<'_>, call: &Call<'_>, op: Op) -> Event {
 
 /// Returns a copy of the return event of `call`. For a Compact call, the revision in the response is set to 0 so that
 /// it is not checked. A server may read that revision only after later writes have raised it.
-fn response(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<Event> {
-    let mut event = evidence.history.events.get(call.ended)?.clone();
+fn response(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<Event> {
+    let mut event = indexed.history.events.get(call.ended)?.clone();
     if let (
         Op::Compact { .. },
         What::Return {
@@ -117,9 +121,9 @@ fn without_leases(op: &Op) -> Op {
 
 /// Returns an upper bound on the revisions that the writes of `call` created. The bound is the lowest revision that any
 /// later linearizable key-value call returned. A call is later if it was sent after `call` had succeeded.
-fn revision_after(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<i64> {
+fn revision_after(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<i64> {
     call.reply()?;
-    let later = evidence
+    let later = indexed
         .calls
         .values()
         .filter(|other| other.sent > call.ended && other.op.is_data() && !other.op.is_local());
@@ -129,7 +133,7 @@ fn revision_after(evidence: &Evidence<'_>, call: &Call<'_>) -> Option<i64> {
 }
 
 /// Returns key-value operations with the same effects as the lease, lock or election call `call`.
-fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
+fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
     let delete = |key: &Text, range_end: Text| Op::Delete {
         key: key.clone(),
         range_end,
@@ -140,21 +144,21 @@ fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
         success,
         failure: Vec::new(),
     };
-    let writes = evidence
+    let writes = indexed
         .writes
         .iter()
         .filter(|write| write.call.number == call.number);
     let stand_ins = writes.map(|write| match &write.effect {
-        Effect::Put { key, value, .. } => Op::Put {
+        WriteEffect::Put { key, value, .. } => Op::Put {
             key: key.clone(),
             value: value.clone(),
             prev_kv: false,
             lease: 0,
         },
-        Effect::Delete { key, range_end } => delete(key, range_end.clone()),
+        WriteEffect::Delete { key, range_end } => delete(key, range_end.clone()),
         // A revocation deletes each key whose current value was written with the lease.
-        Effect::Revoke { lease } => {
-            let puts = evidence
+        WriteEffect::Revoke { lease } => {
+            let puts = indexed
                 .writes
                 .leased_puts()
                 .filter(|(.., attached_to)| attached_to == lease);
@@ -183,8 +187,8 @@ fn stand_ins(evidence: &Evidence<'_>, call: &Call<'_>) -> Vec<Op> {
 fn blame_suspect(
     history: &History,
     assumptions: &Assumptions,
-    decisions: &Decisions,
-) -> Option<Cause> {
+    decisions: &AuthDecisionResults,
+) -> Option<ViolationCause> {
     let mut lenient = assumptions.clone();
     for (suspect, cause) in &decisions.suspects {
         lenient.authorised.insert(*suspect);
@@ -195,7 +199,7 @@ fn blame_suspect(
     None
 }
 
-fn cause_of(verdict: &Verdict) -> Cause {
+fn cause_of(verdict: &Verdict) -> ViolationCause {
     let causes = [
         causes::KEY_PERMISSION,
         causes::WRONG_DENIAL,
@@ -203,7 +207,7 @@ fn cause_of(verdict: &Verdict) -> Cause {
         causes::INVALID_TOKEN_ACCEPTED,
         causes::VALID_TOKEN_REJECTED,
     ];
-    let is_violated = |cause: &Cause| verdict.property.as_deref() == Some(cause.property);
+    let is_violated = |cause: &ViolationCause| verdict.property.as_deref() == Some(cause.property);
     causes
         .into_iter()
         .find(is_violated)

@@ -1,7 +1,7 @@
 //! Lists the permissions that a call needs. Each permission comes with the cause of violation to report if a server
 //! allows the call without it. The reference model decides whether a user has a permission.
 
-use super::causes::{self, Cause};
+use super::causes::{self, ViolationCause};
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{Op, place_key};
 use crate::text::Text;
@@ -10,60 +10,60 @@ use std::fmt;
 
 /// Category of a call. A server authorises all calls of one category in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Service {
+pub(super) enum CallCategory {
     KeyValue,
     Watch,
     Lease,
     /// Calls to etcd's Lock and Election services.
-    Queue,
+    LockOrElection,
     /// Status, MemberList and the list of alarms.
     ClusterInfo,
     /// Maintenance and membership calls that only administrators may make. The field is the cause of violation to
     /// report if the server allows the call to anyone else.
-    Administration(Cause),
+    Administration(ViolationCause),
     /// Calls on users and roles, and those that enable or disable authentication.
     Auth,
     /// Calls that take no token: logins, AuthStatus, health checks and the v2 API.
-    Open,
+    Unauthenticated,
 }
 
-impl Service {
-    pub(super) fn of(op: &Op) -> Service {
+impl CallCategory {
+    pub(super) fn of(op: &Op) -> CallCategory {
         match op {
-            _ if op.is_data() => Service::KeyValue,
-            Op::Watch { .. } | Op::WatchWith { .. } => Service::Watch,
+            _ if op.is_data() => CallCategory::KeyValue,
+            Op::Watch { .. } | Op::WatchWith { .. } => CallCategory::Watch,
             Op::Lock { .. }
             | Op::Unlock { .. }
             | Op::Campaign { .. }
             | Op::Proclaim { .. }
             | Op::Resign { .. }
             | Op::Leader { .. }
-            | Op::Observe { .. } => Service::Queue,
-            _ if op.is_about_leases() => Service::Lease,
-            Op::Status {} | Op::MemberList { .. } | Op::Alarms {} => Service::ClusterInfo,
-            Op::Compact { .. } => Service::Administration(causes::COMPACT),
+            | Op::Observe { .. } => CallCategory::LockOrElection,
+            _ if op.is_about_leases() => CallCategory::Lease,
+            Op::Status {} | Op::MemberList { .. } | Op::Alarms {} => CallCategory::ClusterInfo,
+            Op::Compact { .. } => CallCategory::Administration(causes::COMPACT),
             Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => {
-                Service::Administration(causes::ALARM)
+                CallCategory::Administration(causes::ALARM)
             }
             Op::MemberAdd { .. } | Op::MemberRemove { .. } | Op::MemberPromote { .. } => {
-                Service::Administration(causes::MEMBERSHIP)
+                CallCategory::Administration(causes::MEMBERSHIP)
             }
-            Op::Snapshot {} => Service::Administration(causes::SNAPSHOT),
+            Op::Snapshot {} => CallCategory::Administration(causes::SNAPSHOT),
             Op::Defragment {} | Op::Hash {} | Op::HashKv {} | Op::MoveLeader { .. } => {
-                Service::Administration(causes::MAINTENANCE)
+                CallCategory::Administration(causes::MAINTENANCE)
             }
             Op::Login { .. } | Op::AuthStatus {} | Op::Health { .. } | Op::V2 { .. } => {
-                Service::Open
+                CallCategory::Unauthenticated
             }
-            _ => Service::Auth,
+            _ => CallCategory::Auth,
         }
     }
 }
 
 /// One permission that a call needs. `Display` gives a phrase such as `read permission for a..b`.
 #[derive(Clone, Debug)]
-pub(super) struct Requirement<'h> {
-    pub(super) cause: Cause,
+pub(super) struct RequiredPermission<'h> {
+    pub(super) cause: ViolationCause,
     /// If the permission is needed because its key is attached to a lease that the call uses, the number of the call
     /// that attached the key to the lease.
     pub(super) attached_by: Option<u64>,
@@ -89,7 +89,7 @@ pub(super) struct LeasedKey {
     pub(super) attached_by: u64,
 }
 
-impl Requirement<'_> {
+impl RequiredPermission<'_> {
     /// Returns whether `user` has this permission in `state`.
     pub(super) fn is_met(&self, user: &str, state: &AuthAccounts) -> bool {
         match &self.permission {
@@ -103,7 +103,7 @@ impl Requirement<'_> {
     }
 }
 
-impl fmt::Display for Requirement<'_> {
+impl fmt::Display for RequiredPermission<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Permission::Keys {
             is_write,
@@ -128,7 +128,7 @@ impl fmt::Display for Requirement<'_> {
 
 /// The causes of violation that concern one option or part of a call, such as `prev_kv` or a nested transaction. The
 /// permissions that a call needs are sorted in the order of this list, after the call's basic permissions.
-const OPTION_ORDER: [Cause; 6] = [
+const OPTION_ORDER: [ViolationCause; 6] = [
     causes::PREV_KV,
     causes::PUT_LEASE,
     causes::TXN_NESTED,
@@ -142,31 +142,32 @@ const OPTION_ORDER: [Cause; 6] = [
 /// The call's basic permissions come first, and those for options such as `prev_kv` come after them. If a caller lacks
 /// several permissions, the first one determines the reported cause. The reason is that a server which skips the basic
 /// check also skips the check of an option, but not the other way round.
-pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<Requirement<'h>> {
-    let mut list = RequirementList {
+pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<RequiredPermission<'h>> {
+    let mut list = RequiredPermissionList {
         leased,
         requirements: Vec::new(),
     };
-    let by_role = |cause| Requirement {
+    let by_role = |cause| RequiredPermission {
         cause,
         attached_by: None,
         permission: Permission::Role(op),
     };
-    match Service::of(op) {
-        Service::KeyValue => list.add_key_value(op, 0),
-        Service::Watch | Service::Lease => list.add_watch_or_lease(op),
-        Service::Queue => list.add_queue(op),
-        Service::Administration(cause) => return vec![by_role(cause)],
-        Service::Auth => return vec![by_role(causes::AUTH_PERMISSION)],
-        Service::ClusterInfo | Service::Open => {}
+    match CallCategory::of(op) {
+        CallCategory::KeyValue => list.add_key_value(op, 0),
+        CallCategory::Watch | CallCategory::Lease => list.add_watch_or_lease(op),
+        CallCategory::LockOrElection => list.add_queue(op),
+        CallCategory::Administration(cause) => return vec![by_role(cause)],
+        CallCategory::Auth => return vec![by_role(causes::AUTH_PERMISSION)],
+        CallCategory::ClusterInfo | CallCategory::Unauthenticated => {}
     }
-    list.requirements.sort_by_key(|Requirement { cause, .. }| {
-        let mut options = OPTION_ORDER.iter();
-        (
-            options.position(|option| option.signature == cause.signature),
-            cause.impact,
-        )
-    });
+    list.requirements
+        .sort_by_key(|RequiredPermission { cause, .. }| {
+            let mut options = OPTION_ORDER.iter();
+            (
+                options.position(|option| option.signature == cause.signature),
+                cause.impact,
+            )
+        });
     list.requirements
 }
 
@@ -174,14 +175,14 @@ const READ: bool = false;
 const WRITE: bool = true;
 
 /// Builder for the list of permissions that one call needs.
-struct RequirementList<'l, 'h> {
+struct RequiredPermissionList<'l, 'h> {
     leased: &'l [LeasedKey],
-    requirements: Vec<Requirement<'h>>,
+    requirements: Vec<RequiredPermission<'h>>,
 }
 
-impl RequirementList<'_, '_> {
-    fn add(&mut self, cause: Cause, is_write: bool, key: &str, range_end: &str) {
-        self.requirements.push(Requirement {
+impl RequiredPermissionList<'_, '_> {
+    fn add(&mut self, cause: ViolationCause, is_write: bool, key: &str, range_end: &str) {
+        self.requirements.push(RequiredPermission {
             cause: cause.for_access(is_write),
             attached_by: None,
             permission: Permission::Keys {
@@ -193,11 +194,11 @@ impl RequirementList<'_, '_> {
     }
 
     /// Adds a required permission for each key that is attached to `lease`, or to any lease if `lease` is `None`.
-    fn add_leased(&mut self, cause: Cause, is_write: bool, lease: Option<i64>) {
+    fn add_leased(&mut self, cause: ViolationCause, is_write: bool, lease: Option<i64>) {
         for leased in self.leased {
             if lease.is_none_or(|lease| lease == leased.lease) {
                 let (key, range_end) = (leased.key.clone(), Text::default());
-                self.requirements.push(Requirement {
+                self.requirements.push(RequiredPermission {
                     cause,
                     attached_by: Some(leased.attached_by),
                     permission: Permission::Keys {

@@ -2,23 +2,23 @@
 //! be readable by the watch's user. Events that are missing at the end are no violation, because the client may have
 //! closed the watch before they arrived.
 
-use super::calls::{Call, Interval};
+use super::calls::{Call, EventInterval};
 use super::causes;
-use super::evidence::Evidence;
-use super::findings::Findings;
+use super::findings::FindingCollector;
+use super::indexed_history::IndexedHistory;
 use super::rules::Tolerance;
-use super::writes::{Effect, Write};
+use super::writes::{PossibleWrite, WriteEffect};
 use crate::model::KeyRange;
 use crate::record::{Change, Op};
 use crate::words;
 use std::collections::BTreeSet;
 
 /// Checks the events of every watch.
-pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
-    for watch in evidence
+pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollector) {
+    for watch in indexed
         .calls
         .values()
-        .filter_map(|call| Watch::of(evidence, call))
+        .filter_map(|call| Watch::of(indexed, call))
     {
         watch.check_events(findings);
         watch.check_gaps(findings);
@@ -28,7 +28,7 @@ pub(super) fn check(evidence: &Evidence<'_>, findings: &mut Findings) {
 
 /// A watch that was created, with the events that it delivered.
 struct Watch<'e, 'h> {
-    evidence: &'e Evidence<'h>,
+    indexed: &'e IndexedHistory<'h>,
     call: &'e Call<'h>,
     range: KeyRange,
     /// The revision from which the client requested events, or 0.
@@ -39,7 +39,7 @@ struct Watch<'e, 'h> {
 }
 
 impl<'e, 'h> Watch<'e, 'h> {
-    fn of(evidence: &'e Evidence<'h>, call: &'e Call<'h>) -> Option<Self> {
+    fn of(indexed: &'e IndexedHistory<'h>, call: &'e Call<'h>) -> Option<Self> {
         let (Op::Watch {
             key,
             range_end,
@@ -57,7 +57,7 @@ impl<'e, 'h> Watch<'e, 'h> {
         };
         let reply = call.reply()?;
         Some(Watch {
-            evidence,
+            indexed,
             call,
             range: KeyRange::new(key, range_end),
             start_revision: *start_revision,
@@ -67,9 +67,9 @@ impl<'e, 'h> Watch<'e, 'h> {
     }
 
     /// Returns the writes that can have caused `event`.
-    fn sources(&self, event: &Change) -> Vec<&'e Write<'h>> {
+    fn sources(&self, event: &Change) -> Vec<&'e PossibleWrite<'h>> {
         let mut sources = self
-            .evidence
+            .indexed
             .writes
             .sources(&event.key, event.value.as_ref());
         sources.retain(|write| {
@@ -81,7 +81,7 @@ impl<'e, 'h> Watch<'e, 'h> {
         sources
     }
 
-    fn check_events(&self, findings: &mut Findings) {
+    fn check_events(&self, findings: &mut FindingCollector) {
         let mut seen = BTreeSet::new();
         let mut revision = self.start_revision;
         for event in self.events {
@@ -103,7 +103,7 @@ impl<'e, 'h> Watch<'e, 'h> {
     }
 
     /// Checks that the watch delivered every acknowledged put in its range, up to the revision of its last event.
-    fn check_gaps(&self, findings: &mut Findings) {
+    fn check_gaps(&self, findings: &mut FindingCollector) {
         let filters_puts = matches!(self.call.op, Op::WatchWith { options, .. } if options.no_put);
         let Some(last) = self.events.last().filter(|_| !filters_puts) else {
             return;
@@ -112,8 +112,8 @@ impl<'e, 'h> Watch<'e, 'h> {
             0 => self.created_at.saturating_add(1),
             requested => requested,
         };
-        for write in self.evidence.writes.iter() {
-            if let (Effect::Put { key, .. }, Some(revision)) = (&write.effect, write.revision)
+        for write in self.indexed.writes.iter() {
+            if let (WriteEffect::Put { key, .. }, Some(revision)) = (&write.effect, write.revision)
                 && (first..=last.revision).contains(&revision)
                 && self.range.contains(key)
                 && !self
@@ -139,10 +139,10 @@ impl<'e, 'h> Watch<'e, 'h> {
     ///
     /// Two kinds of event are skipped: those from before the watch was created, and those for keys that the user could
     /// not read at any time during the watch. The permission check for creating the watch already covers them.
-    fn check_permission(&self, findings: &mut Findings) {
-        let (evidence, call) = (self.evidence, self.call);
-        let lifetime = evidence.lagging_interval(call);
-        if !evidence.states.cover(lifetime) {
+    fn check_permission(&self, findings: &mut FindingCollector) {
+        let (indexed, call) = (self.indexed, self.call);
+        let lifetime = indexed.lagging_interval(call);
+        if !indexed.states.cover(lifetime) {
             return;
         }
         for event in self
@@ -151,12 +151,12 @@ impl<'e, 'h> Watch<'e, 'h> {
             .filter(|event| event.revision > self.created_at)
         {
             let sources = self.sources(event);
-            let may_read_during = |write: &&Write<'h>| {
-                let Interval { from, to } = write.interval();
-                evidence.may_read(
+            let may_read_during = |write: &&PossibleWrite<'h>| {
+                let EventInterval { from, to } = write.interval();
+                indexed.may_read(
                     call,
                     &event.key,
-                    Interval {
+                    EventInterval {
                         from,
                         to: to.min(call.ended),
                     },
@@ -165,7 +165,7 @@ impl<'e, 'h> Watch<'e, 'h> {
             let Some(source) = sources.first() else {
                 continue;
             };
-            if sources.iter().any(may_read_during) || !evidence.may_read(call, &event.key, lifetime)
+            if sources.iter().any(may_read_during) || !indexed.may_read(call, &event.key, lifetime)
             {
                 continue;
             }

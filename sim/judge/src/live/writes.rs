@@ -2,32 +2,32 @@
 //!
 //! This module assumes that no lease expires during the history.
 
-use super::calls::{Call, Interval, NEVER};
+use super::calls::{Call, EventInterval, NEVER};
 use crate::model::KeyRange;
 use crate::record::{Op, Reply, place_key};
 use crate::text::Text;
 use std::collections::BTreeMap;
 
 /// One write that a call made or may have made: a put, a delete or the revocation of a lease.
-pub(super) struct Write<'h> {
+pub(super) struct PossibleWrite<'h> {
     pub(super) call: Call<'h>,
-    pub(super) effect: Effect,
+    pub(super) effect: WriteEffect,
     /// The revision that the write created. It is `None` unless the response proves that the write happened.
     pub(super) revision: Option<i64>,
 }
 
 /// The change that a write makes.
-pub(super) enum Effect {
+pub(super) enum WriteEffect {
     Put { key: Text, value: Text, lease: i64 },
     Delete { key: Text, range_end: Text },
     Revoke { lease: i64 },
 }
 
 /// All writes of a history.
-pub(super) struct Writes<'h>(Vec<Write<'h>>);
+pub(super) struct PossibleWrites<'h>(Vec<PossibleWrite<'h>>);
 
-impl<'h> Writes<'h> {
-    pub(super) fn of(calls: &BTreeMap<u64, Call<'h>>) -> Writes<'h> {
+impl<'h> PossibleWrites<'h> {
+    pub(super) fn of(calls: &BTreeMap<u64, Call<'h>>) -> PossibleWrites<'h> {
         let mut writes = Vec::new();
         for call in calls.values() {
             let mut effects = queue_effects(call);
@@ -38,32 +38,36 @@ impl<'h> Writes<'h> {
                 .reply()
                 .filter(|_| call.op.is_data())
                 .map(|reply| reply.revision);
-            writes.extend(effects.into_iter().map(|effect| Write {
+            writes.extend(effects.into_iter().map(|effect| PossibleWrite {
                 call: *call,
                 effect,
                 revision,
             }));
         }
-        Writes(writes)
+        PossibleWrites(writes)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Write<'h>> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &PossibleWrite<'h>> {
         self.0.iter()
     }
 
     /// Returns the puts that attach a key to a lease, each with its key, value and lease.
-    pub(super) fn leased_puts(&self) -> impl Iterator<Item = (&Write<'h>, &Text, &Text, i64)> {
+    pub(super) fn leased_puts(
+        &self,
+    ) -> impl Iterator<Item = (&PossibleWrite<'h>, &Text, &Text, i64)> {
         self.iter().filter_map(|write| match &write.effect {
-            Effect::Put { key, value, lease } if *lease != 0 => Some((write, key, value, *lease)),
+            WriteEffect::Put { key, value, lease } if *lease != 0 => {
+                Some((write, key, value, *lease))
+            }
             _ => None,
         })
     }
 
     /// Returns the writes that can have set `key` to `value`, or deleted `key` if `value` is `None`.
-    pub(super) fn sources(&self, key: &str, value: Option<&Text>) -> Vec<&Write<'h>> {
-        let is_source = |write: &&Write<'h>| match (&write.effect, value) {
+    pub(super) fn sources(&self, key: &str, value: Option<&Text>) -> Vec<&PossibleWrite<'h>> {
+        let is_source = |write: &&PossibleWrite<'h>| match (&write.effect, value) {
             (
-                Effect::Put {
+                WriteEffect::Put {
                     key: written,
                     value: stored,
                     ..
@@ -71,13 +75,13 @@ impl<'h> Writes<'h> {
                 Some(value),
             ) => written == key && stored == value,
             (
-                Effect::Delete {
+                WriteEffect::Delete {
                     key: first,
                     range_end,
                 },
                 None,
             ) => KeyRange::new(first, range_end).contains(key),
-            (Effect::Revoke { lease }, None) => {
+            (WriteEffect::Revoke { lease }, None) => {
                 let mut puts = self.leased_puts();
                 puts.any(|(_, written, _, attached_to)| written == key && attached_to == *lease)
             }
@@ -92,22 +96,22 @@ impl<'h> Writes<'h> {
         &self,
         key: &str,
         lease: i64,
-        interval: Interval,
+        interval: EventInterval,
         except: u64,
     ) -> bool {
         let mut others = self.iter().filter(|write| write.call.number != except);
         others.any(|write| {
             let detaches = match &write.effect {
-                Effect::Put {
+                WriteEffect::Put {
                     key: written,
                     lease: other,
                     ..
                 } => written == key && *other != lease,
-                Effect::Delete {
+                WriteEffect::Delete {
                     key: first,
                     range_end,
                 } => KeyRange::new(first, range_end).contains(key),
-                Effect::Revoke { lease: revoked } => *revoked == lease,
+                WriteEffect::Revoke { lease: revoked } => *revoked == lease,
             };
             let during = write.interval();
             detaches && during.from < interval.to && interval.from < during.to
@@ -115,12 +119,12 @@ impl<'h> Writes<'h> {
     }
 }
 
-impl Write<'_> {
+impl PossibleWrite<'_> {
     /// Returns the interval of the history in which the write may have happened. The interval ends with the call's
     /// response only if the call succeeded, and otherwise never ends. For example, a member deletes the key of a failed
     /// Lock or Campaign call in the background, after the call has returned.
-    pub(super) fn interval(&self) -> Interval {
-        Interval {
+    pub(super) fn interval(&self) -> EventInterval {
+        EventInterval {
             from: self.call.sent,
             to: self.call.reply().map_or(NEVER, |_| self.call.ended),
         }
@@ -129,7 +133,7 @@ impl Write<'_> {
 
 /// Appends to `effects` the writes that `op` makes, if it is a key-value call or a LeaseRevoke. If `reply` is `None`,
 /// it is unknown which branch of a transaction ran, so the writes of both branches are appended.
-fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<Effect>) {
+fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<WriteEffect>) {
     match op {
         Op::Put {
             key, value, lease, ..
@@ -137,19 +141,19 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<Effect>) {
         | Op::PutWith {
             key, value, lease, ..
         } => {
-            effects.push(Effect::Put {
+            effects.push(WriteEffect::Put {
                 key: key.clone(),
                 value: value.clone(),
                 lease: *lease,
             });
         }
         Op::Delete { key, range_end, .. } if reply.is_none_or(|reply| reply.count > 0) => {
-            effects.push(Effect::Delete {
+            effects.push(WriteEffect::Delete {
                 key: key.clone(),
                 range_end: range_end.clone(),
             });
         }
-        Op::LeaseRevoke { lease } => effects.push(Effect::Revoke { lease: *lease }),
+        Op::LeaseRevoke { lease } => effects.push(WriteEffect::Revoke { lease: *lease }),
         Op::Txn {
             success, failure, ..
         } => match reply {
@@ -176,7 +180,7 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<Effect>) {
 /// Returns the writes that a lock or election call may have made to the key that represents its caller in the queue of
 /// waiters. A Lock or Campaign call can be rejected after it has written that key, so such a call may have written even
 /// if it was rejected.
-fn queue_effects(call: &Call<'_>) -> Vec<Effect> {
+fn queue_effects(call: &Call<'_>) -> Vec<WriteEffect> {
     let (name, lease, value) = match call.op {
         Op::Lock { name, lease } | Op::Unlock { name, lease } | Op::Resign { name, lease, .. } => {
             (name, *lease, Text::default())
@@ -188,12 +192,12 @@ fn queue_effects(call: &Call<'_>) -> Vec<Effect> {
         _ => return Vec::new(),
     };
     let key = Text::from(place_key(name, lease));
-    let put = Effect::Put {
+    let put = WriteEffect::Put {
         key: key.clone(),
         value,
         lease,
     };
-    let delete = Effect::Delete {
+    let delete = WriteEffect::Delete {
         key,
         range_end: Text::default(),
     };

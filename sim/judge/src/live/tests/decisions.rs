@@ -1,8 +1,8 @@
 //! Tests that each missing permission check is reported with its own cause, and that races are not reported.
 
 use super::script::{
-    ANONYMOUS, DENIED, INVALID_TOKEN, Script, found, get, put, revoke_alices_role, txn, txn_reply,
-    watch,
+    ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, found, get, put, revoke_alices_role, txn,
+    txn_reply, watch,
 };
 use crate::live::{Impact, RuleSet};
 use crate::verdict::VerdictKind;
@@ -74,26 +74,28 @@ fn other_forbidden_calls() -> Vec<(Value, &'static str)> {
 }
 
 #[test]
-fn forbidden_call_is_a_finding_unless_it_is_denied_or_made_by_root() {
+fn call_that_only_root_may_make_is_a_violation_if_allowed_for_alice_or_denied_for_root() {
     let others = other_forbidden_calls()
         .into_iter()
         .map(|(op, signature)| (op, json!({}), signature));
     for (op, reply, signature) in forbidden_key_value_calls().into_iter().chain(others) {
-        Script::new()
+        HistoryBuilder::new()
             .ok("alice", &op, &reply)
             .assert_findings(&[signature]);
-        Script::new()
+        HistoryBuilder::new()
             .refused("alice", &op, DENIED)
             .assert_findings(&[]);
-        Script::new().ok("root", &op, &reply).assert_findings(&[]);
-        Script::new()
+        HistoryBuilder::new()
+            .ok("root", &op, &reply)
+            .assert_findings(&[]);
+        HistoryBuilder::new()
             .refused("root", &op, DENIED)
             .assert_findings(&["permission/wrongly-denied"]);
     }
 }
 
 #[test]
-fn call_that_needs_only_a_user_is_a_finding_without_a_token() {
+fn call_that_any_logged_in_user_may_make_is_a_violation_if_it_succeeds_without_a_token() {
     for (op, signature) in [
         (
             json!({"do": "lease-grant", "lease": 4, "ttl": 600}),
@@ -106,26 +108,26 @@ fn call_that_needs_only_a_user_is_a_finding_without_a_token() {
         (json!({"do": "status"}), "cluster-info/anonymous"),
         (json!({"do": "alarms"}), "cluster-info/anonymous"),
     ] {
-        Script::new()
+        HistoryBuilder::new()
             .ok(ANONYMOUS, &op, &json!({}))
             .assert_findings(&[signature]);
-        Script::new()
+        HistoryBuilder::new()
             .ok("alice", &op, &json!({}))
             .assert_findings(&[]);
     }
 }
 
 #[test]
-fn error_about_the_request_shows_that_the_caller_was_allowed() {
+fn forbidden_call_is_a_violation_if_it_fails_with_an_error_other_than_a_denial() {
     let remove = json!({"do": "member-remove", "old": 2});
-    Script::new()
+    HistoryBuilder::new()
         .refused("alice", &remove, "member not found")
         .assert_findings(&["membership/permission"]);
 }
 
 #[test]
-fn one_history_gives_one_finding_per_cause_with_the_most_severe_first() {
-    let mut script = Script::new();
+fn report_lists_one_violation_per_cause_with_the_most_severe_first() {
+    let mut script = HistoryBuilder::new();
     script.refused("alice", &get("a"), INVALID_TOKEN);
     for (revision, key) in [(3, "x"), (4, "y")] {
         let reply = txn_reply(revision, &txn_reply(0, &json!({})));
@@ -147,7 +149,7 @@ fn one_history_gives_one_finding_per_cause_with_the_most_severe_first() {
 
 #[test]
 fn call_that_overlaps_a_revocation_may_be_allowed_or_denied() {
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     let revocation = script.send("root", &revoke_alices_role());
     script.ok("alice", &put("a", "1"), &json!({"revision": 3}));
     script.refused("alice", &put("a", "2"), DENIED);
@@ -160,7 +162,7 @@ fn call_that_overlaps_a_revocation_may_be_allowed_or_denied() {
 
 #[test]
 fn token_is_invalid_after_a_password_change() {
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     script.change(&json!({"do": "change-password", "user": "alice", "password": "q"}));
     script
         .clone()
@@ -172,16 +174,16 @@ fn token_is_invalid_after_a_password_change() {
 }
 
 #[test]
-fn login_with_a_wrong_password_is_a_finding() {
+fn successful_login_with_a_wrong_password_is_a_violation() {
     let login = json!({"do": "login", "user": "alice", "password": "guess"});
-    Script::new()
+    HistoryBuilder::new()
         .ok(ANONYMOUS, &login, &json!({}))
         .assert_findings(&["login/wrong-result"]);
 }
 
 #[test]
-fn forbidden_write_without_a_response_has_the_same_signature_once_it_is_read() {
-    let mut script = Script::new();
+fn forbidden_write_without_a_response_is_reported_once_a_read_returns_its_value() {
+    let mut script = HistoryBuilder::new();
     script.send("alice", &txn(&txn(&put("x", "1"))));
     script.assert_findings(&[]);
     script
@@ -190,8 +192,8 @@ fn forbidden_write_without_a_response_has_the_same_signature_once_it_is_read() {
 }
 
 #[test]
-fn watch_may_be_checked_on_old_permissions_until_its_member_is_known_to_have_caught_up() {
-    let mut script = Script::new();
+fn watch_may_use_a_revoked_permission_until_its_member_is_known_to_have_caught_up() {
+    let mut script = HistoryBuilder::new();
     script.change(&revoke_alices_role()).member = 2;
     script
         .ok("alice", &watch("a", ""), &json!({}))
@@ -203,8 +205,8 @@ fn watch_may_be_checked_on_old_permissions_until_its_member_is_known_to_have_cau
 }
 
 #[test]
-fn lease_needs_no_permission_for_a_key_that_may_have_been_detached() {
-    let mut script = Script::new();
+fn lease_keep_alive_needs_no_permission_for_a_key_that_may_have_been_detached() {
+    let mut script = HistoryBuilder::new();
     script.send("root", &put("s", "unleased"));
     script
         .ok(
@@ -216,8 +218,8 @@ fn lease_needs_no_permission_for_a_key_that_may_have_been_detached() {
 }
 
 #[test]
-fn history_that_clients_cannot_judge_is_undecided() {
-    let mut lost_changes = Script::new();
+fn verdict_is_undecided_if_the_responses_are_not_enough_to_check_the_history() {
+    let mut lost_changes = HistoryBuilder::new();
     for number in 0..13 {
         lost_changes.send(
             "root",
@@ -225,8 +227,11 @@ fn history_that_clients_cannot_judge_is_undecided() {
         );
     }
     lost_changes.ok("alice", &json!({"do": "defragment"}), &json!({}));
-    let (mut expiring, mut ambiguous, mut unknown_error) =
-        (Script::new(), Script::new(), Script::new());
+    let (mut expiring, mut ambiguous, mut unknown_error) = (
+        HistoryBuilder::new(),
+        HistoryBuilder::new(),
+        HistoryBuilder::new(),
+    );
     expiring.ok(
         "root",
         &json!({"do": "lease-grant", "lease": 4, "ttl": 0}),

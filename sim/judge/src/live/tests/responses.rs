@@ -1,6 +1,6 @@
 //! Tests the checks of watch events, lease keys and lock holders.
 
-use super::script::{DENIED, Script, events, found, get, watch};
+use super::script::{DENIED, HistoryBuilder, events, found, get, watch};
 use crate::record::What;
 use crate::verdict::Verdict;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn watch_must_deliver_the_writes_in_its_range_once_and_in_order() {
         (&[first, second, outside], &["watch/event-outside-range"]),
     ];
     for (delivered, signatures) in rows {
-        let mut script = Script::new();
+        let mut script = HistoryBuilder::new();
         let call = script.send("alice", &watch("a", "b"));
         for (revision, key, value) in [first, second, outside] {
             script.write(key, value, revision);
@@ -32,18 +32,18 @@ fn watch_must_deliver_the_writes_in_its_range_once_and_in_order() {
 #[test]
 fn watch_must_not_be_cancelled_while_its_user_has_the_permission() {
     let cancelled = json!({"revision": 2, "watched": {"ended": DENIED}});
-    Script::new()
+    HistoryBuilder::new()
         .ok("alice", &watch("a", ""), &cancelled)
         .assert_findings(&["permission/wrongly-denied"]);
 }
 
 #[test]
-fn lease_lists_only_keys_that_were_attached_and_that_the_caller_may_read() {
+fn lease_time_to_live_must_list_only_attached_keys_that_the_caller_may_read() {
     let list = json!({"do": "lease-time-to-live", "lease": 2, "keys": true});
-    Script::new()
+    HistoryBuilder::new()
         .ok("root", &list, &json!({"names": ["s"]}))
         .assert_findings(&["lease/wrong-keys"]);
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     script.send(
         "root",
         &json!({"do": "put", "key": "x", "value": "1", "lease": 2}),
@@ -58,7 +58,7 @@ fn lease_lists_only_keys_that_were_attached_and_that_the_caller_may_read() {
 
 #[test]
 fn revoking_a_lease_deletes_its_keys() {
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     script
         .clone()
         .ok("root", &get("s"), &json!({"revision": 3}))
@@ -81,7 +81,7 @@ fn revoking_a_lease_deletes_its_keys() {
 fn lock_has_one_holder_until_it_is_released() {
     let call =
         |name: &str, lease: i64| -> Value { json!({"do": name, "name": "a", "lease": lease}) };
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     script.ok("alice", &call("lock", 2), &json!({}));
     script.ok("alice", &get("a/2"), &found(3, "a/2", "", 3));
     script
@@ -100,7 +100,7 @@ fn leader_of_an_election_must_have_campaigned() {
         json!({"do": "leader", "name": "a"}),
         found(3, "a/2", "me", 3),
     );
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     script
         .clone()
         .ok("alice", &leader, &reply)
@@ -113,8 +113,8 @@ fn leader_of_an_election_must_have_campaigned() {
 }
 
 #[test]
-fn symptoms_of_an_inconsistent_store_are_one_finding() {
-    let mut script = Script::new();
+fn wrong_watch_events_and_reads_from_an_inconsistent_store_are_reported_as_one_violation() {
+    let mut script = HistoryBuilder::new();
     script.ok("alice", &watch("a", ""), &events(&[(3, "a", "1")]));
     script.ok("alice", &get("a"), &found(3, "a", "1", 3));
     script.assert_findings(&["order/none"]);
@@ -126,9 +126,9 @@ fn symptoms_of_an_inconsistent_store_are_one_finding() {
 }
 
 #[test]
-fn lock_call_cannot_write_after_its_response_or_without_permission() {
+fn lock_key_that_appears_after_the_lock_call_returned_or_was_denied_is_a_violation() {
     let lock = json!({"do": "lock", "name": "x", "lease": 2});
-    let (mut late, mut denied) = (Script::new(), Script::new());
+    let (mut late, mut denied) = (HistoryBuilder::new(), HistoryBuilder::new());
     late.ok("root", &lock, &json!({}))
         .ok("root", &get("x/2"), &json!({"revision": 2}));
     denied.refused("alice", &lock, DENIED);

@@ -14,7 +14,7 @@ pub(super) const ANONYMOUS: &str = "";
 
 /// Builds a test history call by call.
 #[derive(Clone)]
-pub(super) struct Script {
+pub(super) struct HistoryBuilder {
     history: History,
     calls: u64,
     tokens: BTreeMap<String, u64>,
@@ -22,17 +22,17 @@ pub(super) struct Script {
     pub(super) member: u64,
 }
 
-impl Script {
+impl HistoryBuilder {
     /// Returns a history that ends with authentication on, and root and alice logged in at member 1.
     ///
     /// Alice may read and write `a..b`, and may only write `w`. Lease 1 has the key `s`, which was written at revision
     /// 2, the current one. Leases 2 and 3 have no keys.
-    pub(super) fn new() -> Script {
+    pub(super) fn new() -> HistoryBuilder {
         let history = History {
             header: Header::new("test", 2),
             events: Vec::new(),
         };
-        let mut script = Script {
+        let mut script = HistoryBuilder {
             history,
             calls: 0,
             tokens: BTreeMap::new(),
@@ -99,26 +99,26 @@ impl Script {
     }
 
     /// Adds a call that succeeds with `reply`.
-    pub(super) fn ok(&mut self, user: &str, op: &Value, reply: &Value) -> &mut Script {
+    pub(super) fn ok(&mut self, user: &str, op: &Value, reply: &Value) -> &mut HistoryBuilder {
         let call = self.send(user, op);
         self.answer(call, reply);
         self
     }
 
     /// Adds a call that is rejected with `error`.
-    pub(super) fn refused(&mut self, user: &str, op: &Value, error: &str) -> &mut Script {
+    pub(super) fn refused(&mut self, user: &str, op: &Value, error: &str) -> &mut HistoryBuilder {
         let call = self.send(user, op);
         self.refuse(call, error);
         self
     }
 
     /// Adds a successful auth change by root.
-    pub(super) fn change(&mut self, op: &Value) -> &mut Script {
+    pub(super) fn change(&mut self, op: &Value) -> &mut HistoryBuilder {
         self.ok("root", op, &json!({}))
     }
 
     /// Adds a successful put by root, which creates `revision`.
-    pub(super) fn write(&mut self, key: &str, value: &str, revision: i64) -> &mut Script {
+    pub(super) fn write(&mut self, key: &str, value: &str, revision: i64) -> &mut HistoryBuilder {
         self.ok("root", &put(key, value), &json!({"revision": revision}))
     }
 

@@ -2,7 +2,8 @@
 //! Gatehouse's rules.
 
 use super::script::{
-    ANONYMOUS, DENIED, INVALID_TOKEN, Script, events, get, grant, put, revoke_alices_role, watch,
+    ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, events, get, grant, put, revoke_alices_role,
+    watch,
 };
 use crate::live::Tolerance;
 use crate::record::What;
@@ -10,14 +11,14 @@ use serde_json::json;
 
 #[test]
 fn etcd_may_reject_a_call_because_of_an_old_auth_revision() {
-    Script::new()
+    HistoryBuilder::new()
         .refused("alice", &put("a", "1"), "revision of auth store is old")
         .assert_tolerated(Tolerance::OldAuthRevision, "token/old-auth-revision");
 }
 
 #[test]
-fn etcd_may_lose_only_the_tokens_from_before_a_restart_of_the_same_member() {
-    let mut script = Script::new();
+fn restarted_etcd_member_may_reject_only_tokens_that_were_issued_before_its_restart() {
+    let mut script = HistoryBuilder::new();
     for what in ["kill n1", "restart n1"] {
         script.push(What::Fault {
             what: what.to_owned(),
@@ -37,8 +38,8 @@ fn etcd_may_lose_only_the_tokens_from_before_a_restart_of_the_same_member() {
 }
 
 #[test]
-fn etcd_may_deliver_events_after_a_revocation() {
-    let mut script = Script::new();
+fn etcd_may_deliver_watch_events_after_the_permission_is_revoked() {
+    let mut script = HistoryBuilder::new();
     let call = script.send("alice", &watch("a", ""));
     script.change(&revoke_alices_role()).write("a", "1", 3);
     script.answer(call, &events(&[(3, "a", "1")]));
@@ -49,9 +50,9 @@ fn etcd_may_deliver_events_after_a_revocation() {
 }
 
 #[test]
-fn etcd_may_check_tokens_and_lease_calls_on_a_lagging_member_but_not_writes() {
+fn etcd_may_use_stale_auth_state_for_tokens_and_lease_calls_but_not_for_write_permissions() {
     let lagging = Tolerance::CheckOnLaggingMember;
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     script.member = 2;
     script
         .clone()
@@ -75,7 +76,7 @@ fn etcd_may_check_tokens_and_lease_calls_on_a_lagging_member_but_not_writes() {
 
 #[test]
 fn etcd_may_reject_a_correct_password_while_auth_is_being_disabled() {
-    let mut script = Script::new();
+    let mut script = HistoryBuilder::new();
     let login = script.send(
         ANONYMOUS,
         &json!({"do": "login", "user": "alice", "password": "p"}),
@@ -86,13 +87,14 @@ fn etcd_may_reject_a_correct_password_while_auth_is_being_disabled() {
 }
 
 #[test]
-fn etcd_may_keep_a_permission_that_is_granted_again_beside_another_with_the_same_key() {
+fn etcd_may_keep_the_old_permission_for_a_regranted_range_if_another_range_has_the_same_first_key()
+{
     let (write, written) = (put("a0", "1"), json!({"revision": 3}));
-    Script::new()
+    HistoryBuilder::new()
         .change(&grant("read", "a", "b"))
         .ok("alice", &write, &written)
         .assert_findings(&["kv/permission"]);
-    Script::new()
+    HistoryBuilder::new()
         .change(&grant("read", "a", ""))
         .change(&grant("read", "a", "b"))
         .ok("alice", &write, &written)
@@ -100,25 +102,25 @@ fn etcd_may_keep_a_permission_that_is_granted_again_beside_another_with_the_same
 }
 
 #[test]
-fn etcd_may_answer_some_single_calls_differently() {
-    Script::new()
+fn only_etcd_rules_tolerate_etcds_answers_to_empty_txn_observe_status_and_role_get() {
+    HistoryBuilder::new()
         .ok(
             ANONYMOUS,
             &json!({"do": "txn"}),
             &json!({"revision": 2, "succeeded": true}),
         )
         .assert_tolerated(Tolerance::AnonymousEmptyTxn, "kv/permission");
-    Script::new()
+    HistoryBuilder::new()
         .ok(
             "alice",
             &json!({"do": "observe", "name": "x", "for_ms": 1}),
             &json!({}),
         )
         .assert_tolerated(Tolerance::ObserveDeniedSilently, "lock/permission");
-    Script::new()
+    HistoryBuilder::new()
         .refused("alice", &json!({"do": "status"}), DENIED)
         .assert_tolerated(Tolerance::ClusterInfoNeedsRoot, "permission/wrongly-denied");
-    Script::new()
+    HistoryBuilder::new()
         .change(&json!({"do": "role-add", "role": "root"}))
         .ok(
             "root",

@@ -16,27 +16,27 @@ const WRITE_COST: usize = 3;
 /// it includes. A call is conditional if its effect depends on the state, like a compare-and-set.
 const CONDITIONAL_COST: usize = 2;
 
-/// Number of elements of `Configuration::used` that cost as much as one search step or one stored state. The search
+/// Number of elements of `CandidateOrder::used` that cost as much as one search step or one stored state. The search
 /// uses this ratio to charge long lists to its budget.
 const COUNTERS_PER_UNIT: usize = 32;
 
-/// Number of comparisons between two configurations that are charged to the budget as one step.
+/// Number of comparisons between two candidate orders that are charged to the budget as one step.
 const COMPARISONS_PER_STEP: usize = 4;
 
 /// One valid order of the calls up to some point of a history, which the beam search tries to extend to a
 /// linearization. Only what matters for extending the order is stored: the object's state, and the calls that must or
 /// may still be appended.
 #[derive(Clone)]
-pub(super) struct Configuration<S> {
+pub(super) struct CandidateOrder<S> {
     pub(super) state: S,
     state_hash: u128,
     /// Calls in progress that must be appended to the order before they return.
-    pub(super) required: SlotSet,
+    pub(super) required: CallSlotSet,
     /// The calls in progress that may still be appended to the order. Reads are never in this set.
     ///
     /// A blind write can be in this set without being in `required`. Such a write may already have taken effect just
     /// before another blind write, which overwrote it before any read saw it.
-    pub(super) available: SlotSet,
+    pub(super) available: CallSlotSet,
     /// Whether the order ends with a blind write or a call with an unknown outcome, with no read after it. Appending a
     /// blind write is then pointless, because it would erase the effect of that last call.
     pub(super) is_last_call_unobserved: bool,
@@ -46,24 +46,24 @@ pub(super) struct Configuration<S> {
     cost: usize,
 }
 
-impl<S: Hash> Configuration<S> {
+impl<S: Hash> CandidateOrder<S> {
     /// Creates an empty candidate order, in which the object has the state `state`. Identical calls with an unknown
     /// outcome form a group, and `groups` is the number of these groups.
     pub(super) fn initial(state: S, groups: usize) -> Self {
-        Configuration {
+        CandidateOrder {
             state_hash: hash(&state),
             state,
-            required: SlotSet::default(),
-            available: SlotSet::default(),
+            required: CallSlotSet::default(),
+            available: CallSlotSet::default(),
             is_last_call_unobserved: false,
             used: vec![0; groups].into(),
             cost: 0,
         }
     }
 
-    /// Returns a copy of this configuration in which the object has the state `state`.
+    /// Returns a copy of this candidate order in which the object has the state `state`.
     pub(super) fn with_state(&self, state: S) -> Self {
-        Configuration {
+        CandidateOrder {
             state_hash: hash(&state),
             state,
             used: Rc::clone(&self.used),
@@ -72,7 +72,7 @@ impl<S: Hash> Configuration<S> {
     }
 }
 
-impl<S> Configuration<S> {
+impl<S> CandidateOrder<S> {
     /// Returns how many calls of `group`, a group of identical calls with an unknown outcome, are in the order.
     pub(super) fn used_in_group(&self, group: usize) -> usize {
         self.used[group]
@@ -88,7 +88,7 @@ impl<S> Configuration<S> {
         };
     }
 
-    /// Returns the approximate memory use of this configuration, in the unit of `Budget::states`.
+    /// Returns the approximate memory use of this candidate order, in the unit of `Budget::states`.
     pub(super) fn size(&self) -> usize {
         1 + self.used.len() / COUNTERS_PER_UNIT
     }
@@ -114,21 +114,21 @@ fn hash(state: &impl Hash) -> u128 {
 
 /// A set of candidate orders for the beam search, without redundant ones. An order is redundant if another order in the
 /// set can be extended in every way that it can.
-pub(super) struct ConfigurationSet<S> {
+pub(super) struct CandidateOrderSet<S> {
     /// The calls in progress that are neither read-only nor blind writes, such as a compare-and-set. Two candidate
     /// orders are compared for redundancy only if they agree on which of these calls must still be appended.
-    updates: SlotSet,
+    updates: CallSlotSet,
     /// The candidate orders, grouped so that only orders in the same group need to be compared for redundancy. The
     /// map's key holds the hash of an order's state, and the calls of `updates` that must still be appended to the
     /// order.
-    buckets: BTreeMap<(u128, SlotSet), Vec<Configuration<S>>>,
+    buckets: BTreeMap<(u128, CallSlotSet), Vec<CandidateOrder<S>>>,
     size: usize,
 }
 
-impl<S> ConfigurationSet<S> {
+impl<S> CandidateOrderSet<S> {
     /// Creates an empty set. `updates` holds the calls in progress that are neither read-only nor blind writes.
-    pub(super) fn new(updates: SlotSet) -> Self {
-        ConfigurationSet {
+    pub(super) fn new(updates: CallSlotSet) -> Self {
+        CandidateOrderSet {
             updates,
             buckets: BTreeMap::new(),
             size: 0,
@@ -137,7 +137,7 @@ impl<S> ConfigurationSet<S> {
 
     /// Adds the candidate order `new`, unless an order in the set makes it redundant. Returns whether `new` was added.
     /// Increases the search's step counter `steps` by the cost of the comparisons.
-    pub(super) fn insert(&mut self, new: Configuration<S>, steps: &mut u64) -> bool {
+    pub(super) fn insert(&mut self, new: CandidateOrder<S>, steps: &mut u64) -> bool {
         let key = (new.state_hash, new.required & self.updates);
         let bucket = self.buckets.entry(key).or_default();
         *steps += (1 + bucket.len() * new.size() / COMPARISONS_PER_STEP) as u64;
@@ -155,28 +155,28 @@ impl<S> ConfigurationSet<S> {
         self.size
     }
 
-    pub(super) fn into_vec(self) -> Vec<Configuration<S>> {
+    pub(super) fn into_vec(self) -> Vec<CandidateOrder<S>> {
         self.buckets.into_values().flatten().collect()
     }
 }
 
-/// Keeps only the `width` most promising candidate orders in `configurations`. Returns `true` if none had to be
+/// Keeps only the `width` most promising candidate orders in `candidates`. Returns `true` if none had to be
 /// dropped. `writes` holds the calls in progress that are blind writes.
 pub(super) fn keep_best<S>(
-    configurations: &mut Vec<Configuration<S>>,
+    candidates: &mut Vec<CandidateOrder<S>>,
     width: usize,
-    writes: SlotSet,
+    writes: CallSlotSet,
 ) -> bool {
-    if configurations.len() <= width {
+    if candidates.len() <= width {
         return true;
     }
     // A required call that depends on the state may yet need a call with an unknown outcome to become valid.
-    let penalty = |one: &Configuration<S>| one.cost + (one.required - writes).len();
-    configurations.sort_by_key(|one| (penalty(one), std::cmp::Reverse(one.available.len())));
+    let penalty = |one: &CandidateOrder<S>| one.cost + (one.required - writes).len();
+    candidates.sort_by_key(|one| (penalty(one), std::cmp::Reverse(one.available.len())));
     // Many candidate orders can differ only in which calls of unknown outcome they include. They must not crowd out all
     // other orders, so each further one of them gets an extra penalty.
     let mut variants: BTreeMap<_, usize> = BTreeMap::new();
-    let mut ranked = Vec::from_iter(configurations.drain(..).map(|one| {
+    let mut ranked = Vec::from_iter(candidates.drain(..).map(|one| {
         let earlier = variants
             .entry((one.state_hash, one.required, one.available))
             .or_default();
@@ -184,16 +184,16 @@ pub(super) fn keep_best<S>(
         (penalty(&one) + *earlier * WRITE_COST, one)
     }));
     ranked.sort_by_key(|(rank, _)| *rank);
-    configurations.extend(ranked.into_iter().take(width).map(|(_, one)| one));
+    candidates.extend(ranked.into_iter().take(width).map(|(_, one)| one));
     false
 }
 
 /// A set of calls in progress, as a bit set. Each call is identified by its slot, a small number that is reused after
 /// the call has returned.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct SlotSet(u128);
+pub(super) struct CallSlotSet(u128);
 
-impl SlotSet {
+impl CallSlotSet {
     /// Maximum number of calls in the set. The beam search supports at most this many concurrent calls.
     pub(super) const CAPACITY: usize = u128::BITS as usize;
 
@@ -232,26 +232,26 @@ impl SlotSet {
     }
 }
 
-impl BitAnd for SlotSet {
-    type Output = SlotSet;
+impl BitAnd for CallSlotSet {
+    type Output = CallSlotSet;
 
-    fn bitand(self, other: SlotSet) -> SlotSet {
-        SlotSet(self.0 & other.0)
+    fn bitand(self, other: CallSlotSet) -> CallSlotSet {
+        CallSlotSet(self.0 & other.0)
     }
 }
 
-impl BitOr for SlotSet {
-    type Output = SlotSet;
+impl BitOr for CallSlotSet {
+    type Output = CallSlotSet;
 
-    fn bitor(self, other: SlotSet) -> SlotSet {
-        SlotSet(self.0 | other.0)
+    fn bitor(self, other: CallSlotSet) -> CallSlotSet {
+        CallSlotSet(self.0 | other.0)
     }
 }
 
-impl Sub for SlotSet {
-    type Output = SlotSet;
+impl Sub for CallSlotSet {
+    type Output = CallSlotSet;
 
-    fn sub(self, other: SlotSet) -> SlotSet {
-        SlotSet(self.0 & !other.0)
+    fn sub(self, other: CallSlotSet) -> CallSlotSet {
+        CallSlotSet(self.0 & !other.0)
     }
 }

@@ -1,33 +1,33 @@
 //! The facts that the checks derive from a history: its calls, writes, auth states, tokens and restarts.
 
-use super::auth_states::{AuthStates, repeated_grants};
-use super::calls::{self, Call, Interval, NEVER};
-use super::requirements::{LeasedKey, Service};
+use super::auth_states::{AuthStateTimeline, repeated_grants};
+use super::calls::{self, Call, EventInterval, NEVER};
+use super::requirements::{CallCategory, LeasedKey};
 use super::rules::Tolerance;
-use super::writes::Writes;
+use super::writes::PossibleWrites;
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{History, Op, RuleSet, What};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
 /// tokens and member outages.
-pub(super) struct Evidence<'h> {
+pub(super) struct IndexedHistory<'h> {
     pub(super) history: &'h History,
     pub(super) calls: BTreeMap<u64, Call<'h>>,
-    pub(super) states: AuthStates,
-    pub(super) writes: Writes<'h>,
+    pub(super) states: AuthStateTimeline,
+    pub(super) writes: PossibleWrites<'h>,
     /// Numbers of the GrantPermission calls that may have left the role's earlier permission for the same key range in
     /// place. Only etcd's rules allow this; see [`Tolerance::RepeatedGrantAdds`].
     pub(super) additive_grants: BTreeSet<u64>,
     /// The tokens, by the call number of their login.
-    tokens: BTreeMap<u64, Token<'h>>,
+    tokens: BTreeMap<u64, SimpleToken<'h>>,
     /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
     /// event that killed the member to the event that restarted it.
-    outages: Vec<(u64, Interval)>,
+    outages: Vec<(u64, EventInterval)>,
 }
 
 /// One of etcd's simple auth tokens (as opposed to a JWT), with the login that issued it.
-pub(super) struct Token<'h> {
+pub(super) struct SimpleToken<'h> {
     pub(super) login: Call<'h>,
     pub(super) user: &'h str,
     /// The epochs that the user may have had when the token was issued. An epoch is a number that changes whenever the
@@ -38,7 +38,7 @@ pub(super) struct Token<'h> {
     epochs: BTreeSet<u64>,
 }
 
-impl Token<'_> {
+impl SimpleToken<'_> {
     pub(super) fn may_be_valid(&self, state: &AuthAccounts) -> bool {
         self.epochs.is_empty()
             || state
@@ -51,15 +51,15 @@ impl Token<'_> {
     }
 }
 
-impl<'h> Evidence<'h> {
+impl<'h> IndexedHistory<'h> {
     /// Builds the lookup tables for `history`, which must be well formed.
-    pub(super) fn of(history: &'h History, rules: RuleSet) -> Evidence<'h> {
+    pub(super) fn of(history: &'h History, rules: RuleSet) -> IndexedHistory<'h> {
         let calls = calls::read(history);
         let mut additive_grants = BTreeSet::new();
         if rules.tolerates(Tolerance::RepeatedGrantAdds) {
             additive_grants = repeated_grants(&calls);
         }
-        let states = AuthStates::of(&calls, &additive_grants);
+        let states = AuthStateTimeline::of(&calls, &additive_grants);
         let mut tokens = BTreeMap::new();
         for login in calls.values() {
             if let Op::Login { user, password } = login.op {
@@ -69,7 +69,7 @@ impl<'h> Evidence<'h> {
                 let epochs = accepting.filter_map(|state| state.epoch(user)).collect();
                 tokens.insert(
                     login.number,
-                    Token {
+                    SimpleToken {
                         login: *login,
                         user,
                         epochs,
@@ -77,9 +77,9 @@ impl<'h> Evidence<'h> {
                 );
             }
         }
-        Evidence {
+        IndexedHistory {
             history,
-            writes: Writes::of(&calls),
+            writes: PossibleWrites::of(&calls),
             calls,
             states,
             additive_grants,
@@ -94,7 +94,7 @@ impl<'h> Evidence<'h> {
     }
 
     /// Returns the token that `call` presents.
-    pub(super) fn token(&self, call: &Call<'_>) -> Option<&Token<'h>> {
+    pub(super) fn token(&self, call: &Call<'_>) -> Option<&SimpleToken<'h>> {
         self.tokens.get(&call.token?)
     }
 
@@ -102,7 +102,7 @@ impl<'h> Evidence<'h> {
     pub(super) fn may_have_invalid_token(&self, call: &Call<'_>) -> bool {
         self.token(call).is_some_and(|token| {
             let lifetime_us = self.history.header.tokens.ttl_ms.saturating_mul(1_000);
-            let since_login = Interval {
+            let since_login = EventInterval {
                 from: token.login.ended,
                 ..call.interval()
             };
@@ -119,7 +119,7 @@ impl<'h> Evidence<'h> {
 
     /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
     /// possible during `interval`.
-    pub(super) fn may_read(&self, call: &Call<'_>, key: &str, interval: Interval) -> bool {
+    pub(super) fn may_read(&self, call: &Call<'_>, key: &str, interval: EventInterval) -> bool {
         let (token, key) = (self.token(call), KeyRange::new(key, ""));
         self.states.during(interval).any(|state| {
             !state.is_enabled()
@@ -144,11 +144,11 @@ impl<'h> Evidence<'h> {
     ///
     /// The interval starts when the latest linearizable call that the member had already answered was sent. To answer
     /// that call, the member had to catch up with the cluster. The interval ends with `call`.
-    pub(super) fn lagging_interval(&self, call: &Call<'_>) -> Interval {
+    pub(super) fn lagging_interval(&self, call: &Call<'_>) -> EventInterval {
         let is_linearizable = |op: &Op| {
-            let service = Service::of(op);
+            let category = CallCategory::of(op);
             matches!(op, Op::Login { .. })
-                || matches!(service, Service::KeyValue | Service::Auth) && !op.is_local()
+                || matches!(category, CallCategory::KeyValue | CallCategory::Auth) && !op.is_local()
         };
         let earlier = self.calls.values().filter(|other| {
             other.member == call.member
@@ -156,7 +156,7 @@ impl<'h> Evidence<'h> {
                 && other.reply().is_some()
                 && is_linearizable(other.op)
         });
-        Interval {
+        EventInterval {
             from: earlier.map(|other| other.sent).max().unwrap_or(0),
             ..call.interval()
         }
@@ -164,10 +164,14 @@ impl<'h> Evidence<'h> {
 
     /// Returns the keys that were certainly attached to a lease during the whole of `interval`. Whether `call` itself
     /// deletes or detaches a key is ignored.
-    pub(super) fn certainly_leased(&self, call: &Call<'_>, interval: Interval) -> Vec<LeasedKey> {
+    pub(super) fn certainly_leased(
+        &self,
+        call: &Call<'_>,
+        interval: EventInterval,
+    ) -> Vec<LeasedKey> {
         let mut leased = Vec::new();
         for (put, key, _, lease) in self.writes.leased_puts() {
-            let since_put = Interval {
+            let since_put = EventInterval {
                 from: put.call.sent,
                 ..interval
             };
@@ -200,8 +204,8 @@ impl<'h> Evidence<'h> {
 
 /// Returns the periods during which a member was down, each with the member's number. They are read from fault events
 /// such as `kill n2` and `restart n2`.
-fn outages(history: &History) -> Vec<(u64, Interval)> {
-    let mut outages: Vec<(u64, Interval)> = Vec::new();
+fn outages(history: &History) -> Vec<(u64, EventInterval)> {
+    let mut outages: Vec<(u64, EventInterval)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {
         let What::Fault { what } = &event.what else {
             continue;
@@ -210,7 +214,7 @@ fn outages(history: &History) -> Vec<(u64, Interval)> {
         if let Some(member) = member_after("kill n") {
             outages.push((
                 member,
-                Interval {
+                EventInterval {
                     from: index,
                     to: NEVER,
                 },
