@@ -12,9 +12,9 @@ pub(super) type RowKeysByTable = BTreeMap<String, BTreeSet<Vec<u8>>>;
 
 /// Keys of the rows that committed transactions have changed, and that a defragmentation has yet to copy again.
 #[derive(Default)]
-pub(super) struct ChangedRows(Mutex<RowKeysByTable>);
+pub(super) struct RowsChangedDuringCopy(Mutex<RowKeysByTable>);
 
-impl ChangedRows {
+impl RowsChangedDuringCopy {
     /// Returns the number of changed rows.
     pub(super) fn count(&self) -> usize {
         self.keys().values().map(BTreeSet::len).sum()
@@ -32,14 +32,14 @@ impl ChangedRows {
 }
 
 /// Tracks the rows that write transactions change while a defragmentation copies the store. The keys go into that
-/// defragmentation's [`ChangedRows`]. Nothing is recorded while no copy is in progress.
+/// defragmentation's [`RowsChangedDuringCopy`]. Nothing is recorded while no copy is in progress.
 #[derive(Clone, Default)]
-pub(super) struct RowChangeTracker(Arc<Mutex<Weak<ChangedRows>>>);
+pub(super) struct RowChangeTracker(Arc<Mutex<Weak<RowsChangedDuringCopy>>>);
 
 impl RowChangeTracker {
     /// Starts recording the rows that later transactions change. Recording stops when the result is dropped. No write
     /// transaction may be open during this call.
-    pub(super) fn start(&self) -> Arc<ChangedRows> {
+    pub(super) fn start(&self) -> Arc<RowsChangedDuringCopy> {
         let rows = Arc::default();
         *self.target() = Arc::downgrade(&rows);
         rows
@@ -53,14 +53,14 @@ impl RowChangeTracker {
         }
     }
 
-    fn target(&self) -> MutexGuard<'_, Weak<ChangedRows>> {
+    fn target(&self) -> MutexGuard<'_, Weak<RowsChangedDuringCopy>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// Collects the keys of the rows that one write transaction changes, if a defragmentation is copying the store.
 pub(super) struct TransactionRowRecorder {
-    target: Option<Arc<ChangedRows>>,
+    target: Option<Arc<RowsChangedDuringCopy>>,
     keys: RefCell<RowKeysByTable>,
 }
 

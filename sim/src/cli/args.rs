@@ -166,13 +166,15 @@ pub(crate) struct FuzzArgs {
 pub(crate) struct ExploreArgs {
     #[command(flatten)]
     pub(crate) what: PlanSelectionArgs,
-    /// Largest number of delays in one run. A race with N delay points takes about N^D / D! runs
+    /// Largest number of delays in one run. If N messages and server steps can be delayed, the search takes about
+    /// N^D / D! runs
     #[arg(long, value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=4))]
     pub(crate) delays: u8,
-    /// Splits the schedules into N shards by their first delay, and runs shard I
+    /// Splits the combinations of delays into N shards by their first delay, and runs shard I
     #[arg(long, value_name = "I/N", value_parser = parse_shard)]
     pub(crate) shard: Option<SeedShard>,
-    /// Skips the schedules that an earlier search has recorded in the report directory, also with a lower --delays
+    /// Skips the combinations of delays that an earlier search has recorded in the report directory, even if that
+    /// search had a lower --delays
     #[arg(long)]
     pub(crate) resume: bool,
     #[command(flatten)]
@@ -215,8 +217,8 @@ pub(crate) struct PlanSelectionArgs {
     pub(crate) scenario: Option<String>,
     #[arg(long, value_name = "P", help = profile_help("Profile of the plan to generate if the argument is a seed"), value_parser = parse_profile, conflicts_with = "scenario")]
     pub(crate) profile: Option<FuzzProfile>,
-    /// Seed with which to run a plan file [default: the first seed that the file lists]. A seed may be followed by
-    /// branches (N/EVENT:K) and by delay points (N+POINT)
+    /// Seed with which to run a plan file [default: the first seed that the file lists]. N/EVENT:K changes the
+    /// random numbers after the event number EVENT, and N+POINT delays the message or server step number POINT
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<SeedWithVariation>,
 }

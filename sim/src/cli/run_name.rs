@@ -1,6 +1,6 @@
 //! The name of a run on the command line: a seed, optionally followed by a variation, as in `7/120:3`.
 
-use gatehouse_sim::plan::Variation;
+use gatehouse_sim::plan::RunVariation;
 use std::str::FromStr;
 
 /// Command-line argument that identifies one run of a plan, such as `7` or `7/120:3`. It consists of a seed and an
@@ -9,14 +9,14 @@ use std::str::FromStr;
 #[derive(Clone, Debug)]
 pub(crate) struct SeedWithVariation {
     pub(crate) seed: u64,
-    pub(crate) variation: Variation,
+    pub(crate) variation: RunVariation,
 }
 
 impl From<u64> for SeedWithVariation {
     fn from(seed: u64) -> SeedWithVariation {
         SeedWithVariation {
             seed,
-            variation: Variation::default(),
+            variation: RunVariation::default(),
         }
     }
 }

@@ -8,7 +8,7 @@ mod search;
 
 use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
-use gatehouse_clients::plan::{Plan, Variation};
+use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::record::{Event, Op, What};
 use search::{BranchRunner, DecisiveEventSearch};
 use serde::Serialize;
@@ -93,7 +93,7 @@ pub struct RerunFailureCount {
      but produced different ones"
 )]
 #[non_exhaustive]
-pub struct NondeterministicRerunError(Variation);
+pub struct NondeterministicRerunError(RunVariation);
 
 /// Finds the event that made the failure of a run inevitable, and measures how often the plan fails with other seeds.
 ///
@@ -244,7 +244,7 @@ struct SimulatedBranchRunner<'b> {
     progress: &'b mut dyn FnMut(),
     /// The first branch (rerun) that did not exactly repeat the events that it should share with the original run. If
     /// this is set, the simulation is nondeterministic.
-    divergent: Option<Variation>,
+    divergent: Option<RunVariation>,
 }
 
 impl SimulatedBranchRunner<'_> {
@@ -254,7 +254,7 @@ impl SimulatedBranchRunner<'_> {
         let base = self.base;
         let work = |number: usize| RunSpec {
             seed: base.seed.wrapping_add(number as u64 + 1),
-            ..varied(base, Variation::default())
+            ..varied(base, RunVariation::default())
         };
         let (mut runs, mut failures) = (0, 0);
         run_each(OTHER_SEEDS_MAX, work, self.jobs, |run| {
@@ -290,7 +290,7 @@ impl BranchRunner for SimulatedBranchRunner<'_> {
     }
 }
 
-fn varied(base: &RunSpec, variation: Variation) -> RunSpec {
+fn varied(base: &RunSpec, variation: RunVariation) -> RunSpec {
     RunSpec {
         plan: Arc::new(Plan {
             variation,

@@ -7,7 +7,7 @@
 
 use super::table_copy::{CopyStep, CopyableTable, TABLES};
 use crate::planted::{Bug, planted};
-use crate::storage::changed_rows::ChangedRows;
+use crate::storage::changed_rows::RowsChangedDuringCopy;
 use crate::storage::panic_guard::{PanicGuard, StoreHealth};
 use crate::storage::snapshot::{copy_staged, has_staged_tables};
 use crate::storage::tables::KV;
@@ -32,7 +32,7 @@ type KeysToCopy = Vec<(usize, Vec<Vec<u8>>)>;
 pub(crate) struct StoreCopy {
     storage: Storage,
     new: StoreFile,
-    changed: Arc<ChangedRows>,
+    changed: Arc<RowsChangedDuringCopy>,
     stage: StoreCopyStage,
 }
 
@@ -190,7 +190,7 @@ fn begin_step(old: &StoreFile, new: &StoreFile) -> Result<CopyStep, StorageError
     })
 }
 
-fn take_changed_keys(changed: &ChangedRows) -> KeysToCopy {
+fn take_changed_keys(changed: &RowsChangedDuringCopy) -> KeysToCopy {
     let mut changed = changed.take();
     let tables = TABLES.iter().enumerate();
     let keys = tables.filter_map(|(position, table)| {

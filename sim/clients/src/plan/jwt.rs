@@ -26,7 +26,7 @@ pub struct JwtConfig {
     /// The schedule of JWT key rotations. If it is set, members read their JWT keys from files that the simulator
     /// rewrites during the run. They then also accept JWTs from a simulated external identity provider.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub key_files: Option<JwtKeyFiles>,
+    pub key_files: Option<JwtKeyRotationSchedule>,
 }
 
 /// Maximum number of JWT key rotations in one run.
@@ -36,7 +36,7 @@ pub const KEY_ROTATIONS_MAX: u64 = 4;
 /// members trust the new key, all sign with it, and all drop the old key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct JwtKeyFiles {
+pub struct JwtKeyRotationSchedule {
     /// Number of key rotations, at most [`KEY_ROTATIONS_MAX`]. The run may end before all rotations have finished.
     pub rotations: u64,
     /// Pause before each rotation, in milliseconds.
@@ -53,10 +53,10 @@ pub struct JwtKeyFiles {
     pub half_written_percent: u64,
 }
 
-impl Default for JwtKeyFiles {
-    fn default() -> JwtKeyFiles {
+impl Default for JwtKeyRotationSchedule {
+    fn default() -> JwtKeyRotationSchedule {
         let none = RandomRange { low: 0, high: 0 };
-        JwtKeyFiles {
+        JwtKeyRotationSchedule {
             rotations: 1,
             after_ms: none,
             gap_ms: none,

@@ -23,11 +23,11 @@ pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
 pub use cost::WorkEstimate;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
-pub use jwt::{ExternalJwt, JwtConfig, JwtKeyFiles, KEY_ROTATIONS_MAX};
+pub use jwt::{ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX};
 pub use read::{PlanReadError, read};
 pub use step::{DEFAULT_SESSION, ExpectedOutcome, PlanStep, StepOptions, TIMEOUT_MS};
 pub use suggestions::{bug_names, no_such_bug};
-pub use variation::{Branch, Race, Variation};
+pub use variation::{DelayExplorationSettings, RngBranchPoint, RunVariation};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};
@@ -58,12 +58,12 @@ pub struct Plan {
     /// Changes to the normal run of each seed: switches to other random numbers in the middle of the run, and injected
     /// delays. The field is set in a plan that was saved from a run with such changes, so that the plan reproduces that
     /// run.
-    #[serde(default, skip_serializing_if = "Variation::is_empty")]
-    pub variation: Variation,
+    #[serde(default, skip_serializing_if = "RunVariation::is_empty")]
+    pub variation: RunVariation,
     /// The part of the run in which the `explore` command delays messages and server steps to search for race
     /// conditions.
-    #[serde(default, skip_serializing_if = "Race::is_default")]
-    pub race: Race,
+    #[serde(default, skip_serializing_if = "DelayExplorationSettings::is_default")]
+    pub race: DelayExplorationSettings,
     /// A planted bug (a known bug that the simulator can switch on) to enable when the plan runs. Set in plans that
     /// were saved from a failing run.
     #[serde(default, skip_serializing_if = "Option::is_none")]

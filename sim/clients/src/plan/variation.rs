@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
 use std::str::FromStr;
 
-/// Maximum value of [`Branch::key`], the number that selects the random sequence with which a run continues. The limit
+/// Maximum value of [`RngBranchPoint::key`], the number that selects the random sequence with which a run continues. The limit
 /// exists because the simulator switches sequences by drawing and discarding `key` random numbers, which takes time.
 const BRANCH_KEY_MAX: u64 = 1_000_000;
 
@@ -16,7 +16,7 @@ const BRANCH_KEY_MAX: u64 = 1_000_000;
 /// the run is identical to the original run of its seed. After it, the two runs can differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Branch {
+pub struct RngBranchPoint {
     /// Number of history events after which the random numbers change. These events are the same as in the original
     /// run.
     pub event: usize,
@@ -30,16 +30,16 @@ pub struct Branch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 #[non_exhaustive]
-pub struct Variation {
+pub struct RunVariation {
     /// The points at which the run switches to different random numbers, earliest first.
-    pub branches: Vec<Branch>,
+    pub branches: Vec<RngBranchPoint>,
     /// The delay points at which the simulator injects a delay, in ascending order. A delay point is one opportunity
     /// for a delay: a raft message is sent, or a member reaches a named place in the server's code. The points are
-    /// numbered from 1, and only those in the part of the run that the plan's [`Race`] selects are counted.
+    /// numbered from 1, and only those in the part of the run that the plan's [`DelayExplorationSettings`] selects are counted.
     pub delays: Vec<u64>,
 }
 
-impl Variation {
+impl RunVariation {
     /// Whether this variation changes nothing, so that the run is the normal run of its seed.
     pub fn is_empty(&self) -> bool {
         self.branches.is_empty() && self.delays.is_empty()
@@ -49,17 +49,17 @@ impl Variation {
     /// `key` selects the new random sequence. Existing switches (branches) at or after `event` are left out of the
     /// copy.
     #[must_use]
-    pub fn branched(&self, event: usize, key: u64) -> Variation {
+    pub fn branched(&self, event: usize, key: u64) -> RunVariation {
         let mut variation = self.clone();
         variation.branches.retain(|branch| branch.event < event);
-        variation.branches.push(Branch { event, key });
+        variation.branches.push(RngBranchPoint { event, key });
         variation
     }
 }
 
-impl Display for Variation {
+impl Display for RunVariation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        for Branch { event, key } in &self.branches {
+        for RngBranchPoint { event, key } in &self.branches {
             write!(f, "/{event}:{key}")?;
         }
         self.delays
@@ -68,10 +68,10 @@ impl Display for Variation {
     }
 }
 
-impl FromStr for Variation {
+impl FromStr for RunVariation {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Variation, String> {
+    fn from_str(text: &str) -> Result<RunVariation, String> {
         let mut parts = text.split('+');
         let mut branches = parts.next().unwrap_or_default().split('/');
         if branches.next() != Some("") {
@@ -88,32 +88,32 @@ impl FromStr for Variation {
                 "the events and delay points in \"{text}\" must be in ascending order"
             ));
         }
-        Ok(Variation { branches, delays })
+        Ok(RunVariation { branches, delays })
     }
 }
 
-fn parse_branch(text: &str) -> Result<Branch, String> {
+fn parse_branch(text: &str) -> Result<RngBranchPoint, String> {
     let branch = text.split_once(':').and_then(|(event, key)| {
         let (event, key) = (event.parse().ok()?, key.parse().ok()?);
         (1..=BRANCH_KEY_MAX)
             .contains(&key)
-            .then_some(Branch { event, key })
+            .then_some(RngBranchPoint { event, key })
     });
     branch.ok_or_else(|| {
         format!("expected EVENT:K after /, with K from 1 to {BRANCH_KEY_MAX}, not \"{text}\"")
     })
 }
 
-impl TryFrom<String> for Variation {
+impl TryFrom<String> for RunVariation {
     type Error = String;
 
-    fn try_from(text: String) -> Result<Variation, String> {
+    fn try_from(text: String) -> Result<RunVariation, String> {
         text.parse()
     }
 }
 
-impl From<Variation> for String {
-    fn from(variation: Variation) -> String {
+impl From<RunVariation> for String {
+    fn from(variation: RunVariation) -> String {
         variation.to_string()
     }
 }
@@ -124,7 +124,7 @@ impl From<Variation> for String {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
-pub struct Race {
+pub struct DelayExplorationSettings {
     /// Label of the plan step at which the `explore` command starts to try delays. Delays are possible once this step
     /// has been sent.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -137,16 +137,16 @@ pub struct Race {
     pub delay_ms: u64,
 }
 
-impl Race {
+impl DelayExplorationSettings {
     /// Whether all settings have their default values.
     pub fn is_default(&self) -> bool {
-        *self == Race::default()
+        *self == DelayExplorationSettings::default()
     }
 }
 
-impl Default for Race {
-    fn default() -> Race {
-        Race {
+impl Default for DelayExplorationSettings {
+    fn default() -> DelayExplorationSettings {
+        DelayExplorationSettings {
             from: None,
             until: None,
             // Longer than a password comparison and a heartbeat interval, but too short to cause an election.
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn variations_round_trip_through_text() {
         for text in ["", "/0:1", "/120:3/200:1", "+4+17", "/9:2+1"] {
-            assert_eq!(text.parse::<Variation>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<RunVariation>().unwrap().to_string(), text);
         }
     }
 
@@ -177,14 +177,14 @@ mod tests {
             ("+3+3", "ascending order"),
             ("/5:1/4:1", "ascending order"),
         ] {
-            let error = text.parse::<Variation>().unwrap_err();
+            let error = text.parse::<RunVariation>().unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
     #[test]
     fn adding_a_branch_to_a_variation_removes_the_branches_at_later_events() {
-        let variation: Variation = "/10:1/20:2+3".parse().unwrap();
+        let variation: RunVariation = "/10:1/20:2+3".parse().unwrap();
         assert_eq!(variation.branched(15, 7).to_string(), "/10:1/15:7+3");
     }
 }

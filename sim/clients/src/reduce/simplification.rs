@@ -2,8 +2,8 @@
 //! settings.
 
 use crate::plan::{
-    ClientSpec, ClusterSpec, Fault, NetworkSpec, Plan, PlanStep, Race, RandomRange,
-    SimpleTokenConfig, Variation,
+    ClientSpec, ClusterSpec, DelayExplorationSettings, Fault, NetworkSpec, Plan, PlanStep,
+    RandomRange, RunVariation, SimpleTokenConfig,
 };
 use gatehouse_judge::record::Op;
 
@@ -47,8 +47,8 @@ fn simplify_settings(plan: &Plan) -> Vec<Plan> {
                 plan.network = NetworkSpec::default();
                 plan.tokens = SimpleTokenConfig::default();
             },
-            &|plan| plan.variation = Variation::default(),
-            &|plan| plan.race = Race::default(),
+            &|plan| plan.variation = RunVariation::default(),
+            &|plan| plan.race = DelayExplorationSettings::default(),
             &|plan| plan.cluster.members = 1,
             &|plan| plan.cluster.members = plan.cluster.members.min(3),
             &|plan| plan.cluster.spares = 0,

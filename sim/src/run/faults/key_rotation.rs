@@ -2,7 +2,7 @@
 
 use crate::run::context::RunContext;
 use crate::run::credentials::key_files::{FILE_NAMES, MemberJwtKeyIds};
-use gatehouse_clients::plan::{JwtKeyFiles, RandomRange};
+use gatehouse_clients::plan::{JwtKeyRotationSchedule, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(in crate::run) fn start(context: &Arc<RunContext>) -> Option<JoinHandle<()>>
 }
 
 struct JwtKeyRotator {
-    plan: JwtKeyFiles,
+    plan: JwtKeyRotationSchedule,
     context: Arc<RunContext>,
     rng: Rng,
 }

@@ -2,13 +2,13 @@
 
 use super::notes::InjectedDelay;
 use super::{HistoryRecorder, LinkOrMemberOutage, RecordedRun, now_us};
-use gatehouse_clients::plan::Variation;
+use gatehouse_clients::plan::RunVariation;
 use std::time::Duration;
 
 impl HistoryRecorder {
     /// Configures the recorder before a run. `variation` lists the events after which the run's random number
     /// generators are reseeded. `inspect_at` is the virtual time at which to capture each member's state.
-    pub(crate) fn prepare_notes(&self, variation: &Variation, inspect_at: Option<Duration>) {
+    pub(crate) fn prepare_notes(&self, variation: &RunVariation, inspect_at: Option<Duration>) {
         let collector = &mut self.record().collector;
         collector.pending_branches = variation.branches.iter().copied().collect();
         collector.inspect_at = inspect_at;

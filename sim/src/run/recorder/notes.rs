@@ -3,7 +3,7 @@
 //! print this data.
 
 use gatehouse::state::State;
-use gatehouse_clients::plan::{Branch, Variation};
+use gatehouse_clients::plan::{RngBranchPoint, RunVariation};
 use madsim::time::TimeHandle;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use std::time::Duration;
 pub struct RunDiagnostics {
     /// The parts of the plan's `variation` that took effect. A variation lists changes to a seed's normal run: delays
     /// to inject, and events after which the random choices change. A run may end before it reaches all of them.
-    pub variation: Variation,
+    pub variation: RunVariation,
     /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
     /// section selects.
     pub delay_points: u64,
@@ -62,7 +62,7 @@ pub struct MemberState {
 #[derive(Default)]
 pub(crate) struct RunDiagnosticsCollector {
     pub(crate) notes: RunDiagnostics,
-    pub(super) pending_branches: VecDeque<Branch>,
+    pub(super) pending_branches: VecDeque<RngBranchPoint>,
     pub(super) inspect_at: Option<Duration>,
 }
 

@@ -5,7 +5,7 @@ use crate::fuzz::steps::{
     ANY_MEMBER, after, exactly, insert_before_auth_enable, login_step, new_client,
 };
 use crate::plan::{
-    ClientSpec, ExternalJwt, JwtKeyFiles, MemberSelector, Plan, PlanStep, RandomRange,
+    ClientSpec, ExternalJwt, JwtKeyRotationSchedule, MemberSelector, Plan, PlanStep, RandomRange,
 };
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
@@ -33,7 +33,7 @@ pub(in crate::fuzz) fn add(plan: &mut Plan, rng: &mut Rng) {
         return;
     };
     config.method = "EdDSA".to_owned();
-    config.key_files = Some(JwtKeyFiles {
+    config.key_files = Some(JwtKeyRotationSchedule {
         rotations: 2,
         after_ms: RandomRange { low: 0, high: 500 },
         gap_ms: RandomRange { low: 0, high: 200 },

@@ -2,7 +2,7 @@
 
 use super::value::{CheckResult, invalid, span};
 use crate::plan::jwt::METHODS;
-use crate::plan::{JwtKeyFiles, KEY_ROTATIONS_MAX, Plan, PlanStep};
+use crate::plan::{JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
 /// Maximum JWT lifetime that a plan may set, in seconds. The value is ten days. That is more than the largest error
@@ -110,7 +110,7 @@ impl Plan {
 }
 
 /// Validates the schedule of key rotations. `field` is its name in the plan.
-fn check_key_files(field: &str, files: &JwtKeyFiles) -> CheckResult {
+fn check_key_files(field: &str, files: &JwtKeyRotationSchedule) -> CheckResult {
     if files.rotations > KEY_ROTATIONS_MAX {
         let problem = format!(
             "must be at most {KEY_ROTATIONS_MAX}, not {}",
