@@ -54,7 +54,7 @@ async fn next_events(watch: &mut WatchStream, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn etcd_client_crate_can_use_watches_leases_and_txns_with_auth_enabled() {
+fn etcd_client_crate_works_with_auth_enabled() {
     let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     block_on(async {
         let mut anonymous = connect(&cluster, None).await;

@@ -81,7 +81,7 @@ fn put(member: &GatehouseMember, key: &str) {
 }
 
 #[test]
-fn auth_change_is_audited_on_every_member_but_the_call_only_on_the_member_that_served_it() {
+fn auth_change_is_audited_on_every_member() {
     let mut cluster = start(prepare(3, "auth"));
     set_up_auth(&cluster.members[0].address());
     for member in &cluster.members {
@@ -123,7 +123,7 @@ fn auth_change_is_audited_on_every_member_but_the_call_only_on_the_member_that_s
 }
 
 #[test]
-fn logins_and_denials_are_always_audited_while_reads_and_writes_depend_on_audit_level() {
+fn audit_level_determines_which_calls_are_audited() {
     for (level, writes, reads) in [("auth", 0, 0), ("writes", 1, 0), ("reads", 1, 1)] {
         let mut cluster = start(prepare(1, level));
         let (root, alice) = set_up_auth(&cluster.addresses());
@@ -230,7 +230,7 @@ fn audit_record_of_a_denied_call_names_the_missing_permission() {
 }
 
 #[test]
-fn audit_log_records_json_and_v2_requests_but_no_secrets_or_values() {
+fn http_requests_are_audited_without_secrets_or_values() {
     let mut cluster = start(prepare(1, "reads"));
     let address = cluster.addresses();
     set_up_auth(&address);
@@ -361,7 +361,7 @@ fn audit_log_escapes_special_characters_and_truncates_long_keys() {
 }
 
 #[test]
-fn write_whose_client_gives_up_is_audited_with_an_unknown_outcome() {
+fn write_abandoned_by_the_client_is_audited_with_an_unknown_outcome() {
     let mut cluster = start(prepare(2, "writes"));
     cluster.members[1].kill();
     let member = &mut cluster.members[0];
@@ -379,7 +379,7 @@ fn write_whose_client_gives_up_is_audited_with_an_unknown_outcome() {
 }
 
 #[test]
-fn sighup_reopens_the_audit_log_and_keeps_the_old_file_if_that_fails() {
+fn sighup_reopens_the_audit_log_file() {
     let mut cluster = start(prepare(1, "writes"));
     let member = &mut cluster.members[0];
     let (path, rotated) = (log_path(member), member.data_dir.with_extension("rotated"));
@@ -412,7 +412,7 @@ fn sighup_reopens_the_audit_log_and_keeps_the_old_file_if_that_fails() {
 }
 
 #[test]
-fn restarted_member_starts_a_new_audit_line_and_logs_replayed_auth_changes_again() {
+fn auth_changes_replayed_after_a_crash_are_audited_again() {
     let mut cluster = start(prepare(1, "auth"));
     let member = &mut cluster.members[0];
     assert_eq!(
@@ -472,7 +472,7 @@ fn assert_all_recorded_or_counted(records: &[Value], sent: u64) {
 }
 
 #[test]
-fn full_audit_disk_does_not_stop_the_member_and_dropped_records_are_counted() {
+fn member_keeps_serving_when_the_audit_log_disk_is_full() {
     let cluster = prepare(1, "reads");
     let path = log_path(&cluster.members[0]);
     std::os::unix::fs::symlink("/dev/full", &path).unwrap();
@@ -505,7 +505,7 @@ fn start_with_stalled_log() -> GatehouseCluster {
 }
 
 #[test]
-fn stalled_audit_disk_delays_no_call_and_dropped_records_are_counted() {
+fn stalled_audit_log_disk_does_not_delay_client_calls() {
     let cluster = start_with_stalled_log();
     let member = &cluster.members[0];
     let sent = overflow_queue(member);
@@ -526,7 +526,7 @@ fn stalled_audit_disk_delays_no_call_and_dropped_records_are_counted() {
 }
 
 #[test]
-fn stalled_audit_disk_does_not_prevent_a_shutdown() {
+fn stalled_audit_log_disk_does_not_prevent_a_shutdown() {
     let mut cluster = start_with_stalled_log();
     let member = &mut cluster.members[0];
     overflow_queue(member);

@@ -178,7 +178,7 @@ fn invalid_backup_is_rejected_and_leaves_no_files() {
 /// A cluster that has lost its quorum cannot serve a backup. The operator can still restore the cluster, by making a
 /// backup from the data directory of one member.
 #[test]
-fn cluster_that_lost_quorum_can_be_restored_from_one_members_data_directory() {
+fn cluster_without_quorum_can_be_restored_from_a_single_data_directory() {
     let mut old = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, _) = set_up_auth(&old.addresses());
     root.run("put foo 1").assert_stdout("OK\n");

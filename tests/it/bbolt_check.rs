@@ -57,7 +57,7 @@ async fn apply_random_changes(client: &GrpcTestClient, rng: &mut Rng) {
 }
 
 #[test]
-fn snapshots_pass_bbolt_check() {
+fn snapshots_pass_the_bbolt_consistency_check() {
     if Command::new("bbolt").arg("version").output().is_err() {
         eprintln!("bbolt is not installed; skipping the snapshot check");
         return;

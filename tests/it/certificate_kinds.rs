@@ -217,7 +217,7 @@ fn intermediate_ca_certificate_is_accepted_as_leaf_only_if_valid() {
 }
 
 #[test]
-fn certificate_with_any_extended_key_usage_is_accepted_only_if_valid() {
+fn certificate_with_unrestricted_extended_key_usage_is_accepted_only_if_valid() {
     CertificateKind {
         usage: "anyExtendedKeyUsage",
         ..PLAIN
@@ -340,7 +340,7 @@ fn is_served_with_key(
 }
 
 #[test]
-fn client_with_x509_v1_or_ca_certificate_is_rejected_without_the_matching_private_key() {
+fn client_certificate_is_rejected_without_the_matching_private_key() {
     let pki = TestCertificateAuthority::new(P256, "sha256");
     pki.issue("member", LOOPBACK);
     pki.issue("version-1", "");
@@ -416,7 +416,7 @@ fn short_rsa_key_is_rejected_and_the_error_states_its_size() {
 }
 
 #[test]
-fn pem_files_may_have_a_byte_order_mark_or_crlf_line_ends_or_a_sec1_key() {
+fn pem_files_in_unusual_formats_are_accepted() {
     let pki = TestCertificateAuthority::new(P521, "sha256");
     pki.openssl("ecparam -genkey -name secp521r1 -out member.key");
     pki.issue("member", LOOPBACK);

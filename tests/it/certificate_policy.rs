@@ -19,7 +19,7 @@ fn pki() -> TestCertificateAuthority {
 }
 
 #[test]
-fn client_and_peer_ports_each_accept_only_their_allowed_certificate_names() {
+fn allowed_certificate_names_are_enforced_separately_on_client_and_peer_ports() {
     let pki = pki();
     for (flags, cause) in [
         (
@@ -44,7 +44,7 @@ fn client_and_peer_ports_each_accept_only_their_allowed_certificate_names() {
 }
 
 #[test]
-fn member_does_not_connect_to_peer_whose_certificate_name_is_not_allowed() {
+fn member_does_not_connect_to_a_peer_with_a_disallowed_certificate_name() {
     let pki = pki();
     let mut cluster = GatehouseCluster::prepare_tls(2, &[]);
     cluster.members[0]
@@ -94,7 +94,7 @@ fn cluster_forms_with_separate_server_and_client_certificates() {
 }
 
 #[test]
-fn peer_whose_address_is_not_in_its_certificate_is_logged_or_rejected_depending_on_flags() {
+fn flags_decide_whether_a_peer_certificate_must_match_the_peer_address() {
     let pki = pki();
     pki.issue("elsewhere", "subjectAltName=IP:127.0.0.9");
     pki.issue("by-name", "subjectAltName=IP:127.0.0.9,DNS:localhost");
@@ -119,7 +119,7 @@ fn peer_whose_address_is_not_in_its_certificate_is_logged_or_rejected_depending_
 }
 
 #[test]
-fn member_starts_with_a_warning_if_clients_or_peers_may_reject_its_certificate() {
+fn unsuitable_member_certificate_causes_a_warning_at_startup() {
     let (pki, other) = (pki(), TestCertificateAuthority::new(P256, "sha256"));
     pki.issue(
         "own",

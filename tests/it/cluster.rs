@@ -69,7 +69,7 @@ pub(crate) async fn write_until(
 }
 
 #[test]
-fn acknowledged_writes_survive_leader_kill_and_members_converge() {
+fn acknowledged_writes_survive_a_leader_crash() {
     let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     set_up_auth(&cluster.addresses());
     block_on(async {

@@ -16,7 +16,7 @@ fn assert_stderr_contains(output: &Output, expected: &str) {
 }
 
 #[test]
-fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
+fn invalid_flag_causes_exit_code_2_with_a_specific_error_message() {
     for (flags, expected) in [
         (
             &["--initial-cluster-state=old"][..],
@@ -61,7 +61,7 @@ fn invalid_flag_exits_with_code_2_and_names_flag_and_value() {
 }
 
 #[test]
-fn environment_variables_set_flags_and_command_line_overrides_them() {
+fn environment_variables_set_flags_missing_from_the_command_line() {
     let mut command = gatehouse();
     command.env("ETCD_BCRYPT_COST", "99");
     let output = run_to_exit(command);

@@ -18,7 +18,7 @@ fn cluster_with_backup(value: &str) -> (GatehouseCluster, PathBuf) {
 }
 
 #[test]
-fn corruption_checks_detect_a_member_whose_data_differs_from_its_peers() {
+fn corruption_checks_detect_a_member_with_diverged_data() {
     let ((_right, right), (_wrong, wrong)) =
         (cluster_with_backup("right"), cluster_with_backup("wrong"));
     let mut cluster =

@@ -189,7 +189,7 @@ impl Drop for EtcdCluster {
 }
 
 #[test]
-fn etcd_version_is_compared_only_with_the_release_of_the_same_minor_series() {
+fn etcd_version_comparison_handles_fixes_backported_to_several_minor_series() {
     let version = |text: &str| EtcdVersion::parse(text).unwrap();
     let fixed = ["3.4.42", "3.5.28", "3.6.9"].map(version);
     for (release, before) in [

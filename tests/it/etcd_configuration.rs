@@ -360,7 +360,7 @@ fn read_frames_until_close(address: &str) -> Vec<(u8, Vec<u8>)> {
 }
 
 #[test]
-fn flags_for_max_concurrent_streams_and_keepalive_apply_to_http2_connections() {
+fn http2_tuning_flags_apply_to_client_connections() {
     const SETTINGS: u8 = 4;
     const PING: u8 = 6;
     let flags = [
@@ -408,7 +408,7 @@ fn every_flag_in_etcd_help_output_is_listed_in_the_flags_document() {
 }
 
 #[test]
-fn member_starts_with_a_generated_configuration_file_and_feature_gates_of_etcd_3_7() {
+fn member_starts_with_a_generated_etcd_3_7_configuration_file() {
     let mut standalone = StandaloneMember::new();
     let path = standalone.0.directory().join("etcd.conf.yml");
     let text = "data-dir: 'DATA'# a volume\nquota-backend-bytes: 8.589934592e+09\nreplicas: 1\n\

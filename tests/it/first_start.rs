@@ -16,7 +16,7 @@ fn wait_for_waiting_message(member: &GatehouseMember, times: usize) {
 }
 
 #[test]
-fn member_with_empty_data_directory_reports_that_it_waits_for_its_peers() {
+fn new_member_reports_a_waiting_status_while_peers_are_unreachable() {
     let mut cluster = GatehouseCluster::prepare(3, &[]);
     let path = cluster.members[0].data_dir.with_extension("notify");
     let systemd = UnixDatagram::bind(&path).unwrap();
@@ -65,7 +65,7 @@ fn member_with_empty_data_directory_reports_that_it_waits_for_its_peers() {
 /// A member restarts with an empty data directory while all its peers are down. At first, no peer can tell the member
 /// that it has run in this cluster before. The member must exit as soon as a peer comes back and tells it so.
 #[test]
-fn member_with_lost_data_exits_when_a_peer_reports_its_earlier_run() {
+fn member_restarted_with_an_empty_data_directory_exits_after_reaching_a_peer() {
     let mut cluster = GatehouseCluster::start(3, &[]);
     let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
     first.run("put key value").assert_stdout("OK\n");

@@ -39,7 +39,7 @@ fn compaction_does_not_change_hashkv_results_for_the_remaining_revisions() {
 }
 
 #[test]
-fn hashkv_includes_overwritten_values_if_revision_is_negative_or_cluster_version_is_0_4() {
+fn hashkv_with_a_negative_revision_includes_overwritten_values() {
     let (one, _) = member_with_history(&[], "1");
     let (other, _) = member_with_history(&[], "other");
     assert_ne!(hash_at(&one, 2), hash_at(&other, 2));

@@ -57,7 +57,7 @@ fn jwt_is_valid_on_every_member_until_it_expires() {
 }
 
 #[test]
-fn member_with_only_public_key_verifies_jwts_but_cannot_issue_them() {
+fn member_without_a_jwt_private_key_can_only_verify_tokens() {
     let signer = format!("--auth-token=jwt,sign-method=ES256,priv-key={KEYS}/p256.key");
     let verifier = format!("--auth-token=jwt,sign-method=ES256,pub-key={KEYS}/p256.crt");
     let mut cluster = GatehouseCluster::prepare(3, &["--bcrypt-cost=4"]);

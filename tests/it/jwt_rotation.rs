@@ -71,7 +71,7 @@ fn check_tokens(cluster: &GatehouseCluster, tokens: &mut Vec<String>) {
 }
 
 #[test]
-fn jwts_stay_valid_during_key_rotation_until_their_signing_key_is_removed() {
+fn old_jwts_stay_valid_until_the_old_signing_key_is_removed() {
     let (old, new) = (
         test_data(&["ed25519.key"]),
         test_data(&["ed25519-next.key"]),
@@ -117,7 +117,7 @@ fn jwts_stay_valid_during_key_rotation_until_their_signing_key_is_removed() {
 }
 
 #[test]
-fn removing_a_jwt_key_cancels_watches_and_lock_calls_whose_tokens_it_signed() {
+fn removing_a_jwt_key_cancels_running_calls_authenticated_with_the_removed_key() {
     let directory = scratch_dir();
     let mount = |version, name: &str| {
         let [private, public] = ["key", "pub"].map(|end| test_data(&[&format!("{name}.{end}")]));
@@ -166,7 +166,7 @@ fn removing_a_jwt_key_cancels_watches_and_lock_calls_whose_tokens_it_signed() {
 }
 
 #[test]
-fn kubernetes_service_account_token_acts_as_its_user_while_that_user_exists() {
+fn kubernetes_service_account_token_authenticates_only_an_existing_user() {
     let flag = format!(
         "--auth-token=jwt,sign-method=EdDSA,priv-key={KEYS}/ed25519-next.key,jwks={KEYS}/keys.jwks,\
          iss=https://kubernetes.default.svc,aud=etcd,user-claim=sub,require-revision=false"

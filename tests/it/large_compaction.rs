@@ -65,7 +65,7 @@ fn puts_proceed_while_a_physical_compaction_is_freeing_space() {
 }
 
 #[test]
-fn compaction_of_a_full_store_frees_space_before_it_responds() {
+fn compaction_of_a_full_store_frees_space_before_responding() {
     let quota = 10 * COMPACTED_BYTES_MAX;
     let cluster = GatehouseCluster::start_in_memory(&[&format!("--quota-backend-bytes={quota}")]);
     let client = GrpcTestClient::anonymous(&cluster.members[0].address());

@@ -71,12 +71,12 @@ fn check_lease_lifecycle(members: usize) {
 }
 
 #[test]
-fn lease_grant_renewal_revocation_and_expiry_work_on_single_member_cluster() {
+fn lease_lifecycle_works_on_single_member_cluster() {
     check_lease_lifecycle(1);
 }
 
 #[test]
-fn lease_grant_renewal_revocation_and_expiry_work_on_three_member_cluster() {
+fn lease_lifecycle_works_on_three_member_cluster() {
     check_lease_lifecycle(3);
 }
 
@@ -114,7 +114,7 @@ fn watch_on_three_member_cluster_delivers_events_until_permission_is_revoked() {
 }
 
 #[test]
-fn watch_keeps_running_after_auth_is_disabled_and_member_restarts() {
+fn watch_survives_a_member_restart_after_auth_is_disabled() {
     let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo 1").assert_stdout("OK\n");

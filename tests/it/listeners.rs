@@ -78,7 +78,7 @@ fn members_and_clients_connect_over_unix_sockets() {
 }
 
 #[test]
-fn member_joins_over_a_unix_socket_once_the_cluster_version_allows_it() {
+fn member_can_join_over_a_unix_socket_only_after_a_cluster_version_upgrade() {
     let mut cluster = GatehouseCluster::prepare(2, &[]);
     let url = format!("unix://{}/peer@1", cluster.directory().display());
     let [first, second] = &mut cluster.members[..] else {
@@ -162,7 +162,7 @@ fn metrics_may_use_https_while_clients_use_http() {
 }
 
 #[test]
-fn sole_member_may_listen_on_and_advertise_port_zero() {
+fn sole_member_can_use_port_zero_in_its_urls() {
     let mut cluster = GatehouseCluster::prepare(1, &[]);
     let (member, url) = (&mut cluster.members[0], "http://127.0.0.1:0");
     member.set_initial_cluster("new", &format!("m0={url}"));
@@ -175,7 +175,7 @@ fn sole_member_may_listen_on_and_advertise_port_zero() {
 }
 
 #[tokio::test]
-async fn listener_on_ipv4_wildcard_address_also_accepts_ipv6_unless_the_ipv6_port_is_taken() {
+async fn listener_on_ipv4_wildcard_address_also_accepts_ipv6_connections() {
     let Ok(taken) = TcpListener::bind((Ipv6Addr::LOCALHOST, free_port())) else {
         return eprintln!("this machine has no IPv6; skipping the test");
     };

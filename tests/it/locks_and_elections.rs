@@ -199,7 +199,7 @@ fn lock_and_election_responses_match_etcd() {
 }
 
 #[test]
-fn etcdctl_lock_command_and_lock_rpc_cannot_hold_the_same_lock_together() {
+fn etcdctl_lock_command_and_lock_rpc_are_mutually_exclusive() {
     let cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let address = |at: usize| cluster.members[at].address();
     block_on(async {
@@ -235,7 +235,7 @@ fn etcdctl_lock_command_and_lock_rpc_cannot_hold_the_same_lock_together() {
 }
 
 #[test]
-fn etcdctl_elect_and_campaign_rpc_compete_in_the_same_election() {
+fn etcdctl_elect_command_competes_with_the_campaign_rpc_in_one_election() {
     let cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     block_on(async {

@@ -234,7 +234,7 @@ async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
 }
 
 #[test]
-fn alarm_defragment_and_move_leader_responses_match_etcd() {
+fn maintenance_rpc_responses_match_etcd() {
     let cluster = GatehouseCluster::start(1, &[]);
     let ours = block_on(alarms_and_headers(&cluster.members[0].address()));
     let listed = [

@@ -60,7 +60,7 @@ fn save(etcdctl: &EtcdctlRunner, file: &Path) {
 }
 
 #[test]
-fn backup_user_saves_a_snapshot_but_cannot_read_keys_or_list_users() {
+fn backup_role_permits_only_snapshots() {
     let cluster = start_with_roles();
     let backup = etcdctl(&cluster.addresses(), "backup");
     let file = cluster.directory().join("backup.db");
@@ -95,7 +95,7 @@ fn backup_user_saves_a_snapshot_but_cannot_read_keys_or_list_users() {
 }
 
 #[test]
-fn each_maintenance_role_allows_only_its_own_calls_on_the_json_gateway() {
+fn json_gateway_enforces_the_permissions_of_each_maintenance_role() {
     let cluster = start_with_roles();
     let address = cluster.addresses();
     let disarm = r#"{"action":"DEACTIVATE","alarm":"NOSPACE","memberID":"1"}"#;
@@ -125,7 +125,7 @@ fn each_maintenance_role_allows_only_its_own_calls_on_the_json_gateway() {
 }
 
 #[test]
-fn hashkv_reports_the_digest_of_applied_entries_only_to_administrators() {
+fn only_administrators_see_the_digest_field_of_hashkv_responses() {
     let cluster = start_with_roles();
     block_on(async {
         let client = GrpcTestClient::anonymous(&cluster.addresses());
@@ -139,7 +139,7 @@ fn hashkv_reports_the_digest_of_applied_entries_only_to_administrators() {
 }
 
 #[test]
-fn revoking_backup_role_aborts_running_snapshot_streams_so_that_new_ones_can_start() {
+fn revoking_the_backup_role_aborts_running_snapshot_streams() {
     let cluster = start_with_roles();
     let address = cluster.addresses();
     block_on(async {
@@ -205,7 +205,7 @@ fn maintenance_role_cannot_be_created_before_cluster_version_0_5() {
 }
 
 #[test]
-fn maintenance_roles_allow_nothing_after_migration_to_etcd_and_back_until_recreated() {
+fn maintenance_roles_are_inactive_after_migration_to_etcd_and_back() {
     if EtcdVersion::installed().is_none() {
         return;
     }

@@ -168,7 +168,7 @@ fn cluster_grows_to_three_members_and_shrinks_back_to_one() {
 }
 
 #[test]
-fn dead_member_can_be_replaced_and_then_cannot_rejoin() {
+fn dead_member_cannot_rejoin_after_being_replaced() {
     let mut cluster = GatehouseCluster::prepare(4, &["--bcrypt-cost=4"]);
     let entries: Vec<String> = cluster.members.iter().map(cluster_entry).collect();
     let mut list = entries[..3].join(",");
@@ -292,7 +292,7 @@ fn member_that_lost_its_data_cannot_rejoin_under_its_old_identity() {
 }
 
 #[test]
-fn joining_member_started_as_new_cluster_logs_cluster_id_mismatch_once() {
+fn joining_with_initial_cluster_state_new_logs_one_cluster_id_mismatch() {
     let (mut cluster, mut list) = start_first_member(2);
     let first = EtcdctlRunner::anonymous(&cluster.members[0].address());
     let joiner = &mut cluster.members[1];

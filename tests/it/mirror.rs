@@ -238,7 +238,7 @@ async fn fill(root: &GrpcTestClient, numbers: std::ops::Range<u32>, value: &str)
 /// The test mirrors keys from Debian's etcd to Gatehouse, and then from Gatehouse to etcd. In each direction, it stops
 /// the mirror, changes keys in the source cluster, and compacts those changes before the mirror has seen them.
 #[test]
-fn mirror_copies_all_keys_again_if_source_compacted_changes_not_yet_mirrored() {
+fn mirror_copies_all_keys_again_after_falling_behind_a_compaction() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -384,7 +384,7 @@ fn mirror_command_exits_on_errors_that_a_retry_cannot_fix() {
 /// mirror, from A to B. That mirror must not replace the newer writes in B with older data, unless `--overwrite` is
 /// given.
 #[test]
-fn resuming_a_mirror_after_a_reverse_mirror_requires_the_overwrite_flag() {
+fn resuming_a_mirror_after_mirroring_in_the_opposite_direction_requires_the_overwrite_flag() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &[]));
     let [one, other] = clusters.each_ref().map(GatehouseCluster::addresses);
     let set = |address: &str, value: &str| {
@@ -415,7 +415,7 @@ fn resuming_a_mirror_after_a_reverse_mirror_requires_the_overwrite_flag() {
 /// raise the revision to the one that the mirror last copied. The revision number is then the same as before, but the
 /// history is different, and the mirror must notice that.
 #[test]
-fn mirror_detects_that_its_source_cluster_was_restored_from_a_backup() {
+fn mirror_detects_a_restore_of_the_source_cluster() {
     let mut from = GatehouseCluster::start(1, &[]);
     let to = GatehouseCluster::start(1, &[]);
     let [source, target] = [&from, &to].map(GatehouseCluster::addresses);

@@ -194,7 +194,7 @@ fn check_maintenance_commands(
 }
 
 #[test]
-fn write_without_quorum_fails_after_etcdctl_command_timeout() {
+fn etcdctl_write_times_out_without_quorum() {
     let mut cluster = GatehouseCluster::start(3, &[]);
     let default_timeout = EtcdctlRunner::anonymous(&cluster.members[0].client_url());
     default_timeout.run("put foo 1").assert_stdout("OK\n");

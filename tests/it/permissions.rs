@@ -191,7 +191,7 @@ fn txn_requires_permissions_for_compares_and_both_branches() {
 }
 
 #[test]
-fn users_and_permissions_and_keys_survive_restart() {
+fn auth_data_and_keys_survive_restart() {
     let mut cluster = cluster();
     let (root, alice) = set_up_auth(&cluster.addresses());
     root.run("put foo bar").assert_stdout("OK\n");

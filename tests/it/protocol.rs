@@ -35,7 +35,7 @@ fn start_with_auth() -> (GatehouseCluster, GrpcTestClient) {
 }
 
 #[test]
-fn auth_token_is_accepted_under_grpc_metadata_key_token_or_authorization() {
+fn auth_token_is_accepted_under_either_grpc_metadata_key() {
     let (_cluster, client) = start_with_auth();
     block_on(async {
         let token = client.login("alice", "alicepw").await.unwrap();
@@ -176,7 +176,7 @@ fn base64_of_bcrypt(password: &str) -> String {
 }
 
 #[test]
-fn passwordless_user_cannot_log_in_and_long_passwords_are_rejected() {
+fn password_restrictions_are_enforced() {
     let (_cluster, client) = start_with_auth();
     block_on(async {
         let root = client.logged_in("root", "rootpw").await;

@@ -44,7 +44,7 @@ fn force(member: &mut GatehouseMember, starts: usize) {
 }
 
 #[test]
-fn force_new_cluster_keeps_the_data_and_former_members_exit_when_restarted() {
+fn force_new_cluster_flag_removes_the_other_members_without_losing_data() {
     let mut cluster = GatehouseCluster::start(3, &["--bcrypt-cost=4"]);
     let (root, alice) = set_up_auth(&cluster.members[0].address());
     let token = log_in(&cluster.members[0], "root", "rootpw");
@@ -75,7 +75,7 @@ fn force_new_cluster_keeps_the_data_and_former_members_exit_when_restarted() {
 }
 
 #[test]
-fn force_new_cluster_flag_is_ignored_on_later_restarts_until_member_starts_once_without_it() {
+fn force_new_cluster_flag_takes_effect_only_once_across_restarts() {
     let mut cluster = GatehouseCluster::start(2, &[]);
     let etcdctl = EtcdctlRunner::anonymous(&cluster.members[0].address());
     etcdctl.run("put before 1").assert_stdout("OK\n");
@@ -108,7 +108,7 @@ fn force_new_cluster_flag_is_ignored_on_later_restarts_until_member_starts_once_
 }
 
 #[test]
-fn cluster_forced_from_a_lagging_learner_rejects_jwt_of_a_user_whose_deletion_it_missed() {
+fn force_new_cluster_flag_on_a_lagging_learner_keeps_a_revoked_jwt_invalid() {
     let mut cluster = GatehouseCluster::prepare(2, &["--bcrypt-cost=4", JWT]);
     let [voter, learner] = &mut cluster.members[..] else {
         unreachable!("the cluster has two members")

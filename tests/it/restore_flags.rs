@@ -19,7 +19,7 @@ fn restore(snapshot: &Path, data_dir: &Path, flags: &[&str]) -> Output {
 }
 
 #[test]
-fn member_starts_with_its_usual_flags_after_a_restore_given_only_the_data_dir_flag() {
+fn member_starts_after_a_restore_without_cluster_flags() {
     let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let member = &mut cluster.members[0];
     let snapshot = testdata_path("etcd/3.6.db");
@@ -52,7 +52,7 @@ fn member_starts_with_its_usual_flags_after_a_restore_given_only_the_data_dir_fl
 }
 
 #[test]
-fn restore_with_bump_revision_raises_the_revision_and_marks_earlier_ones_compacted() {
+fn restore_with_bump_revision_flag_raises_the_store_revision() {
     let mut cluster = GatehouseCluster::prepare(1, &["--bcrypt-cost=4"]);
     let member = &mut cluster.members[0];
     let snapshot = testdata_path("etcd/3.6.db");
@@ -136,7 +136,7 @@ fn restore_with_skip_hash_check_accepts_a_wrong_checksum() {
 }
 
 #[test]
-fn backup_records_etcds_storage_version() {
+fn backup_contains_the_etcd_storage_version_field() {
     let cluster = GatehouseCluster::start(1, &[]);
     let backup = cluster.directory().join("backup.db");
     let save = format!("snapshot save {}", backup.display());

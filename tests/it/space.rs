@@ -89,7 +89,7 @@ fn request_that_would_exceed_the_quota_is_rejected() {
 /// A store counts as fragmented here if less than half of its size is in use. That is the condition on which etcd's
 /// Prometheus alert `etcdDatabaseHighFragmentationRatio` fires.
 #[test]
-fn status_reports_most_of_the_store_as_unused_only_after_a_compaction() {
+fn status_rpc_reports_high_fragmentation_only_after_a_compaction() {
     for value_bytes in [10, 300, 3000] {
         let cluster = GatehouseCluster::start_in_memory(&[]);
         let client = GrpcTestClient::anonymous(&cluster.members[0].address());

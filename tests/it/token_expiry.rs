@@ -59,7 +59,7 @@ async fn wait_for_expiry(client: &GrpcTestClient, pause: Duration) -> Duration {
 }
 
 #[test]
-fn auth_token_expires_only_when_it_is_unused_on_all_members() {
+fn auth_token_expires_only_after_being_unused_on_all_members() {
     let mut cluster = GatehouseCluster::start(3, &FLAGS);
     set_up_auth(&cluster.addresses());
     let anonymous: Vec<GrpcTestClient> = (cluster.members.iter())
@@ -85,7 +85,7 @@ fn auth_token_expires_only_when_it_is_unused_on_all_members() {
 }
 
 #[test]
-fn auth_token_survives_a_restart_and_expires_later() {
+fn auth_token_stays_valid_across_a_restart_until_expiry() {
     let mut cluster = GatehouseCluster::start(1, &["--bcrypt-cost=4", "--auth-token-ttl=3"]);
     set_up_auth(&cluster.addresses());
     let address = cluster.members[0].address();

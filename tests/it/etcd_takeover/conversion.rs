@@ -45,7 +45,7 @@ fn names_in(directory: &Path) -> Vec<String> {
 /// steps of a finished conversion one by one. From each of these states, etcd must refuse to start, and Gatehouse must
 /// complete the conversion.
 #[test]
-fn interrupted_conversion_of_etcd_data_directory_completes_on_restart_and_blocks_etcd() {
+fn interrupted_conversion_of_etcd_data_directory_completes_on_restart() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -97,7 +97,7 @@ fn interrupted_conversion_of_etcd_data_directory_completes_on_restart_and_blocks
 }
 
 #[test]
-fn etcd_wal_is_replayed_if_intact_and_is_reported_if_missing_or_damaged() {
+fn missing_or_damaged_etcd_wal_is_reported() {
     if EtcdVersion::installed().is_none() {
         return;
     }
@@ -155,7 +155,7 @@ fn etcd_wal_is_replayed_if_intact_and_is_reported_if_missing_or_damaged() {
 }
 
 #[test]
-fn data_directory_of_multi_member_etcd_is_rejected_with_working_migration_instructions() {
+fn data_directory_of_multi_member_etcd_is_rejected_with_migration_instructions() {
     if EtcdVersion::installed().is_none() {
         return;
     }

@@ -71,7 +71,7 @@ async fn write_until_killed(etcd: &mut GatehouseMember, seed: u64) -> Vec<String
 }
 
 #[test]
-fn gatehouse_started_on_data_of_a_killed_etcd_has_all_acknowledged_changes() {
+fn migration_from_a_killed_etcd_keeps_all_acknowledged_changes() {
     for seed in seeds(2) {
         let mut cluster = prepare(1, &[]);
         let copy = cluster.directory().join("copy");

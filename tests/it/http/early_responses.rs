@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 const BODY_BYTES: usize = 16 << 20;
 
 #[test]
-fn client_that_sends_a_huge_body_before_reading_still_receives_the_error_response() {
+fn error_response_reaches_the_client_after_a_huge_request_body() {
     let cluster = GatehouseCluster::start_in_memory(&["--host-whitelist=m"]);
     let body = "A".repeat(BODY_BYTES);
     let sized = format!("Content-Length: {BODY_BYTES}\r\n\r\n{body}");
@@ -75,7 +75,7 @@ async fn parts_sent_before_response(address: &str, parts: usize) -> usize {
 }
 
 #[tokio::test]
-async fn http2_error_is_sent_after_reading_the_request_body_unless_that_body_is_endless() {
+async fn http2_error_response_waits_for_the_request_body_up_to_a_limit() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     assert_eq!(parts_sent_before_response(&address, 64).await, 64);

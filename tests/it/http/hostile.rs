@@ -179,7 +179,7 @@ fn cors_and_host_whitelist_flags_are_enforced() {
 }
 
 #[test]
-fn json_calls_return_404_when_the_gateway_is_disabled() {
+fn json_calls_return_404_when_the_json_gateway_is_disabled() {
     let cluster = GatehouseCluster::start_in_memory(&["--enable-grpc-gateway=false"]);
     let address = cluster.members[0].address();
     let response = http_request(&address, "POST /v3/kv/range", &[], r#"{"key":"Zm9v"}"#);

@@ -155,7 +155,7 @@ fn every_etcd_metric_is_served_or_documented_as_missing() {
 }
 
 #[test]
-fn metrics_count_requests_without_revealing_user_names_or_other_client_data() {
+fn request_metrics_reveal_no_client_data() {
     let cluster = GatehouseCluster::start_in_memory(&["--bcrypt-cost=4"]);
     let address = cluster.members[0].address();
     let before = MetricsScrape::fetch(&address);
@@ -211,7 +211,7 @@ fn metrics_count_requests_without_revealing_user_names_or_other_client_data() {
 }
 
 #[test]
-fn metrics_count_messages_client_versions_and_range_results() {
+fn grpc_request_metrics_match_the_requests_sent() {
     let cluster = GatehouseCluster::start_in_memory(&[]);
     let address = cluster.members[0].address();
     let etcdctl = EtcdctlRunner::anonymous(&address);
@@ -293,7 +293,7 @@ fn watch_and_lease_metrics_reflect_client_activity() {
 }
 
 #[test]
-fn peer_network_metrics_show_that_the_leader_was_killed() {
+fn peer_network_metrics_reflect_a_leader_crash() {
     let mut cluster = GatehouseCluster::start(3, &[]);
     let is_leader =
         |address: &str| MetricsScrape::fetch(address).sum("etcd_server_is_leader", &[]) == 1.0;
@@ -340,7 +340,7 @@ fn metrics_are_served_on_both_the_metrics_port_and_the_http_port() {
 }
 
 #[test]
-fn promtool_warns_about_no_metrics_problem_that_etcd_does_not_also_have() {
+fn promtool_reports_only_warnings_shared_with_etcd() {
     let cluster = GatehouseCluster::start(2, &["--metrics=extensive"]);
     let address = cluster.members[0].address();
     http_request(&address, "GET /readyz", &[], "");

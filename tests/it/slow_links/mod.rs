@@ -10,7 +10,7 @@ use relay::NetworkLinkConfig;
 use relayed_cluster::{SlowNetworkCluster, SlowNetworkClusterConfig};
 
 #[test]
-fn put_that_takes_several_election_timeouts_to_replicate_triggers_no_election() {
+fn slow_replication_of_a_large_put_triggers_no_election() {
     let link = NetworkLinkConfig {
         bits_per_second: Some(2_000_000),
         ..NetworkLinkConfig::with_round_trip_ms(10)

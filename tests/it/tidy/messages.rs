@@ -7,7 +7,7 @@ use super::{assert_none, sources};
 const CLIENT_MESSAGE: &str = "context deadline exceeded";
 
 #[test]
-fn every_message_in_the_troubleshooting_page_is_in_the_source() {
+fn every_message_in_the_troubleshooting_document_exists_in_the_source_code() {
     let mut source = String::new();
     for file in sources(&["src"]) {
         // Join the parts of string literals that continue on the next line.

@@ -71,7 +71,7 @@ fn assert_none(rule: &str, offenders: Vec<String>) {
 }
 
 #[test]
-fn state_machine_uses_no_io_clock_or_concurrency() {
+fn state_machine_code_uses_no_source_of_nondeterminism() {
     let words = [
         "tokio",
         "tonic",
@@ -253,7 +253,7 @@ fn hash_maps_and_hash_sets_are_not_used() {
 }
 
 #[test]
-fn source_code_contains_no_stub_or_ignored_test_or_todo_marker() {
+fn source_code_contains_no_markers_of_unfinished_work() {
     let words = ["todo!(", "unimplemented!(", "#[ignore", "dbg!("];
     assert_none(
         "stubs, ignored tests and debug macros are not allowed",
@@ -367,7 +367,7 @@ fn secret_types_do_not_implement_display() {
 /// An exemption is a behaviour that the history checker deliberately tolerates. Each row of `docs/exemptions.md` must
 /// quote the sentence of the documentation that allows the behaviour.
 #[test]
-fn every_checker_exemption_quotes_the_documentation_that_allows_it() {
+fn every_anomaly_tolerated_by_the_history_checker_is_justified_by_a_documentation_quote() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect("the document exists");
     let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -112,7 +112,7 @@ fn v2_granting_roles_to_a_user_keeps_its_existing_roles() {
 }
 
 #[test]
-fn v2_rejects_granting_a_role_twice_and_revoking_a_role_never_granted() {
+fn v2_redundant_role_grant_or_revocation_is_rejected() {
     let servers = V2ServerPair::start();
     put_user(
         &servers,
@@ -176,7 +176,7 @@ fn v2_key_patterns_are_granted_to_and_revoked_from_roles() {
 }
 
 #[test]
-fn v2_revoke_fails_if_role_has_none_of_the_given_key_patterns() {
+fn v2_permission_revocation_fails_if_no_key_pattern_matches() {
     let servers = V2ServerPair::start();
     let kv = json!({ "kv": { "read": ["/none"] } });
     let role = |body: Value| put(&servers, "roles", "r", body);
@@ -309,7 +309,7 @@ fn v2_granting_write_permission_keeps_existing_read_permissions() {
 }
 
 #[test]
-fn v2_role_api_rejects_changes_to_root_role_and_duplicate_roles() {
+fn v2_invalid_role_changes_are_rejected() {
     let servers = V2ServerPair::start();
     assert_eq!(
         put(&servers, "roles", "root", json!({ "role": "root" })).0,
@@ -408,7 +408,7 @@ fn v2_user_and_role_endpoints_require_administrator() {
 }
 
 #[test]
-fn v2_user_response_includes_the_permissions_of_the_users_roles() {
+fn v2_user_response_includes_the_permissions_of_each_granted_role() {
     let servers = V2ServerPair::start();
     put(&servers, "roles", "r", json!({ "role": "r" }));
     put_user(
@@ -425,7 +425,7 @@ fn v2_user_response_includes_the_permissions_of_the_users_roles() {
 }
 
 #[test]
-fn v2_auth_api_rejects_unknown_users_and_roles_and_paths_and_methods() {
+fn v2_auth_api_rejects_unknown_resources_and_unsupported_methods() {
     let servers = V2ServerPair::start();
     assert_eq!(servers.send("GET /v2/auth/users/nobody", "").0, 404);
     assert_eq!(servers.send("GET /v2/auth/roles/nothing", "").0, 404);

@@ -74,7 +74,7 @@ fn v2_boolean_options_accept_the_same_spellings_as_golang_strconv() {
 
 /// The server validates every option of a v2 request, even an option that has no effect for the request's HTTP method.
 #[test]
-fn v2_write_options_are_validated_even_on_get_head_and_delete_requests() {
+fn v2_write_options_are_validated_for_every_http_method() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=1");
     for (options, expected) in [
@@ -261,7 +261,7 @@ fn v2_prev_exist_parameter_selects_between_create_and_update() {
 }
 
 #[test]
-fn v2_compare_and_swap_checks_previous_index_value_or_both() {
+fn v2_compare_and_swap_enforces_the_given_conditions() {
     let servers = V2ServerPair::start();
     servers.send_ok("PUT /v2/keys/a", "value=old");
     for (form, expected) in [
@@ -321,7 +321,7 @@ fn v2_compare_and_delete_checks_index_and_value() {
 }
 
 #[test]
-fn v2_post_creates_sequential_keys_named_after_their_creation_index() {
+fn v2_post_uses_the_creation_index_as_the_key_name() {
     let servers = V2ServerPair::start();
     for (directory, name) in [
         ("q", "/q/#1"),

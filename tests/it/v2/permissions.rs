@@ -77,7 +77,7 @@ fn v2_recursive_request_requires_permission_with_wildcard_pattern() {
 /// Permission for the pattern `/app/*` allows requests for the directory `/app/`, such as the one that `etcdctl ls
 /// /app/` sends. It does not allow requests for `/app` without the trailing slash.
 #[test]
-fn v2_wildcard_permission_covers_directory_path_that_ends_in_a_slash() {
+fn v2_wildcard_permission_covers_a_directory_path_with_a_trailing_slash() {
     let servers = V2ServerPair::start();
     for key in ["app/x", "app/sub/y", "other"] {
         servers.send_ok(&format!("PUT /v2/keys/{key}"), "value=1");
