@@ -15,8 +15,8 @@ use std::time::Instant;
 const FEW_RANGES: usize = 10;
 const MANY_RANGES: usize = 10_000;
 
-/// Maximum ratio between two durations: that of a permission check for a user with [`MANY_RANGES`] granted key ranges,
-/// and that for a user with [`FEW_RANGES`].
+/// Maximum factor by which a permission check may slow down when the number of key ranges granted to the user grows
+/// from [`FEW_RANGES`] to [`MANY_RANGES`].
 const RATIO_MAX: f64 = 3.0;
 
 /// Number of permission checks per measurement. The number is large enough that the checks hit many key ranges, instead

@@ -51,8 +51,8 @@ pub(crate) async fn longest_put_during(
     format!("longest put {ms:.1} ms in {seconds:.1} s")
 }
 
-/// Sends the share of the puts that belongs to writer number `writer`. All writers together create `VERSIONS` key
-/// versions of `keys` different keys.
+/// Sends one concurrent writer's share of the puts that fill the store. `writer` is the index of that writer. All
+/// writers together send `VERSIONS` puts, spread over `keys` different keys.
 pub(crate) async fn fill(client: &GrpcTestClient, writer: usize, keys: usize) {
     let put = |number: usize| pb::RequestOp {
         request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {

@@ -6,8 +6,8 @@ use crate::harness::GatehouseCluster;
 use crate::{block_on, check_below};
 use std::time::{Duration, Instant};
 
-/// Number of measurements for each number of clients. In each measurement, the member with an audit log and the member
-/// without one take turns to receive the load. The median cost of auditing is reported.
+/// Number of times that the cost of auditing is measured for each client count. Each measurement compares the put rates
+/// of two members, one with an audit log and one without. The median cost is reported.
 const TURNS: usize = 9;
 
 const TURN: Duration = Duration::from_secs(1);

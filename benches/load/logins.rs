@@ -12,15 +12,16 @@ const CLIENTS: usize = 16;
 /// The bcrypt cost, equal to etcd's default.
 const BCRYPT_COST: u32 = 10;
 
-/// Duration of each measurement phase. A phase is long enough to collect so many put latencies that the p99 rests on
-/// more than a few samples.
+/// Duration of each measurement of put latency or login rate. The duration is long because a reliable p99 latency needs
+/// many samples.
 const PHASE_DURATION: Duration = Duration::from_secs(30);
 
 /// Pause between two puts of the client that measures put latency. Without a pause, that client would occupy a CPU core
 /// that the logins need.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// Minimum login rate, as a fraction of the rate at which all CPU cores together can verify bcrypt passwords.
+/// Minimum login rate, as a fraction of the highest possible rate. Logins would reach that rate if every CPU core did
+/// nothing but verify bcrypt passwords.
 const SHARE_MIN: f64 = 0.9;
 
 /// Maximum p99 put latency during the logins, as a multiple of the p99 without logins.

@@ -18,8 +18,8 @@ const WARM_UP: usize = 5_000;
 /// Number of connections. Each sends its next login as soon as the previous one returns.
 const CONNECTIONS: usize = 64;
 
-/// Number of users that log in. The number is chosen with the server's two token limits in mind. Each user reaches the
-/// limit on tokens per user. The tokens of all users together stay below the cluster-wide limit.
+/// Number of users that log in. The number is small enough that every user reaches the server's limit on tokens per
+/// user, while the total stays below the cluster-wide limit on tokens.
 const USERS: usize = 16;
 
 /// Pause between two puts, so that the client that measures put latency adds little load.

@@ -54,8 +54,8 @@ fn matching<'r>(records: &'r [Value], pattern: &Value) -> Vec<&'r Value> {
     records.iter().filter(matches).collect()
 }
 
-/// Asserts that exactly one audit record has every field of the JSON object `pattern` with the same value. Returns that
-/// record.
+/// Returns the only audit record that matches `pattern`. Panics unless exactly one record matches. A record matches if
+/// it has every field of the JSON object `pattern`, with the same value.
 #[track_caller]
 fn only<'r>(records: &'r [Value], pattern: &Value) -> &'r Value {
     let found = matching(records, pattern);
@@ -462,8 +462,9 @@ fn overflow_queue(member: &GatehouseMember) -> u64 {
     sent
 }
 
-/// Asserts that an audit log accounts for all of `sent` transactions: one is reported as dropped, and each of the
-/// others has a record. Also asserts that the log has a record for the creation of the role `r`.
+/// Asserts that the audit log `records` accounts for every transaction that the test sent. `sent` is the number of
+/// those transactions. The log must report exactly one dropped record, and must hold the other `sent - 1` records. The
+/// log must also record the creation of the role `r`.
 fn assert_all_recorded_or_counted(records: &[Value], sent: u64) {
     let written = matching(records, &json!({"call": "Txn"})).len() as u64;
     assert_eq!(written + 1, sent);

@@ -34,8 +34,8 @@ struct CertificateKind {
     key: &'static str,
     digest: &'static str,
     extensions: &'static str,
-    /// Value of the `extendedKeyUsage` extension. Only the certificate that deliberately has a wrong usage gets another
-    /// value.
+    /// Value of the `extendedKeyUsage` extension in the issued certificates. The exception is the certificate named
+    /// `wrong-usage`, which always gets `codeSigning`.
     usage: &'static str,
     is_version_1: bool,
     is_self_signed: bool,
@@ -63,8 +63,9 @@ impl CertificateKind {
         }
     }
 
-    /// Creates a CA and issues the test certificates of this kind: one named `valid`, and the invalid ones listed in
-    /// [`DEFECTS`]. Also writes a certificate revocation list to the file `crl`.
+    /// Creates a CA and issues test certificates with the properties in `self`. The certificate named `valid` is valid,
+    /// and the certificates listed in [`DEFECTS`] are invalid. Also writes a certificate revocation list to the file
+    /// `crl`.
     fn issue_all(self) -> TestCertificateAuthority {
         let [pki, other] = [(); 2].map(|()| TestCertificateAuthority::new(self.key, self.digest));
         self.issue(&pki, "valid", self.usage, "");
@@ -415,6 +416,7 @@ fn short_rsa_key_is_rejected_and_the_error_states_its_size() {
     );
 }
 
+/// The test covers a byte order mark, CRLF line ends, and a private key in SEC1 format.
 #[test]
 fn pem_files_in_unusual_formats_are_accepted() {
     let pki = TestCertificateAuthority::new(P521, "sha256");

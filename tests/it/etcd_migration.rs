@@ -12,8 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A `ClusterDataDump` reads all keys at a sample of past revisions. This is the number of revisions from one sample to the
-/// next.
+/// Distance between the sampled revisions of a `ClusterDataDump`. The dump reads all keys at each sampled revision.
 const REVISION_STEP: usize = 37;
 
 /// Dump of a server's keys, leases, users and roles, as read by `root`.

@@ -62,8 +62,8 @@ fn new_member_reports_a_waiting_status_while_peers_are_unreachable() {
         .assert_stdout("OK\n");
 }
 
-/// A member restarts with an empty data directory while all its peers are down. At first, no peer can tell the member
-/// that it has run in this cluster before. The member must exit as soon as a peer comes back and tells it so.
+/// A member loses its data directory and restarts while all its peers are down. Only a peer can tell the member that it
+/// has run in this cluster before. The member must therefore wait, and must exit as soon as a peer is back.
 #[test]
 fn member_restarted_with_an_empty_data_directory_exits_after_reaching_a_peer() {
     let mut cluster = GatehouseCluster::start(3, &[]);

@@ -38,6 +38,7 @@ fn compaction_does_not_change_hashkv_results_for_the_remaining_revisions() {
     }
 }
 
+/// At cluster version 0.4, the hash includes overwritten values for revision 0 too.
 #[test]
 fn hashkv_with_a_negative_revision_includes_overwritten_values() {
     let (one, _) = member_with_history(&[], "1");

@@ -7,8 +7,8 @@ use gatehouse::pb::etcdserverpb as pb;
 const KEYS: i64 = 100;
 const ROUNDS: i64 = 500;
 
-/// Size in bytes below which the store must shrink after compaction. The limit leaves room for one version of each key.
-/// It is only a small fraction of the size that all versions have before compaction.
+/// Upper bound on the store size after compaction, in bytes. The bound leaves room for one version of each key, and is
+/// far below the store size before compaction.
 const COMPACTED_BYTES_MAX: i64 = 50_000;
 
 /// Overwrites every test key `ROUNDS` times, and returns the revision of the last write. Stops early if the store

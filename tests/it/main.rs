@@ -89,7 +89,8 @@ mod members;
 #[cfg(not(simulated))]
 mod maintenance;
 
-/// Tests of the roles that allow maintenance calls without the role `root`.
+/// Tests of the maintenance roles, such as `gatehouse:compact`. These roles let a user who is not an administrator make
+/// maintenance calls.
 #[cfg(not(simulated))]
 mod maintenance_roles;
 
@@ -121,7 +122,7 @@ mod protocol;
 #[cfg(not(simulated))]
 mod hostile;
 
-/// Tests that changes to auth data do not cause errors or long delays for the users whom they do not affect.
+/// Tests that changes to users and roles cause no errors or long delays for unrelated users.
 #[cfg(not(simulated))]
 mod auth_churn;
 
@@ -206,7 +207,7 @@ mod mirror;
 #[cfg(not(simulated))]
 mod corruption;
 
-/// Tests of disaster recovery: a forced new cluster, and a new root password.
+/// Tests of disaster recovery: `--force-new-cluster`, and resetting the root password.
 #[cfg(not(simulated))]
 mod recovery;
 

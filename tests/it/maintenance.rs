@@ -181,11 +181,11 @@ fn member_killed_during_defragmentation_loses_no_data() {
 
 /// Calls the Alarm, Defragment and MoveLeader RPCs on a single-member cluster, and returns two results.
 ///
-/// The first result comes from a series of Alarm calls that activate, list and deactivate alarms. For each call, it
-/// holds the member ids of the alarms in the response.
+/// The first result has one element for each Alarm call: the member ids of the alarms in the response. The calls
+/// activate, list and deactivate alarms.
 ///
-/// The second result holds one flag for each of the other two RPCs. A flag is true if the response has a header. The
-/// target of MoveLeader is the only member, which is already the leader.
+/// The second result says whether the Defragment response and the MoveLeader response have a header. The target of
+/// MoveLeader is the only member, which is already the leader.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
     let client = GrpcTestClient::anonymous(address);

@@ -124,6 +124,7 @@ fn json_gateway_enforces_the_permissions_of_each_maintenance_role() {
     }
 }
 
+/// The `digest` field is a hash over the results of all applied log entries.
 #[test]
 fn only_administrators_see_the_digest_field_of_hashkv_responses() {
     let cluster = start_with_roles();

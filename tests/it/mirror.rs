@@ -235,8 +235,9 @@ async fn fill(root: &GrpcTestClient, numbers: std::ops::Range<u32>, value: &str)
     }
 }
 
-/// The test mirrors keys from Debian's etcd to Gatehouse, and then from Gatehouse to etcd. In each direction, it stops
-/// the mirror, changes keys in the source cluster, and compacts those changes before the mirror has seen them.
+/// The test mirrors keys from Debian's etcd to Gatehouse, and then from Gatehouse to etcd. In each direction, the test
+/// stops the mirror and changes keys in the source cluster. It then compacts the source, so that the restarted mirror
+/// cannot get those changes from a watch.
 #[test]
 fn mirror_copies_all_keys_again_after_falling_behind_a_compaction() {
     if EtcdVersion::installed().is_none() {
@@ -411,9 +412,9 @@ fn resuming_a_mirror_after_mirroring_in_the_opposite_direction_requires_the_over
     copy(&one, &other, &[]);
 }
 
-/// When the source cluster is restored from a backup, its revision goes back to that of the backup. New writes can then
-/// raise the revision to the one that the mirror last copied. The revision number is then the same as before, but the
-/// history is different, and the mirror must notice that.
+/// Restoring the source cluster from a backup lowers its revision. New writes can then raise the revision back to the
+/// last revision that the mirror copied. The mirror must notice that the history has changed, although the revision
+/// number is the same.
 #[test]
 fn mirror_detects_a_restore_of_the_source_cluster() {
     let mut from = GatehouseCluster::start(1, &[]);

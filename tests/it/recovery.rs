@@ -74,6 +74,8 @@ fn force_new_cluster_flag_removes_the_other_members_without_losing_data() {
     assert_eq!(member_rows(&root), alone);
 }
 
+/// A member ignores `--force-new-cluster` if the flag is left in place for later restarts. The flag takes effect again
+/// only after the member has been started without the flag.
 #[test]
 fn force_new_cluster_flag_takes_effect_only_once_across_restarts() {
     let mut cluster = GatehouseCluster::start(2, &[]);
@@ -107,6 +109,8 @@ fn force_new_cluster_flag_takes_effect_only_once_across_restarts() {
     assert_eq!(member_rows(&etcdctl), [started_row(survivor)]);
 }
 
+/// A user logs in and is then deleted while a learner is down. The learner is then restarted with
+/// `--force-new-cluster`. The user still exists in the new cluster, but the JWT from that login must be rejected.
 #[test]
 fn force_new_cluster_flag_on_a_lagging_learner_keeps_a_revoked_jwt_invalid() {
     let mut cluster = GatehouseCluster::prepare(2, &["--bcrypt-cost=4", JWT]);

@@ -86,8 +86,8 @@ fn request_that_would_exceed_the_quota_is_rejected() {
     });
 }
 
-/// A store counts as fragmented here if less than half of its size is in use. That is the condition on which etcd's
-/// Prometheus alert `etcdDatabaseHighFragmentationRatio` fires.
+/// A store is highly fragmented if less than half of its size is in use. etcd's Prometheus alert
+/// `etcdDatabaseHighFragmentationRatio` uses the same threshold.
 #[test]
 fn status_rpc_reports_high_fragmentation_only_after_a_compaction() {
     for value_bytes in [10, 300, 3000] {

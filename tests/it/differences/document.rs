@@ -17,8 +17,7 @@ pub(super) struct DocumentedDifference {
 }
 
 impl DocumentedDifference {
-    /// Whether the etcd behaviour that this row of `docs/differences.md` describes applies to the etcd release
-    /// `version`.
+    /// Whether the etcd release `version` is expected to behave as this row of `docs/differences.md` says.
     pub(super) fn applies_to(&self, version: EtcdVersion) -> bool {
         let before = |releases: &[EtcdVersion]| version.is_before(releases);
         (self.since.is_empty() || !before(&self.since))

@@ -27,8 +27,9 @@ use std::pin::Pin;
 pub(crate) struct DifferenceCheck {
     /// Name of the row in `docs/differences.md` that describes the difference.
     pub(crate) id: &'static str,
-    /// Function that sends the calls on which etcd and Gatehouse differ to one server. It returns a description of that
-    /// server's response, worded so that it can be compared with the text in `docs/differences.md`.
+    /// Function that demonstrates this difference on one server, either etcd or Gatehouse. It sends the relevant calls
+    /// and returns a description of the response. The test compares that description with the text in
+    /// `docs/differences.md`.
     run: for<'g> fn(&'g AuthFixture) -> DifferenceCheckFuture<'g>,
     /// Function that recognises this documented difference during the differential test. The test calls it whenever
     /// etcd and Gatehouse respond differently to a random call.
@@ -72,9 +73,9 @@ impl DifferingResponses<'_> {
 pub(crate) enum ActionToResynchroniseServers {
     /// No action is needed, because the servers still have the same state.
     Nothing,
-    /// Repeat the call on Gatehouse as an administrator, and compare the new response with etcd's.
+    /// Repeat the call on Gatehouse as an administrator, and compare Gatehouse's new response with etcd's response.
     RetryOnGatehouse,
-    /// Repeat the call on etcd as an administrator, and compare the new response with Gatehouse's.
+    /// Repeat the call on etcd as an administrator, and compare etcd's new response with Gatehouse's response.
     RetryOnEtcd,
     /// Send these requests to etcd as an administrator, so that etcd reaches the same state as Gatehouse.
     RunOnEtcd(Vec<Request>),

@@ -28,8 +28,8 @@ pub(super) fn has_put_with_prev_kv(request: &Request) -> bool {
     matches!(request, Request::Txn(txn) if any_put_with_prev_kv(txn))
 }
 
-/// Whether the request is an empty transaction. A transaction counts as empty if it has no compares, and if its only
-/// operations, if any, are other empty transactions.
+/// Whether the request is an empty transaction. An empty transaction has no compares, and has no operations except
+/// nested empty transactions.
 pub(super) fn is_empty_txn(request: &Request) -> bool {
     matches!(request, Request::Txn(txn) if has_no_compares_or_ops(txn))
 }

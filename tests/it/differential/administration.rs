@@ -50,9 +50,8 @@ impl RandomCallGenerator {
         pb::AuthUserDeleteRequest { name }.into()
     }
 
-    /// Queues the calls that create `user` again after its deletion. This happens with a probability of 70 %, and only
-    /// for the users that the test creates at its start. Without it, random deletions would eventually leave the test
-    /// with no users.
+    /// With a probability of 70 %, queues the calls that recreate the deleted `user`. Only the test's initial users are
+    /// recreated. If no user were ever recreated, random deletions would eventually leave the test with no users.
     fn queue_recreation(&mut self, user: &str) {
         if FIRST_USERS.contains(&user) && self.rng.chance(70) {
             let password = self.rng.pick(&PASSWORDS).to_owned();

@@ -29,8 +29,8 @@ pub(super) struct RandomCallGenerator {
     /// Current password of each user, by user name. Users without a password are absent.
     pub(super) passwords: BTreeMap<String, String>,
     auth_on: bool,
-    /// One revoke request for each permission that the test has granted so far. Some of these permissions may no longer
-    /// exist.
+    /// Permissions that the test has granted so far, each stored as the request that would revoke it. Some of these
+    /// permissions may no longer exist.
     pub(super) granted: Vec<pb::AuthRoleRevokePermissionRequest>,
     /// The store's current revision and its compaction revision, as last seen in successful calls.
     revisions: data::ReadableRevisionRange,

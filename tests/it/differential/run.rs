@@ -29,11 +29,12 @@ pub(super) struct UndocumentedResponseDifference {
     pub(super) step: DifferentialStep,
     pub(super) etcd: NormalisedResponse,
     pub(super) ours: NormalisedResponse,
-    /// Names of the rows of `docs/differences.md` that matched this call. The responses still differed after the test
-    /// had compensated for those documented differences.
+    /// Names of the documented differences (rows of `docs/differences.md`) that applied to this call. They explain only
+    /// part of the difference between the two responses.
     pub(super) rows: Vec<&'static str>,
-    /// Explains why the attempt to bring etcd and Gatehouse back to the same state failed. The string is empty if no
-    /// documented difference matched, because no such attempt is made then.
+    /// Error from the failed attempt to bring etcd and Gatehouse back to the same state. The test makes that attempt
+    /// only if a documented difference explains the differing responses. The string is empty if the test gave up
+    /// because it found no such explanation.
     pub(super) resync_error: String,
 }
 

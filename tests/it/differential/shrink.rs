@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 /// Maximum time spent on shrinking a failing sequence of calls to a shorter one that still fails.
 const TIME_BUDGET: Duration = Duration::from_secs(60);
 
-/// Shrinks a failing test case by removing steps from it. In the shorter sequence that is returned, etcd and Gatehouse
-/// still respond differently to the last step, and no documented difference explains why.
+/// Shrinks a failing test case by removing steps, and returns the remaining steps. The shorter test case still fails:
+/// etcd and Gatehouse respond differently to its last step, and `docs/differences.md` does not list that difference.
 pub(super) fn shrink(
     version: EtcdVersion,
     mut steps: Vec<DifferentialStep>,

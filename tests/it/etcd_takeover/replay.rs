@@ -11,8 +11,8 @@ use pb::alarm_request::AlarmAction;
 use std::cell::{Cell, RefCell};
 use std::fs;
 
-/// Returns the seeds with which a test runs. Their number is `default`, unless `GATEHOUSE_ETCD_KILLS` overrides it. The
-/// range is empty if etcd is not installed.
+/// Returns the random seeds for a test that runs once per seed. `default` is the number of seeds, unless the
+/// environment variable `GATEHOUSE_ETCD_KILLS` sets another number. The range is empty if etcd is not installed.
 fn seeds(default: u64) -> std::ops::Range<u64> {
     let count =
         std::env::var("GATEHOUSE_ETCD_KILLS").map_or(default, |count| count.parse().unwrap());

@@ -203,7 +203,7 @@ impl EtcdWorkloadGenerator {
         self.rng.pick(&["x", "y", "z"]).into()
     }
 
-    /// Returns a key and a range end that select at least one key.
+    /// Returns a random key range, as a key and a range end. The bounds never form an empty interval.
     fn range(&mut self) -> (Bytes, Bytes) {
         let first = self.rng.below(KEYS.len());
         let end = KEYS.get(first + 1 + self.rng.below(3)).unwrap_or(&"\0");

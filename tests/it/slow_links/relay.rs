@@ -75,7 +75,8 @@ impl Drop for TcpRelay {
 }
 
 /// Copies data from the socket `from` to the socket `to`, until either side closes the connection. The data is delayed
-/// to emulate the latency and bandwidth in `link`.
+/// to emulate the latency and bandwidth in `link`. `busy_until` is the time at which the link finishes sending the data
+/// queued so far. Connections share the bandwidth by sharing this value.
 fn forward(
     mut from: TcpStream,
     mut to: TcpStream,

@@ -92,8 +92,8 @@ impl ModuleTree {
             .collect()
     }
 
-    /// Returns each dependency that is part of a cycle among the files and folders inside one parent folder. A folder
-    /// is treated as a single node, which depends on everything that any of its files depends on.
+    /// Returns the dependencies that form cycles between siblings, that is, between files and folders with the same
+    /// parent folder. A folder counts as one node, which has the dependencies of all its files.
     fn folder_cycles(&self) -> Vec<(String, String)> {
         let graph = self.dependencies();
         let folders = self.0.keys().flat_map(|module| {

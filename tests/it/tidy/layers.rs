@@ -6,8 +6,7 @@ use std::path::Path;
 
 /// Table of allowed dependencies between modules. Each row holds a module and the sibling modules that it may use.
 ///
-/// A row may allow only modules whose own rows come earlier in the table. Modules in the table must not use any module
-/// that is missing from the table.
+/// A module must be listed after all the modules that it may use. No listed module may use an unlisted module.
 type ModuleLayerTable = [(&'static str, &'static [&'static str])];
 
 const JUDGE: &ModuleLayerTable = &[
