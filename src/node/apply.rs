@@ -29,8 +29,9 @@ use tokio::sync::oneshot;
 /// batch.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Base value of the limit on old raft log entries that are removed after each applied batch. The limit is this number
-/// plus twice the number of entries in the batch. Removing thousands of entries at once would delay the next request.
+/// Limits how many old raft log entries are removed after a batch of entries has been applied. The limit is this
+/// constant plus twice the number of entries in the batch, so that removal keeps up with the growth of the log. Without
+/// a limit, removing thousands of entries at once would delay the next request.
 const TRUNCATION_STEP: u64 = 250;
 
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
@@ -86,9 +87,9 @@ pub(super) struct LogEntryApplier {
     pub(super) digests: Arc<StateHashHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// The audit log, in which applied auth changes are recorded. It must be synced to disk before each sync of the
-    /// store. Once the store is synced, a restart does not apply those log entries again, so a lost audit record would
-    /// never be rewritten.
+    /// The audit log, which records the applied auth changes. The audit log must be synced to disk before each sync of
+    /// the store. After a store sync, a restart does not apply the same raft log entries again, so an audit record that
+    /// was lost in a crash would never be written again.
     pub(super) audit: AuditLog,
 }
 
@@ -267,8 +268,8 @@ impl LogEntryApplier {
     /// In two cases they are written in a store transaction instead: if there is no room to buffer the entries, or if
     /// the entries overwrite existing ones.
     ///
-    /// Returns the sequence number of the write, which the caller uses to wait until the write is durable. The second
-    /// result is false if a store transaction was used.
+    /// Returns a pair. The first value is the sequence number of the write, which the caller uses to wait until the
+    /// write is durable. The second value is true if the WAL was used, and false if a store transaction was used.
     fn write_entries(
         &self,
         entries: &[Entry],
@@ -502,8 +503,8 @@ fn planted_anonymise_foreign_lease_expiry(
     }
 }
 
-/// Whether the log entry changes the auth state, such as users or roles. Only a deliberately planted bug calls this
-/// function. That bug does not store the applied index after applying such entries.
+/// Whether the log entry changes the auth state, such as users or roles. This function is used only by a deliberately
+/// planted bug, in which the member does not store its applied index after an auth change.
 fn planted_is_auth_change(entry: &Entry) -> bool {
     entry::decode(&entry.data).is_ok_and(|command| {
         !matches!(

@@ -16,12 +16,12 @@ const RESERVED_BYTES: u64 = if cfg!(simulated) { 128 << 10 } else { 32 << 20 };
 /// Interval at which the cleanup after a defragmentation checks whether any reader still uses the old database file.
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Maximum number of times that the cleanup after a defragmentation checks whether any reader still uses the old
-/// database file. The cleanup then stops waiting. A reader that takes longer, such as a backup, closes the file when it
-/// finishes.
+/// Limit on the wait for readers of the old database file after a defragmentation, as a number of polls. The cleanup
+/// task waits for the readers so that it can close the file itself. If a reader, such as a backup, outlasts the wait,
+/// that reader closes the file when it finishes.
 const READER_POLLS_MAX: u32 = 20;
 
-/// Cause of a failed defragmentation, after which the member continues with its current files.
+/// Reason why a defragmentation failed. These errors are not fatal: the member keeps running with its current files.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DefragmentError {
     #[error(transparent)]
@@ -99,8 +99,9 @@ impl DatabaseCopyTask {
     }
 }
 
-/// Starts a task that closes the `replaced` database file and truncates the blob file. Both can take a long time,
-/// because the file system then frees their space.
+/// Starts the cleanup task that follows a defragmentation. The task closes `replaced`, the old database file, and
+/// shrinks the blob file (the file that holds large values). Both steps can be slow, because the file system has to
+/// free the disk space.
 pub(super) fn spawn_cleanup(
     storage: Storage,
     replaced: ReplacedStoreFile,

@@ -12,31 +12,35 @@ pub(super) struct Defragmentation {
     pub(super) phase: Option<DefragmentPhase>,
     /// Callers that wait for the running defragmentation. They receive whether it succeeded.
     callers: Vec<oneshot::Sender<bool>>,
-    /// Callers that wait for the next defragmentation. The running defragmentation cannot serve them, because it may
-    /// have started before a compaction whose space they want to reclaim.
+    /// Callers that wait for the next defragmentation. Such a caller may want to reclaim the space that a recent
+    /// compaction has freed. The running defragmentation may have started before that compaction, so it is not enough.
     queued: Vec<oneshot::Sender<bool>>,
 }
 
 /// Phase of a running defragmentation. The variants are in the order in which they occur.
 pub(super) enum DefragmentPhase {
-    /// The defragmentation waits until the compaction to `revision` has removed all old key versions, so that it does
-    /// not copy them.
+    /// The defragmentation is waiting for the compaction at `revision` to finish removing old key versions. Without
+    /// this wait, those versions would be copied into the new database file.
     AwaitingCompaction { revision: i64 },
-    /// The next step syncs the store, which frees the space of removed large values. `passes` counts the completed
-    /// passes that moved large values into gaps of the blob file.
+    /// The store must be synced to disk next. The sync turns the space of deleted values into free gaps in the blob
+    /// file (the file that holds large values). The defragmentation fills these gaps by moving values, in one or more
+    /// passes. `passes` is the number of completed passes.
     Syncing { passes: u8 },
-    /// Large values are being moved into the gaps of the blob file. `passes` earlier passes have been completed.
+    /// Values are being moved into the free gaps of the blob file (the file that holds large values), so that the file
+    /// can shrink. This may take more than one pass. `passes` is the number of completed passes.
     MovingBlobs { mover: BlobMover, passes: u8 },
     /// The new database file must be created next.
     CreatingCopy,
     /// A background task is copying the database.
     Copying(DatabaseCopyTask),
-    /// The copy lacks only the latest changes, so the event loop can finish it and switch to it.
+    /// The copy of the database lacks only the latest changes. The event loop can now copy those changes and switch to
+    /// the new database file.
     CaughtUp(Box<StoreCopy>),
-    /// A background task is closing the replaced database file and truncating the blob file.
+    /// A background task is closing the old database file and cutting the unused end off the blob file (the file that
+    /// holds large values).
     CleaningUp(JoinHandle<Result<(), StorageError>>),
     /// The defragmentation has ended, and the new database file is in use. The value is the result of the final
-    /// cleanup, which truncates the blob file.
+    /// cleanup, which shrinks the blob file (the file that holds large values).
     Finished(Result<(), StorageError>),
     /// The defragmentation has failed, and the previous database file is still in use.
     Failed(DefragmentError),
@@ -100,7 +104,8 @@ impl Defragmentation {
     }
 
     /// Abandons the running defragmentation, and waits until its background task has ended. The callers that requested
-    /// it get no answer yet, and wait for the next defragmentation. Returns whether a defragmentation was running.
+    /// the defragmentation get no answer yet; they keep waiting for the next one. Returns whether a defragmentation was
+    /// running.
     ///
     /// # Errors
     /// Returns an error if truncating the blob file has failed.

@@ -90,8 +90,8 @@ fn planted_derive_revision_from_live_versions(image: &mut StateImage) {
     }
 }
 
-/// Returns the records of the members that form a new cluster, sorted by member id. Every member must arrive at the
-/// same records from its own configuration alone, because at this point it cannot yet ask its peers.
+/// Returns the records of the members that form a new cluster, sorted by member id. All members must compute identical
+/// records. Each member uses only its own configuration for this, because it cannot contact its peers yet.
 pub(super) fn initial_members(
     members: &[ConfigMember],
     uses_tls: bool,

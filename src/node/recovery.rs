@@ -20,9 +20,9 @@ const REVISION_STEP_MIN: u64 = 1 << 32;
 /// Upper bound of the random number that `--force-new-cluster` adds to the auth revision, on top of
 /// [`REVISION_STEP_MIN`].
 ///
-/// An operator may force two new clusters from the same former cluster, for example in a second attempt on another
-/// member. The random number gives the two different auth revisions, so that they reject each other's JWTs. The bound
-/// is low enough that a JSON number still holds the auth revision exactly.
+/// An operator may use the flag on two members of the same former cluster, which creates two new clusters. The random
+/// number gives each new cluster a different auth revision, so that the clusters reject each other's JWTs. The bound is
+/// low enough that a JSON number still holds the auth revision exactly.
 const REVISION_STEP_SPREAD: u64 = 1 << 42;
 
 /// The inputs that a member needs when it starts with `--force-new-cluster`, which makes it the only member of a new

@@ -25,9 +25,9 @@ pub struct Command {
 pub struct Caller {
     /// The identity that the request's credential stands for.
     pub identity: CallerIdentity,
-    /// The auth revision that was current on the member that received the request, when that member looked up the
-    /// caller's credential. It is 0 for an anonymous caller, and `u64::MAX` for a JWT that an external identity
-    /// provider issued.
+    /// The auth revision at which the caller's credential was looked up. The lookup is made by the member that received
+    /// the request. The value is 0 for an anonymous caller, and `u64::MAX` for a JWT from an external identity
+    /// provider.
     pub auth_revision: u64,
 }
 
@@ -48,9 +48,9 @@ impl Caller {
     /// Returns the `Caller` for a request that authenticates `user` with a JWT from an external identity provider.
     /// Unlike the JWTs that Gatehouse issues, such a token contains no auth revision.
     ///
-    /// The result is an ordinary JWT credential with the auth revision `u64::MAX`, a value that is never accepted from
-    /// a client's token. No auth change makes that revision outdated, not even a password change. The credential is
-    /// therefore valid as long as the user exists.
+    /// The returned caller has an ordinary JWT credential with the auth revision `u64::MAX`. A client cannot claim this
+    /// revision in a token of its own. The revision never becomes outdated, not even after a password change. The
+    /// credential is therefore valid as long as the user exists.
     ///
     /// Older releases treat this credential in the same way, so a log entry that contains it requires no minimum
     /// cluster version.

@@ -23,8 +23,8 @@ impl KeyUpperBound {
         }
     }
 
-    /// Whether this upper bound is at or above the key `start`. If it is, an interval that ends at this bound leaves no
-    /// gap before a later interval that begins at `start`.
+    /// Whether this upper bound is at or above the key `start`. Use it to test whether an interval with this upper
+    /// bound overlaps or touches a later interval that begins at `start`.
     pub(super) fn reaches(&self, start: &Bytes) -> bool {
         match self {
             KeyUpperBound::Before(end) => start <= end,

@@ -47,8 +47,8 @@ impl MaintenanceRole {
         roles.find(|role| role.name() == name.as_str())
     }
 
-    /// Returns the text of a warning about a role that has this maintenance role's name but allows no maintenance RPCs.
-    /// Such a role was imported from etcd, or was created before the cluster version supported maintenance roles.
+    /// Returns a warning that the role with this name allows no maintenance RPCs. The warning applies if the role was
+    /// imported from etcd, or was created before the cluster version supported maintenance roles.
     pub(crate) fn inactive_warning(self) -> String {
         format!(
             "role `{}` allows no maintenance calls, because it comes from etcd or from a cluster version before {}: \

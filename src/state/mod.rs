@@ -392,8 +392,9 @@ impl State {
         self.auth.check_admin(caller)
     }
 
-    /// Whether a role with the name of the maintenance role `role` exists but allows no maintenance RPCs. That is the
-    /// case if it was imported from etcd, or was created before the cluster version supported maintenance roles.
+    /// Whether the maintenance role `role`, such as `gatehouse:backup`, exists in name only and allows no maintenance
+    /// RPCs. That is the case if the role was imported from etcd, or was created before the cluster version supported
+    /// maintenance roles.
     pub(crate) fn is_inactive(&self, role: MaintenanceRole) -> bool {
         self.auth.is_inactive(role)
     }

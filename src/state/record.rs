@@ -99,7 +99,8 @@ pub struct MemberRecord {
 
 impl MemberRecord {
     /// Whether the two records have the same member name or have a peer URL in common. If so, they may describe the
-    /// same member. One match is enough, because a member may change either its name or its URLs, but not both at once.
+    /// same member. Either match is enough, because an operator may have changed the member's name or its URLs.
+    /// Changing both at once is not supported.
     pub fn shares_name_or_url(&self, other: &MemberRecord) -> bool {
         (!self.name.is_empty() && self.name == other.name)
             || self

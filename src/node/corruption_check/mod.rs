@@ -195,8 +195,8 @@ enum CorruptionCheckResult {
     Consistent,
     /// The result is unknown, because too few voters responded to show whether the member's state is corrupt.
     Unknown,
-    /// The checked member has diverged from the cluster. So many voters reported a different state that no quorum can
-    /// agree with the member. The field holds the ids of those voters.
+    /// The checked member has diverged from the cluster. The field holds the ids of the voters that reported a
+    /// different state. Without those voters, no quorum is left that could agree with the member.
     Diverged(Vec<u64>),
 }
 

@@ -79,9 +79,9 @@ impl EventLoop {
         }
     }
 
-    /// Syncs the store, which frees the space of removed large values in the blob file. Then returns the next phase of
-    /// the defragmentation: either another pass that moves large values into the free space, or the copying of the
-    /// database. `passes` is the number of passes completed so far.
+    /// Syncs the store to disk, and returns the next phase of the defragmentation. The sync turns the space of deleted
+    /// values into free gaps in the blob file (the file that holds large values). The next phase is either a pass that
+    /// moves values into those gaps, or the copying of the database. `passes` is the number of passes completed so far.
     async fn sync_for_defragmentation(
         &mut self,
         passes: u8,
@@ -134,8 +134,8 @@ impl EventLoop {
         }
     }
 
-    /// Finishes the defragmented `copy` by copying the last changed rows into it, and replaces the database file with
-    /// it.
+    /// Switches the store to `copy`, the defragmented copy of the database. The most recently changed rows are first
+    /// added to the copy. The copy then replaces the database file.
     async fn switch_to_copy(&mut self, copy: StoreCopy) -> Result<DefragmentPhase, MemberError> {
         // The copy makes all transactions of the store durable, so it has the same preconditions as a sync of the store.
         self.applier.audit.sync_changes().await;

@@ -82,12 +82,12 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Syncs raft's commit index to disk, with the applied index as its value. Call this after applying a membership
-    /// change.
+    /// Sets the commit index in raft's stored `HardState` to the applied index, and syncs it to disk. Call this after
+    /// applying a membership change.
     ///
     /// Normally, a new commit index reaches the disk only with the next log entries. If the member crashed before then,
-    /// it would restart with the old membership. A quorum of the old membership may need a member that has already left
-    /// the cluster.
+    /// it would restart with the old membership. It might then never reach a quorum, because the old membership may
+    /// include a member that has left the cluster.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -123,8 +123,9 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Whether this member, which has been removed, was one of exactly two voters. If so, the remaining voter may still
-    /// need this member's vote to win an election.
+    /// Whether the cluster had exactly two voters, including this member, before this member's removal. Call it only
+    /// after the removal. If the result is true, the remaining voter may still need this member's vote to win an
+    /// election.
     fn is_needed_by_last_voter(&self) -> bool {
         let raft = &self.raft.raft;
         let voters = raft.prs().conf().to_conf_state().voters;

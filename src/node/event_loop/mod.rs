@@ -73,8 +73,8 @@ pub(super) struct EventLoop {
     pub(super) leader_term: Option<u64>,
     /// Ticks since this member was removed from the cluster.
     pub(super) ticks_since_removal: u32,
-    /// Work that must wait until the current `Ready` has been processed. It is of two kinds: calls into raft, and
-    /// maintenance of the store, such as defragmentation.
+    /// Work that must wait until raft's current `Ready` has been processed. The work consists of calls into raft and of
+    /// store maintenance, such as defragmentation.
     pub(super) deferred: DeferredEventLoopWork,
 }
 
@@ -484,8 +484,9 @@ impl EventLoop {
             .map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Returns an error if a request handler has hit a store failure while reading. A handler can only fail its own
-    /// call. The event loop must therefore stop the member, before another call reads corrupt data.
+    /// Returns an error if a request handler has failed to read from the store. The error stops the member, so that no
+    /// other request reads corrupt data. The event loop makes this check because a handler can only fail its own
+    /// request and cannot stop the member.
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))

@@ -52,9 +52,9 @@ pub(super) async fn fetch_ids(
     }
 }
 
-/// Whether the peers could later detect that this member has lost its data. They know that a member has run before only
-/// from the client URLs that it publishes when it starts. The result is therefore true only if the member has peers and
-/// advertises client URLs.
+/// Whether the peers would be able to detect it if this member later restarted without its data. The only sign that a
+/// member has run before is the client URLs that it publishes at startup. The result is therefore true only if this
+/// member has peers and advertises client URLs.
 pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }

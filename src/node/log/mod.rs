@@ -20,15 +20,15 @@ const TAIL_ENTRIES_MAX: usize = 4096;
 const TAIL_BYTES_MAX: usize = 16 << 20;
 
 /// Maximum number of applied entries that remain in the log after a truncation, so that a slightly lagging follower can
-/// catch up without a snapshot. etcd calls this `DefaultSnapshotCatchUpEntries`. If half of `--snapshot-count` is lower
-/// than this number, only that many entries remain.
+/// catch up without a snapshot. etcd calls this `DefaultSnapshotCatchUpEntries`. The actual number is also capped at
+/// half of `--snapshot-count`, so that a truncation has entries to remove even if that flag is small.
 const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 
 /// Smallest value that the size limit of the raft log can have, in bytes. The actual limit is the size of the key-value
 /// data divided by `SIZE_LIMIT_DIVISOR`, but never less than this value.
 ///
-/// The limit grows with the data because truncating the log becomes more costly. A follower that needs a truncated
-/// entry must receive all key-value data as a snapshot.
+/// The limit grows with the data for this reason: a follower that needs a truncated entry must receive all key-value
+/// data as a snapshot. The larger that snapshot is, the more it pays to keep a long log.
 const SIZE_LIMIT_MIN_BYTES: u64 = 64 << 20;
 const SIZE_LIMIT_DIVISOR: u64 = 4;
 

@@ -431,8 +431,8 @@ impl PeerTransport {
         }
     }
 
-    /// Forwards all `proposals` to the leader in a single RPC. With one RPC per proposal, the RPCs would cost more than
-    /// executing the proposed writes.
+    /// Forwards all `proposals` to the leader in a single RPC. The proposals are batched because the overhead of one
+    /// RPC is higher than the cost of executing one write.
     fn forward_batch(&self, leader: u64, term: u64, proposals: Vec<OutgoingProposal>) {
         let Some(link) = self.links.get(&leader) else {
             return;

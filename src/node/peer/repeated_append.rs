@@ -38,8 +38,8 @@ impl RepeatedMsgAppendFilter {
         }
     }
 
-    /// Handles a `message` received from the follower. If it is the response to the large append message that this
-    /// filter remembers as unanswered, the filter forgets that append message.
+    /// Handles a `message` received from the follower. This filter remembers the last large append message that the
+    /// follower has not answered. If `message` is the answer, the filter forgets that append message.
     pub(super) fn received(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse {
             self.unanswered.take_if(|(_, index)| {

@@ -303,9 +303,9 @@ impl PeerServiceInner {
         }
     }
 
-    /// Sends empty frames to the peer as keepalives, until the peer disconnects. Without these frames, the peer would
-    /// receive nothing while it sends a large amount of data. Its own HTTP/2 pings do not help, because they wait in
-    /// the queue behind that data.
+    /// Sends empty frames to the peer as keepalives, until the peer disconnects. The frames show the peer that the
+    /// connection is alive while the peer is sending a large amount of data. The peer's own HTTP/2 pings cannot show
+    /// that, because they are queued behind the data.
     async fn send_keepalive_frames(&self, answer: &mpsc::Sender<Result<RaftFrame, Status>>) {
         while !answer.is_closed() {
             SingleTimerSleep::new(self.timeouts.keepalive_frame_interval()).await;

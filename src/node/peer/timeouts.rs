@@ -10,8 +10,8 @@ use std::time::Duration;
 /// Keepalive settings for both ends of a connection between peers. These values are used if the election timeout is at
 /// most one second. For a longer election timeout, the values are scaled up.
 ///
-/// Keepalive pings are needed because a network partition causes no error on the connection. Without pings, a
-/// connection takes seven seconds to recover from a partition.
+/// Keepalive pings are needed because a network partition causes no error on the connection. Without pings, the member
+/// would keep using the stalled connection, which takes seven seconds to recover from a partition.
 pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_secs(1),
@@ -65,8 +65,9 @@ impl PeerTimeouts {
         }
     }
 
-    /// Returns the interval at which the member that receives a stream of raft messages sends empty frames back as
-    /// keepalives. These frames replace HTTP/2 pings, so the interval is shorter than the ping interval.
+    /// Returns the interval between keepalive frames. These are empty frames that the receiver of a raft message stream
+    /// sends back to the sender. The interval is shorter than the HTTP/2 ping interval, so that a frame arrives before
+    /// the sender would need to ping.
     pub(in crate::node) fn keepalive_frame_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }

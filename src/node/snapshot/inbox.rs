@@ -239,9 +239,9 @@ impl SnapshotInbox {
         }
     }
 
-    /// Resets the idle timer of the incoming snapshot if that snapshot comes from `leader`, the current leader. This
-    /// keeps the snapshot from being discarded as idle. Keeping it is worthwhile, because a leader continues to send
-    /// until this member has caught up, however slow the transfer is.
+    /// Resets the idle timer of the incoming snapshot if its sender is `leader`, the current leader. A snapshot from
+    /// the current leader is therefore never discarded as idle. The received parts remain useful however slow the
+    /// transfer is, because the leader keeps sending until this member has caught up.
     pub(in crate::node) fn keep_if_sent_by(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged

@@ -96,8 +96,9 @@ async fn write_until_failure(node: &Node, acknowledged: &mut Vec<String>) {
     std::future::pending().await
 }
 
-/// Defragments a new member under concurrent writes, with a power cut after `operations` disk operations or else at the
-/// end. Checks that no acknowledged write is lost, and returns whether the defragmentation finished.
+/// Starts a member and defragments its store while writes are running. The power is cut after `operations` disk
+/// operations, or at the end if the defragmentation needs fewer operations. Checks that no acknowledged write is lost,
+/// and returns whether the defragmentation finished.
 fn defragment_under_writes_with_power_cut(operations: u64) -> bool {
     simulate(323, 0.0, move || async move {
         let cluster = NodeTestCluster::start_with_config(1, 323, |config| Config {

@@ -46,8 +46,9 @@ fn add(id: u64, learner: bool) -> Op {
     }))
 }
 
-/// Returns the operation with which a member publishes its name at startup. The tests propose it themselves, because
-/// they run only the node and not the whole server.
+/// Returns the operation with which a member publishes its name at startup. A real server proposes this operation
+/// automatically. These tests run only the raft node, without the server, so they must propose the operation
+/// themselves.
 fn publish_op(id: u64) -> Op {
     Op::Member(MemberOp::Publish(MemberPublish {
         id,

@@ -19,8 +19,8 @@ const SAMPLES_PER_LIFETIME: u32 = 256;
 /// with the current time. From these samples it can tell how long ago the login or last refresh of a token was applied.
 #[derive(Debug)]
 pub(in crate::node) struct TokenDeadlines {
-    /// Time after which an unused token expires. It is measured from the moment when the leader applied the log entry
-    /// of the token's login or last refresh.
+    /// Time after which an unused token expires. The time starts when the leader applies the token's latest log entry,
+    /// which is either the login or a refresh.
     expiry_delay: Duration,
     /// Minimum time between two (time, applied index) samples. The leader uses these samples to decide which tokens
     /// have expired.

@@ -9,9 +9,8 @@ use crate::state::TokenKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// Maximum number of auth tokens that one log entry refreshes. Such an entry is called a report. A report with this
-/// many tokens has a size of 48 kB. A member proposes at most one report per tick of 100 ms, so it can refresh ten
-/// thousand tokens per second.
+/// Maximum number of auth tokens whose lifetime one log entry extends. An entry with this many tokens has a size of 48
+/// kB. A member proposes at most one such entry per tick of 100 ms, so it can refresh ten thousand tokens per second.
 const TOKENS_PER_REPORT_MAX: usize = 1024;
 
 /// Decides when this member reports that an auth token has been used. A report is a log entry that extends the lifetime

@@ -84,8 +84,8 @@ struct RegisteredWatchStream {
 #[derive(Default)]
 struct WatchStreamSignals {
     wake: Notify,
-    /// Whether this member has installed a snapshot that contains auth changes which the member never applied one by
-    /// one. See [`WatchStream::has_missed_auth_changes`].
+    /// Whether this member has skipped auth changes by installing a raft snapshot. The watches could not be checked
+    /// against each of those changes. See [`WatchStream::has_missed_auth_changes`].
     missed_auth_changes: AtomicBool,
 }
 
@@ -338,9 +338,9 @@ impl WatchStream {
         }
     }
 
-    /// Returns whether this member has installed a snapshot that contains auth changes which the member never applied
-    /// one by one. Within those changes, the caller of a watch may have lost its permission and then regained it. If
-    /// the result is true, no watch of this stream may deliver further events.
+    /// Returns whether this member has skipped auth changes by installing a raft snapshot. The snapshot shows only the
+    /// final permissions, so the caller of a watch may have lost its permission and regained it unnoticed. If the
+    /// result is true, no watch of this stream may deliver further events.
     ///
     /// Call this after fetching events and before sending them to the client.
     pub(crate) fn has_missed_auth_changes(&self) -> bool {

@@ -275,8 +275,8 @@ impl AuthStore {
 /// Returns the auth revision in the `revision` claim of the caller's JWT. Key-value requests with that JWT are rejected
 /// once the cluster's auth revision is higher.
 ///
-/// Returns `None` if the caller's credential is not a JWT, because only a JWT carries a revision that is the same on
-/// every member.
+/// Returns `None` if the caller's credential is not a JWT. For other credentials, the auth revision depends on which
+/// member received the request, so it is not used.
 ///
 /// A simple token needs no revision. The replicated state itself records whether the token is valid and what its user
 /// may do, so an unrelated auth change need not invalidate the token.

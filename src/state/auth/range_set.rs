@@ -39,8 +39,8 @@ impl IntervalStartKey {
 
 impl RangeSet {
     /// Adds the keys of `range` to the set, and merges the intervals that `range` overlaps or adjoins. This takes
-    /// amortised logarithmic time. One call may merge many intervals, but each inserted interval can disappear in a
-    /// merge only once.
+    /// amortised logarithmic time. One call may merge many intervals, but merging removes them, so the cost is paid
+    /// only once per inserted interval.
     pub(super) fn insert(&mut self, range: KeyRange) {
         if range.is_empty() {
             return;

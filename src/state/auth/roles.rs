@@ -131,8 +131,9 @@ impl AuthStore {
         Ok(())
     }
 
-    /// Whether a role with the name of the maintenance role `role` exists but allows no maintenance RPCs. That is the
-    /// case if it was imported from etcd, or was created before the cluster version supported maintenance roles.
+    /// Whether the maintenance role `role`, such as `gatehouse:backup`, exists in name only and allows no maintenance
+    /// RPCs. That is the case if the role was imported from etcd, or was created before the cluster version supported
+    /// maintenance roles.
     pub(in crate::state) fn is_inactive(&self, role: MaintenanceRole) -> bool {
         !self.maintenance_roles.contains(role) && self.role(&role.name().into()).is_ok()
     }

@@ -48,11 +48,11 @@ pub(in crate::state) struct KvIndex {
     pub(super) older: OrdMap<(u64, KvRevision), SupersededKeyVersion>,
     /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
     next_key_id: u64,
-    /// Number of obsolete tombstones that have moved from `newest` (the latest version of each key) to `older` (the
-    /// superseded versions). A tombstone moves when its deleted key is created again.
+    /// Number of obsolete tombstones that have moved from the field `newest` (the latest version of each key) to the
+    /// field `older` (the superseded versions). A tombstone moves when its deleted key is created again.
     ///
-    /// The background scan that removes compacted versions may already have finished with `older` at that time. From a
-    /// change in this counter, the scan learns that it must go through `older` again.
+    /// A background scan removes compacted versions. It misses a tombstone that moves after `older` has been scanned.
+    /// If this counter has changed, the scan therefore goes through `older` again.
     pub(super) moved_tombstones: u64,
 }
 
@@ -178,8 +178,9 @@ impl KvIndex {
     /// order.
     ///
     /// For each key, consider the version that is current at `revision`. All older versions of the key are removed. The
-    /// current version is removed too if it is a tombstone. As an exception, a version that was written after revision
-    /// `last` is never removed.
+    /// current version is removed too if it is a tombstone. The argument `last` limits both rules: only versions
+    /// written at or before revision `last` are removed. A `last` below `revision` thus keeps the tombstones that were
+    /// written at `revision` itself.
     pub(in crate::state) fn compact_in_one_step(
         &mut self,
         revision: i64,
@@ -265,8 +266,8 @@ impl KvIndex {
     }
 }
 
-/// Returns the range of map keys to look up in `KvIndex::older` for one key's history. The range selects the versions
-/// of the key with the numeric id `id` that were written at or before `revision`.
+/// Returns the bounds for looking up the superseded versions of one key in the map `KvIndex::older`. `id` is the key's
+/// numeric id. The bounds select all versions written at or before `revision`.
 fn versions_until(id: u64, revision: i64) -> std::ops::RangeInclusive<(u64, KvRevision)> {
     let first = KvRevision {
         main: i64::MIN,

@@ -15,9 +15,10 @@ pub(crate) struct CompactionSweep {
     /// Revision of the compaction that this sweep cleans up after. The sweep removes the key versions that this
     /// compaction made obsolete. A later compaction needs a new sweep.
     revision: i64,
-    /// The value of the counter [`KvIndex::moved_tombstones`] when this background scan for compacted key versions
-    /// started. The counter rises when a deleted key is created again and its obsolete tombstone joins the superseded
-    /// versions. If it has changed by the end of the scan, the superseded versions must be scanned again.
+    /// Value of the counter [`KvIndex::moved_tombstones`] at the start of this sweep (a background scan that removes
+    /// compacted key versions). The counter rises when a deleted key is created again, which turns the key's obsolete
+    /// tombstone into a superseded version. If the counter has changed by the end of the sweep, the superseded versions
+    /// must be scanned again.
     moved_tombstones: u64,
     position: CompactionSweepPosition,
 }

@@ -30,8 +30,8 @@ impl KvIndexWithReferenceModel {
         }
     }
 
-    /// Returns a random key. Some of the keys are long. With long keys, the tests also cover leaves that are split
-    /// because their keys take too many bytes, and not because they have too many keys.
+    /// Returns a random key. Some of the keys are long. Long keys make the B+ tree split leaves that exceed the size
+    /// limit in bytes, so that the tests cover this kind of split too.
     fn key(&mut self) -> Bytes {
         let number = self.random.random_range(0..KEYS);
         let length = if number.is_multiple_of(97) { 2_000 } else { 6 };

@@ -32,8 +32,8 @@ pub struct AuthChangePlan {
 pub enum AuthChangeResponse {
     /// The change succeeded and returns no data.
     Done,
-    /// Response to a change of a user. The fields are the user's name, the user's roles after the change, and whether
-    /// the response tells the client that the user was newly created.
+    /// Response to a change of a user. The first field is the user's name. The second is the user's roles after the
+    /// change. The third is true if the user is reported to the client as newly created.
     User(UserName, Option<Vec<RoleName>>, bool),
     /// Response to a change of a role. The fields are the role's name, the role's key patterns after the change, and
     /// whether the role was newly created.

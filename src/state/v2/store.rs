@@ -100,7 +100,8 @@ impl V2State {
     }
 
     /// Returns a user's password hash, and the v2 index at which the password was set. Returns `None` for an unknown
-    /// user. The code that verifies the password must then put the returned index into [`Caller::User`].
+    /// user. After verifying a password against the hash, pass the index on in [`Caller::User`]. The index later
+    /// reveals whether the password has changed since the verification.
     pub fn password(&self, name: &UserName) -> Option<(PasswordHash, u64)> {
         let user = self.auth.users.get(name)?;
         Some((user.password.clone(), user.password_index))
