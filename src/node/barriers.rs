@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_read_does_not_share_a_read_index_request_already_in_flight() {
+    fn new_read_does_not_reuse_an_in_flight_read_index_request() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         let (second, mut second_answer) = oneshot::channel();
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn read_index_accepts_response_to_retry_but_ignores_stale_responses() {
+    fn read_is_completed_only_by_a_response_to_the_current_read_index_request() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (first, mut first_answer) = oneshot::channel();
         barriers.join(first);
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn read_index_request_is_dropped_once_all_its_callers_have_left() {
+    fn read_index_request_is_dropped_when_no_caller_is_waiting() {
         let mut barriers = ReadIndexBatcher::new(1, 2);
         let (caller, answer) = oneshot::channel();
         barriers.join(caller);

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn raft_log_retention_follows_compaction_retention_with_five_minute_minimum() {
+    fn log_entries_are_kept_for_the_compaction_retention_period_but_at_least_five_minutes() {
         for (retention, seconds) in [
             (Retention::Time(Duration::from_secs(1)), 300),
             (Retention::Revisions(7), 300),
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn log_truncation_picks_the_latest_sampled_index_older_than_the_retention() {
+    fn only_log_entries_older_than_the_retention_period_are_chosen_for_truncation() {
         let mut age = RaftLogAgeTracker::new(Retention::Revisions(7));
         let results = [0, 200, 290, 595, 600].map(|now| age.sample(Duration::from_secs(now), now));
         assert_eq!(results, [None, None, None, Some(290), None]);

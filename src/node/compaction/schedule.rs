@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn new_leader_compacts_based_on_revisions_sampled_while_it_was_follower() {
+    fn auto_compaction_schedule_is_not_reset_when_a_follower_becomes_leader() {
         let found = compactions(keep(10), 47, |m| 100 + m, |at| at >= 36, |_| true);
         assert_eq!(found, [(36, 125), (46, 135)]);
         // A member that has just started has no sample that is old enough.

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn member_is_suspected_of_corruption_if_its_hash_differs_from_quorum() {
+    fn member_is_suspected_of_corruption_when_a_quorum_has_a_different_state_hash() {
         for (voters, digests, suspects, is_inconclusive) in [
             (1, &[7][..], &[][..], false),
             (3, &[7, 7, 7], &[], false),

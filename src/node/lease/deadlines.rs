@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_checkpoint_does_not_move_a_deadline_that_the_member_already_tracks() {
+    fn lease_checkpoint_does_not_change_an_existing_lease_deadline() {
         let mut deadlines = LeaseDeadlines::default();
         deadlines.applied(seconds(0), 7, record(100, 0, 1));
         deadlines.applied(seconds(50), 7, record(100, 60, 1));

@@ -113,7 +113,7 @@ fn truncate(log: &mut RaftLogStore, applied: u64) -> Option<Range<u64>> {
 }
 
 #[test]
-fn log_truncation_keeps_half_as_many_entries_as_the_snapshot_count_setting() {
+fn number_of_applied_entries_kept_by_log_truncation_is_half_the_snapshot_count() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 10), None);
@@ -126,7 +126,7 @@ fn log_truncation_keeps_half_as_many_entries_as_the_snapshot_count_setting() {
 }
 
 #[test]
-fn log_truncation_discards_the_terms_of_all_removed_entries_except_the_last() {
+fn truncated_log_still_knows_the_term_of_the_last_removed_entry() {
     let mut log = log();
     append(&mut log, entries(1..=4, 1, 10));
     append(&mut log, entries(5..=5, 2, 10));
@@ -163,7 +163,7 @@ fn fully_truncated_log_accepts_new_entries() {
 }
 
 #[test]
-fn log_is_truncated_on_request_before_the_entry_limit_is_reached() {
+fn log_can_be_truncated_on_request_even_below_the_entry_limit() {
     let mut log = log();
     append(&mut log, entries(1..=30, 1, 10));
     assert_eq!(truncate(&mut log, 4), None);
@@ -206,7 +206,7 @@ fn large_log_truncation_is_split_into_batches() {
 }
 
 #[test]
-fn log_read_error_is_hidden_from_raft_and_saved_for_the_event_loop() {
+fn log_read_error_is_reported_to_the_event_loop_instead_of_raft() {
     let mut log = log();
     append(&mut log, entries(1..=3, 1, 10));
     // Pretend that the log has an entry that is missing from the store.

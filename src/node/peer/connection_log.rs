@@ -79,7 +79,7 @@ mod tests {
     use tonic::Status;
 
     #[test]
-    fn each_peer_failure_reason_is_logged_once_per_outage() {
+    fn repeated_peer_connection_error_is_logged_only_once_per_outage() {
         let mut log = PeerConnectionLogger::default();
         for _ in 0..3 {
             log.unreachable("n2", "refused".to_owned());
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn peer_that_keeps_rejecting_this_member_causes_only_one_warning() {
+    fn repeated_rejections_by_a_peer_are_logged_only_once() {
         let mut log = PeerConnectionLogger::default();
         for _ in 0..3 {
             log.connected("n2");

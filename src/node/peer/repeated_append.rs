@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_large_append_omits_its_entries_until_the_follower_responds() {
+    fn unanswered_large_append_message_is_resent_without_entries() {
         for (index, reject, is_response) in [
             (7, false, true),
             (8, false, true),

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_is_not_resent_again_when_a_rejection_from_an_old_term_arrives_late() {
+    fn late_rejection_from_an_old_term_does_not_resend_the_proposal() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_dropped_by_the_leader_is_resent_only_when_a_retry_is_triggered() {
+    fn dropped_proposal_is_not_resent_until_the_next_retry() {
         let mut proposals = ProposalTracker::default();
         let _caller = add(&mut proposals, 7);
         assert_eq!(sent(&mut proposals, 2), [7]);
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn installing_a_snapshot_fails_only_proposals_that_were_already_sent() {
+    fn unsent_proposals_survive_a_snapshot_install() {
         let mut proposals = ProposalTracker::default();
         let mut sent_before = add(&mut proposals, 7);
         let _refused = add(&mut proposals, 8);

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_with_unknown_outcome_is_neither_resent_nor_reported_as_unsent() {
+    fn proposal_with_unknown_outcome_is_never_resent() {
         let stage = ProposalSendState::default();
         assert!(stage.try_mark_sent());
         stage.mark_outcome_unknown();
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_is_never_reported_as_unsent_after_it_has_been_sent() {
+    fn sent_proposal_is_never_reported_as_unsent() {
         let stage = ProposalSendState::default();
         assert!(stage.try_mark_sent());
         stage.mark_retryable();

@@ -446,7 +446,7 @@ fn store_file_replaced_by_an_older_copy_is_rejected() {
 }
 
 #[test]
-fn startup_fails_unless_store_and_commit_counter_exist_and_match() {
+fn startup_fails_when_a_data_file_is_missing_or_invalid() {
     let states = record_data_dir_states();
     let mut without = states.stopped.clone();
     without.remove(STORE);

@@ -35,7 +35,7 @@ async fn fill(node: &Node) {
 }
 
 #[test]
-fn defragmentation_shrinks_the_store_without_affecting_data_or_running_reads() {
+fn defragmentation_shrinks_the_store_without_changing_read_results() {
     simulate(320, 0.0, || async {
         // A low threshold truncates the large values from the log early.
         let cluster = NodeTestCluster::start_with_config(3, 320, |config| Config {
@@ -70,7 +70,7 @@ fn defragmentation_shrinks_the_store_without_affecting_data_or_running_reads() {
 }
 
 #[test]
-fn defragmentation_fails_before_it_fills_the_disk() {
+fn defragmentation_fails_when_the_disk_is_almost_full() {
     simulate(322, 0.0, || async {
         let cluster = NodeTestCluster::start(1, 322);
         let node = cluster.node(1).await;

@@ -73,7 +73,7 @@ async fn add_voter(cluster: &mut NodeTestCluster, seed: u64, learner: bool) {
 }
 
 #[test]
-fn members_added_later_survive_power_loss_and_count_towards_the_quorum() {
+fn added_members_still_count_towards_the_quorum_after_a_power_cut() {
     for seed in 90..96 {
         simulate(seed, 0.0, move || async move {
             let mut cluster = NodeTestCluster::start(1, seed);
@@ -151,7 +151,7 @@ fn rejected_membership_change_is_not_passed_to_raft() {
 }
 
 #[test]
-fn down_member_must_be_removed_before_any_other_membership_change() {
+fn unsafe_membership_changes_are_rejected_while_a_member_is_down() {
     simulate(112, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 112);
         let leader = cluster.leader().await;
@@ -182,7 +182,7 @@ fn down_member_must_be_removed_before_any_other_membership_change() {
 }
 
 #[test]
-fn lagging_member_follows_a_leader_that_is_not_yet_in_its_member_list() {
+fn member_with_an_outdated_member_list_accepts_a_newly_added_member_as_leader() {
     let led_by_new_member = Arc::new(AtomicU64::new(0));
     for seed in 120..132 {
         let led_by_new_member = Arc::clone(&led_by_new_member);

@@ -163,7 +163,7 @@ fn peer_messages_that_would_make_raft_panic_are_dropped() {
 }
 
 #[test]
-fn member_stops_if_heartbeat_shows_it_lost_acknowledged_log_entries() {
+fn member_stops_when_a_heartbeat_reveals_the_loss_of_acknowledged_log_entries() {
     with_peer_client(25, |cluster, leader, mut client| async move {
         let mut heartbeat = message(MessageType::MsgHeartbeat, leader % 3 + 1, leader);
         heartbeat.commit = 1_000_000;
@@ -192,7 +192,7 @@ fn member_stops_if_append_conflicts_with_a_committed_entry() {
 }
 
 #[test]
-fn leader_accepts_a_forwarded_proposal_only_if_its_term_matches() {
+fn leader_accepts_forwarded_proposals_only_for_the_current_term() {
     with_peer_client(27, |cluster, leader, mut client| async move {
         let node = cluster.node(leader).await;
         let command = put(&node, "forwarded", "1");
@@ -226,7 +226,7 @@ fn leader_accepts_a_forwarded_proposal_only_if_its_term_matches() {
 }
 
 #[test]
-fn forwarded_proposal_is_rejected_if_undecodable_or_from_another_cluster() {
+fn invalid_forwarded_proposals_are_rejected() {
     with_peer_client(28, |cluster, leader, mut client| async move {
         let term = cluster.node(leader).await.status().term;
         for entry in [&b""[..], &b"\x01"[..], &b"\x02later"[..]] {

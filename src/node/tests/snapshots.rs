@@ -65,7 +65,7 @@ fn follower_that_needs_truncated_entries_gets_a_snapshot() {
 }
 
 #[test]
-fn installing_a_snapshot_fails_a_pending_proposal_with_unknown_outcome() {
+fn pending_proposal_has_an_unknown_outcome_after_a_snapshot_install() {
     simulate(42, 0.0, || async {
         let cluster = NodeTestCluster::start(3, 42);
         let leader = cluster.leader().await;

@@ -107,7 +107,7 @@ fn assert_in_time(idle: Duration) {
 }
 
 #[test]
-fn idle_tokens_expire_and_used_tokens_stay_valid_even_across_a_leader_change() {
+fn only_idle_tokens_expire_even_after_a_leader_change() {
     for seed in 0..5 {
         simulate(seed, 0.0, move || async move {
             let cluster = NodeTestCluster::start_with(3, seed, TTL, SNAPSHOT_COUNT);

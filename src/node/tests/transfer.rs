@@ -213,7 +213,7 @@ fn installed_snapshot_equals_the_senders_state() {
 }
 
 #[test]
-fn snapshot_excludes_writes_made_while_it_is_being_sent() {
+fn snapshot_excludes_writes_made_during_the_transfer() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
@@ -262,7 +262,7 @@ fn interrupted_snapshot_transfer_resumes_at_the_next_part() {
 }
 
 #[test]
-fn receiver_starts_over_when_a_different_snapshot_arrives() {
+fn snapshot_transfer_restarts_when_a_different_snapshot_arrives() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     pair.receive(announcement);
@@ -294,7 +294,7 @@ fn corrupted_snapshot_part_is_requested_again() {
 }
 
 #[test]
-fn receiver_rejects_snapshot_parts_that_are_invalid_outdated_or_unexpected() {
+fn receiver_rejects_invalid_snapshot_parts() {
     let mut pair = SnapshotTransferFixture::new();
     let (announcement, offer) = announce(&mut pair.offers, &pair.from, 5);
     assert!(

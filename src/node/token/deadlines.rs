@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_expires_no_tokens_immediately_after_its_process_was_paused() {
+    fn leader_expires_no_tokens_right_after_resuming_from_a_process_pause() {
         let mut deadlines = TokenDeadlines::new(LIFETIME);
         deadlines.set_leader_term(Some(2));
         applied(&mut deadlines, 0, 7);

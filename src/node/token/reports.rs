@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_from_a_lost_refresh_proposal_are_included_in_the_next_one() {
+    fn lost_token_refresh_is_proposed_again() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         used(&mut reports, 0, &[1]);
         assert_eq!(next(&mut reports, 0), [1]);
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn token_refresh_proposal_is_limited_in_size_and_omits_deleted_tokens() {
+    fn token_refresh_proposal_holds_a_limited_number_of_live_tokens() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         let many: Vec<u64> = (0..=1024).collect();
         used(&mut reports, 0, &many);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn reporter_stops_tracking_a_refreshed_token_after_a_quarter_of_its_lifetime() {
+    fn records_of_old_token_refreshes_are_removed_from_memory() {
         let mut reports = TokenUseReporter::new(LIFETIME);
         for round in 0..10 {
             let ms = round * 2_000;

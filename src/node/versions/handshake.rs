@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_for_outdated_member_names_its_version_and_the_cluster_version() {
+    fn outdated_member_error_contains_the_member_version_and_the_cluster_version() {
         let (old, new) = (Version::OLDEST, Version::CURRENT);
         assert!(admit(new, new).is_ok() && admit(new, old).is_ok());
         let status = admit(old, new).unwrap_err();
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_version_metadata_means_oldest_version() {
+    fn peer_without_version_metadata_is_assumed_to_run_the_oldest_version() {
         let mut metadata = MetadataMap::new();
         assert_eq!(version_of(&metadata), Version::OLDEST);
         attach_version(Version::CURRENT, &mut metadata);

@@ -138,7 +138,7 @@ mod tests {
     use super::WatchQueue;
 
     #[test]
-    fn lagging_watch_never_reads_from_before_its_start_revision() {
+    fn lagging_watch_never_reads_changes_older_than_its_start_revision() {
         let mut queue = WatchQueue::default();
         queue.set_start_revision(33);
         queue.fall_behind(8);

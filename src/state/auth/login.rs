@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn login_issues_no_token_if_password_changed_after_it_was_verified() {
+    fn login_issues_no_token_after_a_concurrent_password_change() {
         let (state, response) = login_racing_password_change();
         assert_eq!(response, ApplyResponse::AuthenticateAgain);
         assert!(state.image().tokens.is_empty());
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn login_with_the_old_password_succeeds_when_the_bug_is_planted() {
+    fn planted_bug_allows_a_login_with_the_old_password() {
         plant(Some(Bug::AuthnChangepwToctouA));
         let (state, response) = login_racing_password_change();
         plant(None);

@@ -138,7 +138,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(256))]
 
         #[test]
-        fn range_set_covers_a_range_only_if_it_contains_every_key_of_that_range(
+        fn range_set_covers_a_range_only_if_no_key_of_the_range_is_missing(
             grants in proptest::collection::vec(proptest::sample::select(raw_ranges()), 0..6),
         ) {
             let set = set_of(&grants);

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn role_row_name_decodes_to_its_role_and_page_number() {
+    fn names_of_database_rows_for_roles_round_trip() {
         let names = [
             "",
             "a",

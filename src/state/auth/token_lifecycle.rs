@@ -172,12 +172,12 @@ mod tests {
     }
 
     #[test]
-    fn stale_expiry_deletes_a_refreshed_token_when_the_bug_is_planted() {
+    fn planted_bug_lets_an_outdated_expiry_proposal_delete_a_refreshed_token() {
         assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeA)), [2, 3, 6]);
     }
 
     #[test]
-    fn login_evicts_the_most_recently_used_token_when_the_bug_is_planted() {
+    fn planted_bug_makes_a_login_evict_the_most_recently_used_token() {
         // The refreshed token is the most recently used one.
         assert_eq!(surviving_tokens(Some(Bug::TokenLifetimeC)), [2, 3, 6]);
     }

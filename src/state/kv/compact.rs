@@ -72,14 +72,14 @@ mod tests {
     }
 
     #[test]
-    fn tombstone_at_compacted_revision_stays_until_the_next_compaction() {
+    fn tombstone_at_the_compaction_revision_is_kept_until_the_next_compaction() {
         for cluster in [Version::V0_3, Version::CURRENT] {
             assert_eq!(remaining_revisions(cluster), [vec![3], vec![]]);
         }
     }
 
     #[test]
-    fn compaction_in_version_0_2_removes_tombstone_at_the_compacted_revision() {
+    fn compaction_at_cluster_version_0_2_also_removes_a_tombstone_at_the_compaction_revision() {
         assert!(remaining_revisions(Version::V0_2)[0].is_empty());
     }
 }

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn store_failure_is_reported_as_a_value_error_not_as_a_rejection() {
+    fn unreadable_value_is_reported_as_a_store_failure() {
         let mut state = compacted();
         let broken = |main| ValueError {
             at: KvRevision { main, sub: 0 },

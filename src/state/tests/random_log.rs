@@ -456,7 +456,7 @@ proptest! {
     }
 
     #[test]
-    fn restarting_at_any_log_index_does_not_change_later_results(steps in steps(), at in 0..60usize) {
+    fn restart_does_not_change_the_results_of_later_log_entries(steps in steps(), at in 0..60usize) {
         let mut member = TestMember::new();
         let (first, rest) = steps.split_at(at.min(steps.len()));
         for step in first {
@@ -482,7 +482,7 @@ proptest! {
     }
 
     #[test]
-    fn login_enforces_token_limits_without_evicting_tokens_of_other_users(steps in steps()) {
+    fn login_at_the_token_limit_never_evicts_tokens_of_other_users(steps in steps()) {
         let mut member = TestMember::new();
         for step in &steps {
             let before = member.state.image().tokens;
@@ -563,7 +563,7 @@ proptest! {
     }
 
     #[test]
-    fn later_entries_do_not_change_reads_or_hashes_at_old_revisions(steps in steps()) {
+    fn new_log_entries_do_not_change_the_data_at_old_revisions(steps in steps()) {
         let mut member = TestMember::new();
         let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
         let cluster = member.caller(&GeneratedCaller::Internal);

@@ -124,7 +124,7 @@ mod tests {
     /// Checks that the texts of v2 errors are unchanged. The texts are part of the state hash that members compare. If
     /// two releases used different texts, a cluster that runs both would wrongly report corruption.
     #[test]
-    fn v2_error_texts_are_unchanged_because_they_are_part_of_the_state_hash() {
+    fn v2_error_texts_stay_the_same_across_releases() {
         let missing = KeyError {
             fault: KeyErrorKind::NotFound,
             cause: "/a".to_owned(),

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn distinct_non_utf8_paths_stay_distinct_although_they_display_alike() {
+    fn non_utf8_paths_are_compared_as_raw_bytes() {
         let [one, other] = [b"/a\xff", b"/a\xfe"].map(|name| Path::new(name).unwrap());
         assert_ne!(one, other);
         assert_eq!(one.to_string(), "/a\u{fffd}");
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn path_is_hidden_if_a_segment_below_the_listed_directory_starts_with_underscore() {
+    fn leading_underscore_hides_a_path_segment_from_directory_listings() {
         let path = |text: &str| Path::new(text).unwrap();
         assert!(path("/a/_b").is_hidden());
         assert!(!path("/_a/b").is_hidden());

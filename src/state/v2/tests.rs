@@ -326,7 +326,7 @@ fn v2_permissions_are_checked_when_the_log_entry_is_applied() {
 }
 
 #[test]
-fn v2_directory_listing_shows_only_children_that_the_caller_may_read() {
+fn v2_directory_listing_omits_children_without_read_permission() {
     let mut fixture = V2Fixture::default();
     for key in ["/d/a", "/d/b", "/d/_c", "/d/e/f"] {
         fixture.write(put(key, "v"));
@@ -356,7 +356,7 @@ fn v2_directory_listing_shows_only_children_that_the_caller_may_read() {
 
 /// A permission on the pattern `/d/*` allows a request for `/d/` if `/d` is a directory, but not if `/d` is a key.
 #[test]
-fn directory_permission_does_not_cover_a_key_at_the_same_path() {
+fn permission_on_directory_contents_does_not_cover_a_key_named_like_the_directory() {
     let mut fixture = V2Fixture::default();
     fixture.write(put("/d/a", "v"));
     let alice = fixture.user("alice", &["/d/*"], &["/d/*"]);
@@ -481,7 +481,7 @@ fn user_roles_are_changed_by_grant_and_revoke() {
 }
 
 #[test]
-fn v2_role_change_computed_by_the_receiving_member_overwrites_a_concurrent_grant() {
+fn v2_role_update_based_on_stale_state_overwrites_a_concurrent_permission_grant() {
     let mut fixture = V2Fixture::default();
     fixture.user("u", &["/a"], &[]);
     let revoke = |pattern: &str| {

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_v2_lookup_names_the_first_bad_path_segment() {
+    fn v2_lookup_error_reports_the_shortest_unresolvable_path_prefix() {
         let tree = tree(&["/a/", "/a/b"]);
         let find = |text: &str| tree.find(&Path::new(text).unwrap()).map(drop);
         let parse = |text: &str| Path::new(text).unwrap();

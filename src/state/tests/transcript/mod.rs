@@ -283,7 +283,7 @@ fn invalid_role_changes_fail_with_the_same_errors_as_in_etcd() {
 }
 
 #[test]
-fn maintenance_role_allows_its_rpcs_only_if_created_at_cluster_version_0_5_or_later() {
+fn maintenance_role_has_no_effect_if_created_before_cluster_version_0_5() {
     check(include_str!("../testdata/maintenance_roles.txt"));
 }
 
@@ -308,12 +308,12 @@ fn permission_grants_cover_exactly_their_key_ranges() {
 }
 
 #[test]
-fn put_delete_and_get_need_the_matching_permissions() {
+fn key_value_requests_need_permission_on_the_requested_keys() {
     check(include_str!("../testdata/data_requests.txt"));
 }
 
 #[test]
-fn transaction_is_fully_validated_before_it_changes_any_key() {
+fn invalid_transaction_changes_no_keys() {
     check(include_str!("../testdata/transactions.txt"));
 }
 
@@ -338,6 +338,6 @@ fn compaction_makes_older_revisions_unreadable() {
 }
 
 #[test]
-fn range_reads_honour_revision_limit_sort_and_filters() {
+fn range_reads_honour_the_request_options() {
     check(include_str!("../testdata/keys_and_revisions.txt"));
 }
