@@ -20,8 +20,9 @@ pub type Schedule = Vec<u64>;
 /// Callbacks through which the caller of [`explore`] controls the search over combinations of delays. They restrict the
 /// search to a shard, store results so that it can be resumed, and show progress.
 pub trait DelaySearchCallbacks {
-    /// Whether to run the schedules (combinations of delays) whose first delay is at the delay point with the number
-    /// `point`. This lets the caller split a search into shards.
+    /// Whether this search should try the combinations of delays that begin with a delay at `point`. `point` is the
+    /// number of one opportunity for a delay, such as the sending of a raft message. This method lets the caller split
+    /// a search into shards.
     fn covers(&self, point: u64) -> bool;
 
     /// Looks up `schedule` (a combination of delays) in the results of an earlier search, so that it need not run
@@ -47,8 +48,8 @@ pub struct DelaySearchResult {
     /// Number of delay points in the run that has no delays injected. A delay point is one opportunity for a delay,
     /// such as the sending of a raft message.
     pub delay_points: u64,
-    /// Whether the search ran to its end, so that every combination of delays that it had to try has passed. This is
-    /// false if a run failed or the search was stopped.
+    /// Whether the search tried all its combinations of delays, and every run passed. This is false if a run failed or
+    /// the search was stopped early.
     pub is_complete: bool,
     /// Plan that reproduces the first run whose verdict was not "ok". It is the original plan plus the delays of that
     /// run. `None` if there was no such run.

@@ -109,8 +109,8 @@ fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
     }
 }
 
-/// The checker's counterexample for a violation names a set of calls. The responses to these calls must be enough to
-/// show the violation, and none of them may be superfluous.
+/// For a violation, the checker lists a set of calls as the counterexample. The responses to these calls must be enough
+/// to show the violation, and none of them may be superfluous.
 #[test]
 fn counterexample_keeps_only_the_responses_needed_to_show_the_violation() {
     let minimal = std::thread::scope(|scope| {

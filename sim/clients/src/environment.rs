@@ -67,8 +67,8 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     /// signing key.
     fn issue(&self, told: AuthStatus, issue: &ExternalJwt) -> Option<String>;
 
-    /// Returns the token to send with a call that has no token of its own. The set-up steps need such a token on a real
-    /// cluster that already has auth enabled. The default implementation returns `None`.
+    /// Returns the fallback auth token, which is sent with any call that has no token of its own. A plan's set-up steps
+    /// need this token on a real cluster that already has auth enabled. The default implementation returns `None`.
     fn token_of_nobody(&self) -> Option<AsciiMetadataValue> {
         None
     }

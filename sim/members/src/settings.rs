@@ -14,9 +14,8 @@ pub const CLIENT_PORT: u16 = 2379;
 /// Port on which members listen for peers.
 pub const PEER_PORT: u16 = 2380;
 
-/// Duration that client connections use both as their keepalive interval and as their keepalive timeout. A client
-/// therefore detects a network partition within twice this time. The server's side of the broken connection is cleaned
-/// up too.
+/// Keepalive interval of client connections, which is also their keepalive timeout. A client therefore detects a
+/// network partition within twice this time. The server's side of the broken connection is cleaned up too.
 pub const KEEPALIVE: Duration = Duration::from_secs(1);
 
 /// The bcrypt cost that simulated members use. It is the lowest cost that bcrypt allows.

@@ -364,7 +364,7 @@ fn parse_shard(text: &str) -> Result<SeedShard, String> {
     match parts.and_then(|(index, total)| Some((number(index)?, number(total)?))) {
         Some((number, of)) if 1 <= number && number <= of => Ok(SeedShard { number, of }),
         Some((number, of)) => Err(format!(
-            "there is no shard {number} of {of}: in I/N, I must be from 1 to N"
+            "there is no shard {number} of {of}: in --shard I/N, I must be from 1 to N"
         )),
         None => Err("expected two numbers separated by /, such as 2/4".to_owned()),
     }
@@ -429,7 +429,9 @@ fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
         number(last.strip_prefix('=').unwrap_or(last))?,
     );
     if first > last {
-        return Err(format!("{first} is larger than {last}"));
+        return Err(format!(
+            "the first seed, {first}, is larger than the last seed, {last}"
+        ));
     }
     if last - first >= SEEDS_MAX {
         return Err(format!("more than {SEEDS_MAX} seeds"));
@@ -465,7 +467,7 @@ mod tests {
         assert_eq!(parse_seed_range("3..3"), Ok(3..=3));
         assert_eq!(
             parse_seed_range("5..4"),
-            Err("5 is larger than 4".to_owned())
+            Err("the first seed, 5, is larger than the last seed, 4".to_owned())
         );
         assert_eq!(parse_seed_range("5"), Ok(5..=5));
         assert_eq!(
@@ -502,15 +504,15 @@ mod tests {
         for (wrong, why) in [
             (
                 "0/4",
-                "there is no shard 0 of 4: in I/N, I must be from 1 to N",
+                "there is no shard 0 of 4: in --shard I/N, I must be from 1 to N",
             ),
             (
                 "5/4",
-                "there is no shard 5 of 4: in I/N, I must be from 1 to N",
+                "there is no shard 5 of 4: in --shard I/N, I must be from 1 to N",
             ),
             (
                 "1/0",
-                "there is no shard 1 of 0: in I/N, I must be from 1 to N",
+                "there is no shard 1 of 0: in --shard I/N, I must be from 1 to N",
             ),
             ("2", "expected two numbers separated by /, such as 2/4"),
             ("a/b", "expected two numbers separated by /, such as 2/4"),

@@ -91,8 +91,8 @@ impl ValidatedArgs {
     }
 
     /// Returns the options for a faster run, with the planted bug `bug` enabled if one is given. Such a run does not
-    /// record raft messages, and only the events that the members recorded are checked. Its verdict therefore has no
-    /// detailed explanation.
+    /// record raft messages. Its check relies on the members' internal events, and skips the linearizability search.
+    /// Its verdict therefore has no detailed explanation.
     pub(crate) fn brief_options(&self, bug: Option<Bug>) -> RunOptions {
         RunOptions {
             brief: true,

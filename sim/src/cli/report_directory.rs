@@ -122,8 +122,8 @@ impl ReportDirectory {
 
 /// Whether two histories with the same name and seed come from different plans.
 ///
-/// A run is fully determined by the simulator's build, the plan and the seed. If both histories come from a build of
-/// the same Git commit but their events differ, the plans must differ.
+/// A run is fully determined by the simulator's build, the plan and the seed. The plans must therefore differ if the
+/// events differ and both simulators were built from the same Git commit.
 ///
 /// The comparison ignores raft messages, because not every command records them.
 fn is_from_different_plan(stored: &History, new: &History) -> bool {

@@ -168,7 +168,7 @@ fn open_locked(path: &Path) -> io::Result<File> {
         Ok(()) => Ok(file),
         Err(TryLockError::Error(error)) => Err(with_path(path)(error)),
         Err(TryLockError::WouldBlock) => {
-            let problem = io::Error::other("locked by another fuzz session");
+            let problem = io::Error::other("locked by another fuzz process");
             Err(with_path(path)(problem))
         }
     }
@@ -259,7 +259,7 @@ mod tests {
         for error in errors {
             let message = error.to_string();
             assert!(
-                message.ends_with("runs.jsonl: locked by another fuzz session"),
+                message.ends_with("runs.jsonl: locked by another fuzz process"),
                 "{message}"
             );
         }

@@ -52,8 +52,8 @@ pub(super) struct HtmlReportCall {
     /// Kind of outcome: `ok`, `refused` or `unknown`.
     end: &'static str,
     pub(super) outcome: String,
-    /// Log index that belongs to the call. If the call has a raft log entry, this is the index of that entry.
-    /// Otherwise, as for a read, it is the applied index of the state from which the call was answered.
+    /// Raft log index at which the call took effect. If the call has a log entry, this is the index of that entry. For
+    /// a call without an entry, such as a read, it is the member's applied index when the member answered the call.
     index: Option<u64>,
 }
 

@@ -22,9 +22,9 @@ pub(super) struct RunSummaryEvent {
 
 /// Selects the events for the short summary of a run, and returns them in time order.
 ///
-/// The summary contains the calls that the verdict names; `named` holds their numbers. It also contains the last few
-/// faults, auth changes and writes that began before those calls ended. If the run has only a few other calls, they are
-/// included too.
+/// `named` holds the numbers of the calls that the checker's verdict lists as part of the failure. The summary contains
+/// those calls. It also contains the last few faults, auth changes and writes that began before those calls ended. If
+/// the run has only a few other calls, they are included too.
 pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<RunSummaryEvent> {
     let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls

@@ -38,10 +38,11 @@ pub(super) fn stop() {
     POINTS.set(None);
 }
 
-/// Returns the delay to inject at one delay point (an opportunity for a delay, such as a raft message). The point gets
-/// the next number, and its delay is zero unless the plan lists that number. `subject` describes what is delayed.
+/// Registers that the run has reached a delay point, and returns the delay to inject there. A delay point is one
+/// opportunity for a delay, such as the sending of a raft message. `subject` describes what would be delayed.
 ///
-/// Outside the part of the run that the plan's `[race]` section selects, the point is not counted and not delayed.
+/// Delay points are numbered in order. The delay is zero unless the plan lists this point's number. Only points in the
+/// part of the run selected by the plan's `[race]` section are numbered and can be delayed.
 pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration {
     POINTS.with_borrow(|points| {
         let Some(DelayInjectionContext {
@@ -68,8 +69,10 @@ pub(super) fn pass(subject: impl FnOnce(&HistoryRecorder) -> String) -> Duration
 }
 
 /// Installs `faults`, a function that decides for each raft message whether to drop, duplicate or delay it. `None`
-/// removes the function. A message that gets no fault is counted as a delay point, so the plan can still delay it by
-/// its number.
+/// removes the function.
+///
+/// If a message gets none of these faults, it is numbered as an opportunity for a delay (a delay point). A plan can
+/// delay the message by listing that number.
 pub(super) fn set_message_faults(mut faults: Option<MessageDeliveryFn>) {
     decide(Some(Box::new(move |from, to| {
         let fate = faults

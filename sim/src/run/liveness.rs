@@ -31,8 +31,8 @@ use tonic::Status;
 /// each connection. The first write after the faults took at most 3.0 s.
 const RECOVERY_MS: u64 = 5_000;
 
-/// Time allowed for all members to report the same applied index, in milliseconds. It applies as long as the members
-/// keep responding.
+/// Time limit for all members to report the same applied index at the end of a run, in milliseconds. A shorter limit
+/// applies if a member stops responding.
 ///
 /// The limit is generous because the applied index can keep advancing. This happens when short-lived auth tokens are in
 /// use and the network is slow. With a limit of 7 s, one of 6,000 generated plans failed.
@@ -219,12 +219,12 @@ impl LivenessCheckClient {
         }
     }
 
-    /// Returns how long this client keeps logging in again when its auth token is rejected. The time is counted from
-    /// the moment at which all faults were healed.
+    /// Returns the time limit for this client's repeated logins. The client logs in again whenever its auth token is
+    /// rejected, until this much time has passed since all faults were healed.
     ///
-    /// A rejection can be legitimate. The liveness check runs one client per member, and all of these clients log in as
-    /// the same user. If that user may hold fewer tokens than there are members, each login can evict another client's
-    /// token. This goes on for as long as several clients are running, so the time is longer in that case.
+    /// The limit is longer if the plan allows fewer tokens per user than there are members. The liveness check runs one
+    /// client per member, and all of these clients log in as the same user. With so few tokens, each login can evict
+    /// another client's token, so a correct cluster keeps rejecting tokens while several clients are running.
     ///
     /// `docs/etcd-users.md` describes the eviction: "The next login ends the token of this user that has been unused
     /// for longest".
@@ -313,11 +313,10 @@ impl LivenessCheckClient {
 /// Collects a hash of each voter's state, all taken at the same applied index, and records the hashes in the history.
 /// Then waits until the learners have applied that index too.
 ///
-/// The voters need not be at that index at the same moment. This matters because the cluster keeps proposing log
-/// entries of its own, to refresh and expire tokens. The applied index may therefore advance before the last voter is
-/// queried.
-///
-/// The voters are queried concurrently. Each query uses an auth token, and so causes another refresh entry.
+/// The applied index can keep advancing, because the cluster proposes log entries of its own to refresh and expire auth
+/// tokens. Even the queries for the hashes cause such entries, because they use a token. The function therefore queries
+/// all voters concurrently, in repeated rounds, and remembers the hashes from every round. It stops once it has a hash
+/// from every voter for one index.
 async fn record_hashes(
     context: &Arc<RunContext>,
     mut token: Option<ClientToken>,

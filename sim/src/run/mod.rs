@@ -136,8 +136,8 @@ impl FinishedRun {
     }
 }
 
-/// Value of a verdict's `property` field if the run panicked. That field usually holds the id of a checker property,
-/// such as `P6`. For some failures that the simulator detects itself, it holds a word like this one instead.
+/// Value of a verdict's `property` field if the run panicked. That field usually holds the id of the violated
+/// correctness property, such as `P6`. A panic has no such id, because the simulator detects it, not the checker.
 const PANIC: &str = "panic";
 const PROGRESS: &str = "P17";
 const DURABILITY: &str = "P11";

@@ -26,9 +26,9 @@ const OTHER_FAILURES_MAX: usize = 12;
 /// fix. If the bug is still there, all those seeds pass with at most this probability.
 const MISS_PROBABILITY: f64 = 0.01;
 
-/// Tolerance for deciding whether a rerun shows the same failure as the original run, in microseconds. If the rerun
-/// fails on a different call, it must fail at most this much later. A much later failure belongs to another repetition
-/// of the scenario's steps.
+/// Time tolerance for deciding whether a rerun shows the same failure as the original run, in microseconds. The
+/// tolerance applies if the rerun fails on a different call. The rerun must then fail at most this much later than the
+/// original run. A much later failure belongs to another repetition of the scenario's steps.
 const SAME_FAILURE_US: u64 = 250_000;
 
 /// Result of the `why` command's analysis of a failing run: the event that made the failure inevitable, and how often
@@ -44,7 +44,8 @@ pub struct FailureExplanation {
     pub samples: Vec<RerunFailureCount>,
     /// Number of other seeds with which the failing plan was run to measure how often it fails.
     pub other_seeds: usize,
-    /// Number of the runs counted in `other_seeds` that failed. Their failure need not be the one that is explained.
+    /// Number of runs that failed when the plan was run with other seeds. Any failure counts, even if it differs from
+    /// the failure of the original run.
     pub other_failures: usize,
     /// Number of seeds that must pass in a row to confirm, with 99 % confidence, that the bug has been fixed.
     pub seeds_to_confirm: u64,

@@ -21,12 +21,13 @@ const SAMPLE_BRANCHES: usize = 6;
 /// failing run up to that event, and then makes different random choices.
 const TEST_BRANCHES: usize = 12;
 
-/// Maximum number of passing reruns, out of [`TEST_BRANCHES`], with which a failure still counts as inevitable. It is
-/// not zero because a later random event, such as a lost connection, can hide almost any failure.
+/// Maximum number of reruns that may pass, out of [`TEST_BRANCHES`], for a failure to still count as inevitable. The
+/// number is not zero because a later random event, such as a lost connection, can hide almost any failure.
 const PASSES_TOLERATED: usize = 1;
 
-/// Number of reruns that confirm the result of the search, which is the event that makes the failure inevitable. This
-/// many reruns start their own random choices just before that event, and as many just after it.
+/// Number of reruns in the final test of the event that seems to make a failure inevitable. The test has two groups of
+/// reruns, each of this size. One group diverges from the failing run just before the event, and the other just after
+/// it.
 const FINAL_BRANCHES: usize = 20;
 
 /// Maximum number of passing reruns, out of [`FINAL_BRANCHES`], in the final test of whether an event makes the failure
@@ -119,9 +120,11 @@ impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
         self.sample(event, TEST_BRANCHES, PASSES_TOLERATED) <= PASSES_TOLERATED
     }
 
-    /// Executes reruns (branches) that repeat the first `event` events and then make different random choices. Stops
-    /// when there are `count` results for `event`, or when more than `passes_max` of them are passes. Results of
-    /// earlier calls count too. Returns the number of passes.
+    /// Reruns a failing run several times, and returns how many of the reruns passed. Each rerun (branch) repeats the
+    /// first `event` events, and then makes different random choices.
+    ///
+    /// Stops after `count` reruns, or once more than `passes_max` reruns have passed. Reruns from earlier calls with
+    /// the same `event` are included in all these numbers.
     fn sample(&mut self, event: usize, count: usize, passes_max: usize) -> usize {
         let outcomes = self.outcomes.entry(event).or_default();
         let passes = |outcomes: &[bool]| outcomes.iter().filter(|failed| !**failed).count();

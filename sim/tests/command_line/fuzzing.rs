@@ -176,7 +176,7 @@ fn fuzz_command_exits_2_if_another_process_locked_its_results_file() {
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();
     first.lock().unwrap();
-    let reason = "fuzz-default.runs.jsonl: locked by another fuzz session";
+    let reason = "fuzz-default.runs.jsonl: locked by another fuzz process";
     for more in [&["--format", "json"][..], &["--resume"]] {
         let fuzz = [&["fuzz", "--seed", "1"], more].concat();
         assert_rejected(report.path(), &fuzz, reason);

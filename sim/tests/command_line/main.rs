@@ -230,7 +230,10 @@ fn invalid_input_exits_2_with_an_error_message() {
     let rows: [(&[&str], &str); 15] = [
         (&["run", "--sead", "1"], "unexpected argument '--sead'"),
         (&["run", "--seed", "one"], "invalid digit"),
-        (&["run", "--seeds", "9..1"], "9 is larger than 1"),
+        (
+            &["run", "--seeds", "9..1"],
+            "is larger than the last seed, 1",
+        ),
         (
             &["run", "no-such.toml"],
             "no-such.toml: No such file or directory (os error 2); did you mean scenarios/",

@@ -136,9 +136,11 @@ impl CallContext<'_> {
     }
 }
 
-/// Returns an empty reply, which is recorded in the history for a long-running call such as Defragment. The revision in
-/// the response header is left out on purpose. It is the revision at the end of the call, but the member checked the
-/// caller's permissions at an earlier revision.
+/// Returns the empty reply that the history records for a long-running call such as Defragment.
+///
+/// The revision in the response header is left out on purpose. The header holds the revision at the end of the call,
+/// but the member checked the caller's permissions at an earlier revision. The header's revision would therefore give a
+/// wrong time for the permission check.
 fn reply_without_header() -> Reply {
     Reply::default()
 }

@@ -54,8 +54,9 @@ impl RecordingClient {
     }
 
     /// Returns the client name under which the history records one of several concurrent calls. `lane` is the call's
-    /// position among those calls, counting from 1. For the client `a`, the names are `a`, `a#2`, `a#3` and so on. When
-    /// a name is first used, the method also records in the history that the name has this client's certificate.
+    /// position among those calls, counting from 1. For the client `a`, the names are `a`, `a#2`, `a#3` and so on.
+    ///
+    /// On the first use of a name, the history also gets an event that links the name to this client's TLS certificate.
     fn concurrent_call_client_name(&mut self, lane: u64) -> String {
         if lane == 1 {
             return self.name.clone();

@@ -32,12 +32,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 struct LoginSession {
     token: Option<ClientToken>,
     login: Option<Op>,
-    /// The member that the session's login step named in its `member` field, if any. If the cluster uses JWTs, the
-    /// client sends its automatic re-logins to the same member, because not every member can sign JWTs.
+    /// The member to which this session's login was sent, if the plan's login step named one. If the cluster uses JWTs,
+    /// the client sends its automatic re-logins to the same member, because not every member can sign JWTs.
     login_member: Option<MemberSelector>,
-    /// Whether the client has stopped logging in again after a rejected token. The flag is set when a step uses up all
-    /// its attempts because every new token was rejected. That can happen with JWTs, if the clock of the signing member
-    /// and the clock of the verifying member differ by more than the token TTL.
+    /// Whether the client has given up on logging in again when its token is rejected. The flag is set when a step uses
+    /// up all its attempts because every new token was rejected. That can happen with JWTs, if the clocks of the
+    /// signing member and the verifying member differ by more than the token TTL.
     relogin_is_futile: bool,
 }
 
@@ -50,8 +50,8 @@ struct ClientRunner {
     turn: usize,
     rng: Rng,
     sessions: BTreeMap<String, LoginSession>,
-    /// Revision at which the client's next watch starts, if the step of that watch sets `resume`. It follows the last
-    /// revision that the previous watch received.
+    /// Start revision for resuming the client's previous watch. It is the revision after the last one that the previous
+    /// watch received. It is used only by a watch step that sets `resume`.
     resume_at: Option<i64>,
 }
 

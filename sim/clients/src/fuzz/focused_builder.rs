@@ -18,8 +18,7 @@ pub(super) struct FocusedPlanBuilder {
     pub(super) duration_ms: u64,
     /// The member that the faults cause to lag, if any.
     pub(super) lagging_member: Option<u64>,
-    /// The member that restarts or joins the cluster during the plan. The field is set only if the plan should get a
-    /// client that polls this member while the member starts.
+    /// The member to poll while it restarts or joins the cluster. `None` if the plan should get no polling client.
     pub(super) starting_member: Option<u64>,
 }
 

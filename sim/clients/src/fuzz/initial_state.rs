@@ -6,8 +6,8 @@ use crate::plan::PlanStep;
 use crate::rng::Rng;
 use gatehouse_judge::record::{Grant, GrantKind, Op};
 
-/// Keys that the generated clients write. The keys are close together in key order. The bound of a key range therefore
-/// often falls on a key, between two keys, or directly next to a key.
+/// Keys that the generated clients write. The keys are close together in sort order, so that generated key ranges often
+/// start or end exactly at a key, or directly next to one.
 pub(super) const KEYS: [&str; 7] = ["a", "a0", "a1", "b", "b0", "c", "d"];
 
 /// Key ranges used in permissions and requests: single keys, adjacent ranges, nested ranges, open-ended ranges and the

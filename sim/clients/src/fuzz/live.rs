@@ -10,9 +10,11 @@ use crate::plan::{ClusterSpec, Plan, PlanStep, RandomRange, RunExpectations, Sim
 use gatehouse_judge::record::Op;
 use std::ops::RangeInclusive;
 
-/// The lease IDs that a plan may use on a real cluster. The key of a lock ends with a lease ID in hexadecimal, and the
-/// plan's IDs are mapped to other IDs on the cluster. Each ID here has a single hexadecimal digit, so that this mapping
-/// does not change the sort order of the lock keys.
+/// The lease IDs that a plan may use on a real cluster. Each has a single hexadecimal digit.
+///
+/// The reason is that the key of a lock ends with a lease ID in hexadecimal. The plan's lease IDs are translated to
+/// other IDs before they are sent to the cluster. With single digits, the lock keys sort in the same order before and
+/// after this translation.
 pub const LIVE_LEASE_IDS: RangeInclusive<i64> = 1..=15;
 
 /// Number by which the pauses between a plan's steps are divided when the plan runs on a real cluster. The pauses can
@@ -24,9 +26,9 @@ const PAUSE_DIVISOR: u64 = 10;
 /// `PAUSE_DIVISOR`.
 const FURTHER_PAUSE_DIVISOR: u64 = 4;
 
-/// Interval between the seeds whose plan tests races with auth changes. [`generate_live_plan`] uses [`live_plan`] for
-/// the seeds that are multiples of this number. For all other seeds, it generates a plan with calls from the whole v3
-/// API.
+/// One seed in this many generates a plan that tests races with auth changes. [`generate_live_plan`] calls
+/// [`live_plan`] if the seed is a multiple of this number. For all other seeds, it generates a plan with calls from the
+/// whole v3 API.
 const AUTH_RACE_INTERVAL: u64 = 3;
 
 /// Time limit for running one plan on a real cluster, in milliseconds. It is many times the usual duration of a plan.
@@ -141,9 +143,10 @@ fn has_checkable_leases(op: &Op) -> bool {
     }
 }
 
-/// Adapts `plan` to a real cluster by keeping only logins, auth calls and key-value calls without leases. The
-/// linearizability check can verify these calls without any other check. Also removes every setting that only simulated
-/// members accept. Returns the number of steps that were removed or replaced.
+/// Adapts `plan` to a real cluster, and returns the number of steps that were removed or replaced.
+///
+/// Only logins, auth calls and key-value calls without leases are kept, because the linearizability check alone can
+/// verify these calls. Settings that only the simulator supports are removed.
 pub fn for_real_members(plan: &mut Plan) -> usize {
     adapt(plan, |_| false)
 }

@@ -62,9 +62,9 @@ pub(super) fn new_client(name: &str, member: MemberSelector, steps: Vec<PlanStep
     }
 }
 
-/// Makes the server pause for `ms` milliseconds each time that it reaches the point in its code called `name`. The
-/// delay applies to `member`, or to all members if `member` is `None`. It is added to `windows`, the plan's list of
-/// delays, where it replaces any delay for the same point.
+/// Makes the server pause for `ms` milliseconds whenever it reaches a named point in its code. `name` identifies the
+/// point. The delay applies to `member`, or to all members if `member` is `None`. It is added to `windows`, the plan's
+/// list of delays, where it replaces any delay for the same point.
 pub(super) fn set_delay(
     windows: &mut Vec<DelayWindow>,
     name: &str,

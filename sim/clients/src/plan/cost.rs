@@ -17,8 +17,8 @@ const COMPACTION_STEP_ROWS: u64 = 8;
 /// those of other connections.
 const QUEUEING_MS: u64 = 40;
 
-/// Minimum capacity of a network link between members, in bits per heartbeat interval. A cluster with slower links does
-/// not count as healthy.
+/// Minimum bandwidth of a network link between members, in bits per heartbeat interval. With slower links, the
+/// simulator does not require the cluster to keep its leader and serve every call.
 const BITS_PER_HEARTBEAT_MIN: u64 = 12_800;
 
 /// Highest mean round-trip time at which a network counts as local, in milliseconds.

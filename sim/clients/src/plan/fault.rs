@@ -164,9 +164,9 @@ pub enum FaultKind {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         running: bool,
     },
-    /// Erases a member's disk. The member first loses power. After `for_ms`, it restarts with its old identity but an
-    /// empty disk. The member must then detect that it has lost its data. It can do so because its peers already know
-    /// its identity.
+    /// Cuts a member's power and erases its disk. After `for_ms`, the member restarts with its old identity but an
+    /// empty disk. It must then detect that it has lost its data. Detection is possible because the peers remember that
+    /// this member has run before.
     DiskLoss {
         /// The member whose disk is erased.
         member: MemberSelector,

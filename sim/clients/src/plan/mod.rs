@@ -220,9 +220,9 @@ impl Default for ClusterSpec {
 pub struct ExpectedBug {
     /// Name (slug) of the planted bug.
     pub bug: String,
-    /// Names of the clients that are expected to expose the bug. The expectation applies to a run with the plan's first
-    /// seed. The verdict of that run lists the offending calls, and the first of them must come from one of these
-    /// clients. If this list is empty, the call may come from any client.
+    /// Names of the clients that are expected to expose the bug when the plan runs with its first seed. The first
+    /// offending call in the checker's verdict must come from one of these clients. If this list is empty, the call may
+    /// come from any client.
     pub by: Vec<String>,
 }
 
@@ -535,10 +535,10 @@ pub struct RunExpectations {
     /// can inject a delay. A coverage point is a rare situation that the simulator counts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<String, u64>,
-    /// Maximum time that a client with `retry` may have to wait for a definite response, in milliseconds. A definite
-    /// response is a success or a `PermissionDenied` error. The wait starts when the client sends a call, and continues
-    /// across failed calls until the next definite response. A pause between that response and the client's next call
-    /// does not count.
+    /// Maximum time that a retrying client may have to wait for a definite response, in milliseconds. A definite
+    /// response is a success or a `PermissionDenied` error. The wait starts when the client sends a call. It continues
+    /// across failed calls, and ends with the next definite response. The client's pause after a definite response is
+    /// not part of any wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_gap_ms: Option<u64>,
 }

@@ -75,17 +75,25 @@ impl FromStr for RunVariation {
         let mut parts = text.split('+');
         let mut branches = parts.next().unwrap_or_default().split('/');
         if branches.next() != Some("") {
-            return Err(format!("expected /EVENT:K or +POINT, not \"{text}\""));
+            return Err(format!(
+                "invalid seed suffix \"{text}\": expected /EVENT:K (switch to random sequence K after event number \
+                 EVENT) or +POINT (delay the message or server step with the number POINT)"
+            ));
         }
         let branches = branches.map(parse_branch).collect::<Result<Vec<_>, _>>()?;
         let point = |text: &str| {
             let point = text.parse().ok().filter(|point| *point > 0);
-            point.ok_or_else(|| format!("expected a delay point from 1 after +, not \"{text}\""))
+            point.ok_or_else(|| {
+                format!(
+                    "expected the number of the message or server step to delay (1 or more) after +, not \"{text}\""
+                )
+            })
         };
         let delays = parts.map(point).collect::<Result<Vec<u64>, _>>()?;
         if !branches.is_sorted_by(|a, b| a.event < b.event) || !delays.is_sorted_by(|a, b| a < b) {
             return Err(format!(
-                "the events and delay points in \"{text}\" must be in ascending order"
+                "invalid seed suffix \"{text}\": the event numbers (after /) and the delay numbers (after +) must \
+                 each be in ascending order"
             ));
         }
         Ok(RunVariation { branches, delays })
@@ -100,7 +108,10 @@ fn parse_branch(text: &str) -> Result<RngBranchPoint, String> {
             .then_some(RngBranchPoint { event, key })
     });
     branch.ok_or_else(|| {
-        format!("expected EVENT:K after /, with K from 1 to {BRANCH_KEY_MAX}, not \"{text}\"")
+        format!(
+            "expected EVENT:K after /, not \"{text}\": an event number and a random sequence number K from 1 to \
+             {BRANCH_KEY_MAX}, such as 120:3"
+        )
     })
 }
 
@@ -169,11 +180,11 @@ mod tests {
     #[test]
     fn error_for_a_malformed_variation_describes_the_valid_syntax() {
         for (text, expected) in [
-            ("120:3", "expected /EVENT:K or +POINT"),
+            ("120:3", "expected /EVENT:K (switch to random sequence K"),
             ("/120", "expected EVENT:K"),
             ("/120:0", "K from 1"),
             ("/1:99999999999", "K from 1"),
-            ("+0", "a delay point from 1"),
+            ("+0", "to delay (1 or more)"),
             ("+3+3", "ascending order"),
             ("/5:1/4:1", "ascending order"),
         ] {

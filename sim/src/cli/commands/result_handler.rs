@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Maximum number of failing plans that the `fuzz` command minimises for each violated checker property. Further plans
-/// that violate the same property most likely show the same bug.
+/// Maximum number of failing plans that the `fuzz` command minimises per correctness property. If more plans violate
+/// the same property, they most likely show the same bug.
 const SHRINKS_PER_PROPERTY_MAX: u32 = 3;
 
 /// Handles the result of each run of one `fuzz` command: prints it, stores it, and minimises some of the failing plans.

@@ -20,8 +20,9 @@ use std::process::{Command, Stdio};
 struct ChildProcessConfig {
     name: &'static str,
     jobs: &'static str,
-    /// Log filter of the child process. One of the two child processes enables the log of every crate. This is the
-    /// strictest test that logging has no effect on a run. The log output itself is discarded.
+    /// Log filter of the child process. The determinism check runs two child processes, and one of them enables logging
+    /// for every crate. If both still produce the same runs, logging has no effect on a run. The log output itself is
+    /// discarded.
     log: &'static str,
     /// Whether the child process executes the runs in reverse order. Reversing the order tests that a run leaves no
     /// state in the process that affects the next run.

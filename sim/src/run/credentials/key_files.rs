@@ -127,7 +127,8 @@ pub(crate) struct SimulatedJwtKeys {
 }
 
 impl SimulatedJwtKeys {
-    /// Creates the keys for a plan whose JWT settings are `config`. `record` adds an event to the history.
+    /// Creates the simulated JWT keys for a plan whose JWT settings are `config`. `record` is a callback that adds an
+    /// event to the run's history.
     pub(crate) fn new(
         config: Option<JwtConfig>,
         record: impl Fn(What) + Send + Sync + 'static,

@@ -222,10 +222,10 @@ fn peers(cluster: &SimulatedCluster, member: u64) -> Vec<u64> {
 /// Partitions `member` from its peers and waits until the peers have a leader. Then waits for `duration` more, and
 /// heals the partition.
 ///
-/// The aim is to leave `member` with entries at the end of its log that conflict with the new leader's log. A partition
-/// of fixed length would not achieve this. If it healed before the election, no entries would conflict. If it healed
-/// long after the election, the peers would have written at least as many entries as `member` holds. Every stale entry
-/// would then simply be overwritten.
+/// The aim is to make `member` truncate conflicting entries at the end of its log. The partition must therefore heal
+/// shortly after the election, which a fixed duration cannot ensure. Before the election, no entries conflict yet. Long
+/// after the election, the new leader's log is at least as long as the log of `member`. Every stale entry is then
+/// overwritten, and the log never gets shorter.
 ///
 /// The wait for a leader has a time limit, because other faults may prevent an election.
 async fn cut_peers(context: &RunContext, member: u64, duration: Option<Duration>) {

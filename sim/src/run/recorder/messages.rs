@@ -188,9 +188,9 @@ impl RaftMessageLog {
         }
     }
 
-    /// Returns the first time, no earlier than `at_us`, at which `outage` is in effect. This is `at_us` itself if the
-    /// outage is in effect then, and otherwise the time at which it next begins. Returns `None` if it is not in effect
-    /// at any such time.
+    /// Returns the earliest time, at or after `at_us`, at which `outage` is in effect. If the outage is in effect at
+    /// `at_us`, the result is `at_us`. Otherwise it is the next start of the outage, or `None` if the outage does not
+    /// start again.
     fn first_active_time(&self, outage: LinkOrMemberOutage, at_us: u64) -> Option<u64> {
         let times = self.outages.get(&outage)?;
         let ended = times.partition_point(|(_, end)| end.is_some_and(|end| end < at_us));

@@ -13,8 +13,8 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RunDiagnostics {
-    /// The parts of the plan's `variation` that took effect. A variation lists changes to a seed's normal run: delays
-    /// to inject, and events after which the random choices change. A run may end before it reaches all of them.
+    /// The parts of the plan's `variation` that took effect before the run ended. A variation lists changes to a seed's
+    /// normal run: delays to inject, and events after which the random choices change.
     pub variation: RunVariation,
     /// Number of opportunities for a delay, such as raft messages, in the part of the run that the plan's `[race]`
     /// section selects.

@@ -17,7 +17,8 @@ impl HistoryRecorder {
         record.members.keep_only(survivor);
     }
 
-    /// Whether a machine runs with `--force-new-cluster`.
+    /// Whether `machine` is the member that runs with `--force-new-cluster`, and so the only survivor of the old
+    /// cluster.
     pub(crate) fn is_survivor(&self, machine: u64) -> bool {
         self.record().members.survivor == Some(machine)
     }

@@ -15,8 +15,8 @@ use WorkloadCallKind::{
     ShortWatch, Txn,
 };
 
-/// Time after which the checker reports a missing effect as overdue, in milliseconds. An example is a watch event that
-/// has not been delivered. The cluster must have been free of faults for this whole time.
+/// Time that the checker allows for an expected effect, such as the delivery of a watch event, in milliseconds. The
+/// checker reports the effect as overdue if it is still missing after this long without any fault.
 pub(in crate::fuzz) const OVERDUE_MS: u64 = 2_300;
 
 /// A kind of call that a generated workload can contain.

@@ -61,8 +61,8 @@ pub(in crate::fuzz) struct WholeApiCallGenerator {
     kinds: WeightedChoices<WholeApiCallKind>,
     key_value: KeyValueCallGenerator,
     admin: AdminCallGenerator,
-    /// Member number of a machine that is not in the cluster. Generated calls that target a member, such as
-    /// MemberRemove, use this number, so that they do not change the cluster.
+    /// Member number of a machine that is not in the cluster. Generated calls such as MemberRemove target this machine
+    /// instead of a real member, so that they leave the cluster unchanged.
     spare: u64,
     proclaimed_values: u64,
 }

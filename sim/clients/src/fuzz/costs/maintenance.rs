@@ -35,8 +35,8 @@ pub(super) fn compaction_under_load(plan: &mut Plan, rng: &mut Rng) {
     add_small_calls(plan, 4, 800);
 }
 
-/// Fills `plan` with a compaction during which the member crashes. The compaction is at the newest revision, which is
-/// the deletion of a key.
+/// Fills `plan` with a test in which a member crashes during a compaction. The last write before the compaction deletes
+/// a key, and the plan compacts at the revision of that deletion.
 pub(super) fn crash_in_compaction(plan: &mut Plan, rng: &mut Rng) {
     plan.cluster.members = rng.one_of(&[1, 3]);
     plan.cluster.row_us = Some(exactly(1_000));

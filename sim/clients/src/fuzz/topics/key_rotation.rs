@@ -122,8 +122,9 @@ fn watcher() -> ClientSpec {
     new_client("token-watcher", ANY_MEMBER, steps)
 }
 
-/// Returns a client that gets a JWT from the identity provider for a user who does not exist yet. The client creates
-/// that user and later deletes it, and makes calls with the JWT after each of the two changes.
+/// Returns a client that tests the JWT of a deleted user. The client gets the JWT from the identity provider before the
+/// user exists. It then creates the user and makes calls with the JWT. Finally, it deletes the user and makes calls
+/// with the same JWT again.
 fn deleted_user(rng: &mut Rng) -> ClientSpec {
     let in_session = |mut step: PlanStep| {
         step.when.session = Some("guest".to_owned());

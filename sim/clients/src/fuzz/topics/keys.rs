@@ -38,11 +38,11 @@ pub(in crate::fuzz) fn add_broad(setup: &[PlanStep], clients: &mut Vec<ClientSpe
         .iter()
         .filter(|step| matches!(step.op, Op::Put { .. }));
     // An empty store has revision 1.
-    let newest =
+    let setup_revision =
         1 + i64::try_from(writes.count()).expect("the number of set-up writes fits in i64");
     let (user, pause, ops) = match rng.between(1, 5) {
-        1 => ("root", 0, watches(newest)),
-        2 => ("root", 300, around_a_compaction(newest, rng)),
+        1 => ("root", 0, watches(setup_revision)),
+        2 => ("root", 300, around_a_compaction(setup_revision, rng)),
         3 => ("root", 300, missing_key_comparisons(rng)),
         4 => ("dave", 300, inverted_ranges()),
         _ => ("alice", 600, own_user_reads("alice")),
@@ -55,24 +55,29 @@ pub(in crate::fuzz) fn add_broad(setup: &[PlanStep], clients: &mut Vec<ClientSpe
     clients.push(new_client("surveyor", ANY_MEMBER, steps));
 }
 
-/// Returns several watches whose start revisions are consecutive, beginning with `newest`. The aim is that one of the
-/// watches starts at exactly the store's newest revision.
-fn watches(newest: i64) -> Vec<Op> {
+/// Returns watches with consecutive start revisions, beginning with `setup_revision`. That argument is the store's
+/// revision at the end of the plan's set-up.
+///
+/// The aim is to start one watch at exactly the store's current revision. The current revision is not known in advance,
+/// because other clients write concurrently. The watches therefore try several revisions.
+fn watches(setup_revision: i64) -> Vec<Op> {
     let watch = |start_revision| Op::Watch {
         key: "a".into(),
         range_end: KEYS_END.into(),
         start_revision,
         for_ms: WATCH_MS,
     };
-    (newest..newest + 12).map(watch).collect()
+    (setup_revision..setup_revision + 12).map(watch).collect()
 }
 
-/// Returns several compactions, each followed by three reads. One read is at the compacted revision, one at the
-/// revision before it, and one at the revision after it. The reads test that a value stays readable at the compacted
-/// revision if the next revision overwrote it.
-fn around_a_compaction(newest: i64, rng: &mut Rng) -> Vec<Op> {
+/// Returns several compactions, each followed by three reads: at the compacted revision, at the revision before it, and
+/// at the revision after it. The reads test that a value stays readable at the compacted revision, even if the next
+/// revision overwrote the value.
+///
+/// `setup_revision` is the store's revision at the end of the plan's set-up. All compactions are at later revisions.
+fn around_a_compaction(setup_revision: i64, rng: &mut Rng) -> Vec<Op> {
     let mut ops = Vec::new();
-    let mut revision = newest;
+    let mut revision = setup_revision;
     for _ in 0..4 {
         revision += rng.between_i64(1, 4);
         ops.push(Op::Compact { revision });

@@ -67,11 +67,11 @@ fn contender_steps(lease: i64, is_election: bool, rng: &mut Rng) -> Vec<PlanStep
     steps
 }
 
-/// Returns the calls for one turn at the lock or election called `name`.
+/// Returns the calls with which a client acquires and releases the lock or election called `name`.
 ///
 /// If `election_values` is `None`, the calls are Lock and Unlock. Otherwise they are Campaign, Proclaim and Resign.
-/// Campaign sends the first of the two values, and Proclaim sends the second. Resign sends `elected` as the create
-/// revision of the leader key.
+/// Campaign sends the first value in `election_values`, and Proclaim sends the second. `elected` is the create revision
+/// of the leader key, as sent in the Resign request.
 fn round_ops(
     name: &str,
     lease: i64,
@@ -162,8 +162,8 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
     }
 }
 
-/// Returns the calls for one turn at a lock, or at an election of etcd's Election service if `is_election` is set. The
-/// calls first acquire the lock or win the election. In most cases, a final call then unlocks or resigns.
+/// Returns the calls with which a client acquires a lock and, in most cases, releases it again. If `is_election` is
+/// set, the client uses etcd's Election service instead: it campaigns and, in most cases, resigns.
 fn acquire_and_release(is_election: bool, lease: i64, round: u64, rng: &mut Rng) -> Vec<Op> {
     let value_for = |text: &str| format!("{lease} {text} {round}");
     let values = is_election.then(|| ["stands", "leads"].map(value_for));

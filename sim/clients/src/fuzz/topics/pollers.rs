@@ -12,8 +12,8 @@ use gatehouse_judge::record::{HealthProbe, Op};
 /// Probability that a broad plan (a generated test plan with many workloads) gets a client that polls one member.
 const SEED_SHARE: f64 = 0.25;
 
-/// Time over which the polling client spreads its calls in a broad plan (a generated test plan with many workloads), in
-/// milliseconds. The plan's faults start within the same period.
+/// Time over which a polling client spreads its calls, in milliseconds. It applies to broad plans (generated test plans
+/// with many workloads). The faults of such a plan start within the same period.
 const BROAD_PLAN_MS: u64 = 7_000;
 
 /// Number of calls that a polling client makes after its login.

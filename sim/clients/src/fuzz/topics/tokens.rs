@@ -10,8 +10,8 @@ use crate::rng::Rng;
 /// Probability that a broad plan (a generated test plan with many workloads) gets clients that test token expiry.
 const SEED_SHARE: f64 = 0.1;
 
-/// TTL of simple tokens, in milliseconds, in a broad plan (a generated test plan with many workloads) that tests token
-/// expiry.
+/// TTL of simple tokens, in milliseconds. It applies to the broad plans (generated test plans with many workloads) that
+/// test token expiry.
 const BROAD_TTL_MS: u64 = 2_000;
 
 /// Time for which a client leaves its token unused, in milliseconds. This time is slightly longer than the token's TTL,
@@ -66,8 +66,8 @@ pub(in crate::fuzz) fn add_broad(
     });
 }
 
-/// TTL of simple tokens in a focused plan (a short generated test plan with one workload) that tests tokens, in
-/// milliseconds.
+/// TTL of simple tokens, in milliseconds. It applies to the focused plans (short generated test plans with one
+/// workload) that test tokens.
 const FOCUSED_TTL_MS: u64 = 1_000;
 
 /// Adds users with several short-lived tokens each. Some tokens stay in use, some expire unused, and some are

@@ -5,8 +5,8 @@ use crate::plan::jwt::METHODS;
 use crate::plan::{JwtKeyRotationSchedule, KEY_ROTATIONS_MAX, Plan, PlanStep};
 use gatehouse_judge::record::Op;
 
-/// Maximum JWT lifetime that a plan may set, in seconds. The value is ten days. That is more than the largest error
-/// that a plan can give a member's clock.
+/// Maximum JWT lifetime that a plan may set, in seconds. The value is ten days, which exceeds the largest clock skew
+/// that a plan can cause.
 const TTL_S_MAX: u64 = 864_000;
 
 /// The common names (CNs) for which the simulator has client certificates.

@@ -3,8 +3,8 @@
 use super::value::{CheckResult, invalid, latency};
 use crate::plan::{FaultKind, Plan, RandomRange};
 
-/// Maximum number of disk operations that a `power-cut` fault may let pass before it cuts the power. This many
-/// operations correspond to a few thousand commits to disk.
+/// Maximum value of the field `operations` of a `power-cut` fault. That field is the number of disk operations that a
+/// member performs before its power is cut. The maximum corresponds to a few thousand database commits.
 const OPERATIONS_MAX: u64 = 100_000;
 /// Maximum number of bytes that one fault corrupts.
 const ROT_BYTES_MAX: u64 = 4_096;

@@ -31,8 +31,9 @@ use value::{CheckResult, invalid, latency, name, rate, span, time};
 pub const MEMBERS_MAX: u64 = 7;
 /// Maximum number of clients. Each is a task with a connection to every member.
 pub(super) const CLIENTS_MAX: u64 = 64;
-/// Minimum TTL of simple tokens, in heartbeat intervals. A member proposes to refresh a token that is in use up to four
-/// times per TTL. It can propose only on a raft tick, so the TTL must span enough ticks.
+/// Minimum TTL of simple tokens, in heartbeat intervals. While a token is in use, a member proposes a refresh of the
+/// token up to four times per TTL. A member makes these proposals only on a raft tick, once per heartbeat interval.
+/// With a much shorter TTL, a token could therefore expire while in use.
 pub(super) const TOKEN_TTL_HEARTBEATS_MIN: u64 = 10;
 /// Maximum number of steps in a plan. A repeated step counts once for each repetition. This limit keeps histories small
 /// enough for the checker.

@@ -9,8 +9,8 @@ use gatehouse_judge::record::Retention;
 /// duration of the longest possible run.
 const TIME_MS: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 
-/// Maximum number of revisions that a plan may tell automatic compaction to retain. The value equals the highest
-/// revision that a recorded test history can hold.
+/// Maximum value of a plan's auto-compaction retention, in revisions. The value equals the highest revision that a
+/// recorded test history can hold.
 const REVISIONS_MAX: u64 = u32::MAX as u64;
 
 impl Plan {

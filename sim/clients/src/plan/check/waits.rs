@@ -30,11 +30,13 @@ impl Plan {
     }
 }
 
-/// Simulates the clients' progress by removing each step that is not blocked from the front of its client's list. Stops
-/// when every client has finished or is blocked. The labels of the removed steps are added to `done`.
+/// Simulates the clients' progress to detect a deadlock. Each client has a list of remaining steps. The function
+/// removes the first step of a list unless that step still waits for another step. It stops when every client has
+/// finished or is blocked. The labels of the removed steps are added to `done`.
 ///
-/// Returns `None` if all clients finish. On a deadlock, describes the first blocked step. The result then holds the
-/// location of the blocking field, such as `client "alice", step 2, wait_for`, and the label that the step waits for.
+/// Returns `None` if all clients finish. On a deadlock, returns two strings about the first blocked step. One is the
+/// location of the blocking field, such as `client "alice", step 2, wait_for`. The other is the label of the awaited
+/// step.
 fn advance<'p>(
     clients: &mut Vec<(&'p ClientSpec, &'p [PlanStep])>,
     done: &mut BTreeSet<&'p str>,

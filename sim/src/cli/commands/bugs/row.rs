@@ -23,9 +23,9 @@ pub(super) struct BugDetectionResult {
     pub(super) runs_found: usize,
     /// Median number of runs that it takes to detect the bug.
     ///
-    /// The executed runs form a sequence. From each position in the sequence, the runs up to and including the next
-    /// detection are counted, and the median of these counts is taken. The value is `None` if at least half of the
-    /// positions have no such detection.
+    /// Each executed run is taken as a starting point. From there, the runs are counted up to and including the next
+    /// run that detected the bug. This field is the median of those counts. It is `None` if no detection follows for at
+    /// least half of the starting points.
     pub(super) median_runs_to_find: Option<usize>,
     pub(super) seconds_to_find: Option<f64>,
     /// Number of calls in the minimised plan, or `None` if the plan was not minimised.

@@ -9,8 +9,8 @@ use crate::plan::{ClientSpec, ClusterSpec, DelayWindow, MemberSelector, PlanStep
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Probability that a generated plan gets the race of this module, in which an admin revokes a user's access while that
-/// user's calls are in flight.
+/// Probability that a generated plan includes a race in which an admin revokes a user's access while that user's calls
+/// are in flight.
 const SEED_SHARE: f64 = 0.05;
 
 /// Name of the point in the server at which the calls are delayed: after the member has looked up their token, and

@@ -12,12 +12,12 @@ use crate::plan::{ClientSpec, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::{GrantKind, Op};
 
-/// Probability that a generated plan gets a client that tests request options that need additional permissions, such as
-/// `prev_kv`.
+/// Probability that a generated plan gets a client for testing request options such as `prev_kv`. These options require
+/// additional permissions.
 const SEED_SHARE: f64 = 0.2;
 
-/// Name of the user who sends the requests of this module. The client that logs in as this user has the same name. The
-/// user has a role that no other user has.
+/// Name of the user who tests request options such as `prev_kv`. The client that logs in as this user has the same
+/// name. The user has a role that no other user has.
 pub(in crate::fuzz) const USER: &str = "erin";
 
 /// A key that the user may write but not read.
@@ -27,7 +27,7 @@ const READ_WRITE_KEY: &str = "f";
 /// A key that the user may neither read nor write. It is attached to [`SHARED_LEASE`].
 const FORBIDDEN_KEY: &str = "g";
 
-/// ID of a lease that holds only keys that the test user may write. No other client uses this lease or
+/// ID of a lease whose attached keys are all writable by the test user. No other client uses this lease or
 /// [`SHARED_LEASE`].
 const OWN_LEASE: i64 = 21;
 /// ID of a lease that holds [`FORBIDDEN_KEY`], the key that the test user may not access.
@@ -39,8 +39,8 @@ const TTL_S: i64 = 3_600;
 /// Pause between the client's calls, in milliseconds.
 const PAUSE: RandomRange = RandomRange { low: 0, high: 300 };
 
-/// In a random share of the plans, adds a client that tests request options that need additional permissions, such as
-/// `prev_kv`. Also adds the set-up steps that create the client's user and leases.
+/// In a random share of the plans, adds a client for testing request options such as `prev_kv`. These options require
+/// additional permissions. Also adds the set-up steps that create the client's user and leases.
 pub(in crate::fuzz) fn add_broad(
     setup: &mut Vec<PlanStep>,
     clients: &mut Vec<ClientSpec>,

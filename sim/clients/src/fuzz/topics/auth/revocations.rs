@@ -11,8 +11,7 @@ use crate::plan::{ClientSpec, DelayWindow, PlanStep, RandomRange};
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
-/// Probability that a generated plan gets the race of this module, in which an admin revokes a user's access during
-/// that user's call.
+/// Probability that a generated plan includes a race in which an admin revokes a user's access during that user's call.
 const SEED_SHARE: f64 = 0.2;
 
 /// Keys that alice may read and write from the start.

@@ -18,14 +18,15 @@ const SEED_SHARE: f64 = 0.25;
 /// Longest pause between the client's calls, in milliseconds.
 const PAUSE_MS_MAX: u64 = 600;
 
-/// The auth check that a generated client tests. The client's calls are built so that this check alone decides whether
-/// they are allowed.
+/// The auth check that a generated client tests. The outcome of the client's calls depends on this one check only, so
+/// that no other check can hide a bug in it.
 #[derive(Clone, Copy)]
 enum AuthCheckUnderTest {
     /// The permission check for a comparison inside a nested transaction.
     InnerComparison,
-    /// The permission check for a key that is also the exclusive end of a permitted range. The range does not cover the
-    /// key, so only the user's separate permission on that single key allows the call.
+    /// The permission check for a key at the exclusive end of a permitted range. For example, a user may read the range
+    /// from `a` to `c`, which excludes `c`. A read of `c` is then allowed only by the user's separate permission on
+    /// that single key.
     LastKey,
     /// The check that prevents the user `root` from being deleted, or from losing the role `root`, while auth is
     /// enabled.

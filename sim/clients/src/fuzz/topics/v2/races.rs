@@ -221,8 +221,8 @@ impl V2PermissionRaceBuilder<'_> {
         });
     }
 
-    /// Makes member 1 pause whenever it reaches the point in the server's code that is called `name`. This replaces any
-    /// delay that the plan already has at that point, so no other member pauses there.
+    /// Makes member 1 pause whenever it reaches a named point in the server's code. `name` identifies the point. Any
+    /// earlier delay of the plan at that point is replaced, so no other member pauses there.
     fn add_delay_window(&mut self, name: &str) {
         set_delay(
             self.windows,
