@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn list_of_delays_is_extended_only_with_delays_after_its_last_one() {
+    fn delay_combination_is_extended_only_with_later_delays() {
         let all = |schedule: Schedule, points| extensions(&schedule, points).collect::<Vec<_>>();
         assert_eq!(all(vec![], 2), [[1], [2]]);
         assert_eq!(all(vec![2], 4), [[2, 3], [2, 4]]);

@@ -45,7 +45,7 @@ fn without_member_events(mut history: History) -> History {
 }
 
 #[test]
-fn checker_accepts_correct_histories_that_contain_only_client_calls() {
+fn checker_accepts_correct_histories_with_only_client_calls() {
     for name in ["single-member", "login-vs-change-password", "stolen-token"] {
         for seed in 1..=3 {
             let verdict = verdict_of(&client_only_history(name, seed, None));
@@ -59,7 +59,7 @@ fn checker_accepts_correct_histories_that_contain_only_client_calls() {
 /// the members' events from each history, and checks the rest. No verdict may be a violation, and at least 90 % of the
 /// verdicts must be "ok".
 #[test]
-fn client_calls_suffice_to_check_most_plans_for_real_clusters() {
+fn checker_reaches_a_verdict_on_most_histories_from_client_calls_alone() {
     let options = RunOptions {
         general: true,
         brief: true,
@@ -112,7 +112,7 @@ fn checker_detects_planted_bugs_in_histories_with_only_client_calls() {
 /// For a violation, the checker lists a set of calls as the counterexample. The responses to these calls must be enough
 /// to show the violation, and none of them may be superfluous.
 #[test]
-fn counterexample_keeps_only_the_responses_needed_to_show_the_violation() {
+fn counterexample_for_a_violation_is_minimal() {
     let minimal = std::thread::scope(|scope| {
         // Seed 1 is skipped, because the search takes half a minute on it for the last bug in the list.
         let threads = (2..=4).map(|seed| scope.spawn(move || count_minimal_counterexamples(seed)));

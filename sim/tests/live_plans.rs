@@ -44,7 +44,7 @@ fn signatures(report: &Report) -> Vec<&str> {
 }
 
 #[test]
-fn generated_plans_report_no_violation_on_a_correct_server() {
+fn generated_plans_pass_on_a_correct_server() {
     for seed in 1..=10 {
         let report = run_and_check(generate_live_plan(seed, ClusterUse::Disposable), seed, None);
         assert_eq!(report.verdict.kind, VerdictKind::Ok, "{seed}: {report:#?}");
@@ -52,7 +52,7 @@ fn generated_plans_report_no_violation_on_a_correct_server() {
 }
 
 #[test]
-fn generated_plans_report_the_expected_findings_for_each_planted_bug() {
+fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
     let administration = [
         "alarm/permission",
         "compact/permission",
@@ -89,7 +89,7 @@ fn generated_plans_report_the_expected_findings_for_each_planted_bug() {
 }
 
 #[test]
-fn scenarios_adapted_to_a_real_cluster_still_detect_their_planted_bugs() {
+fn planted_bugs_are_still_detected_after_adapting_scenarios_to_a_real_cluster() {
     for (name, bug, expected) in [
         (
             "watch-across-revocation",

@@ -38,7 +38,7 @@ fn verdict(run: &FinishedRun) -> (VerdictKind, Option<&str>) {
 }
 
 #[test]
-fn verdict_is_ok_if_a_run_has_as_many_calls_as_expected() {
+fn verdict_is_ok_if_a_run_reaches_the_required_minimum_of_calls() {
     let run = run_plan(&format!("{BASE}[expect]\nallowed = 20\n"), false);
     assert_eq!(
         verdict(&run),
@@ -50,7 +50,7 @@ fn verdict_is_ok_if_a_run_has_as_many_calls_as_expected() {
 }
 
 #[test]
-fn verdict_is_undecided_if_a_run_has_fewer_calls_than_expected() {
+fn verdict_is_undecided_if_a_run_has_too_few_calls() {
     for general in [false, true] {
         let run = run_plan(&format!("{BASE}[expect]\ndenied = 1\n"), general);
         assert_eq!(verdict(&run), (VerdictKind::Undecided, Some("coverage")));
@@ -196,7 +196,7 @@ fn cluster_recovers_from_every_kind_of_injected_fault() {
 
 /// Member n1 signs JWTs with a TTL of two seconds, and its clock is ten seconds behind the other members' clocks.
 #[test]
-fn client_stops_retrying_when_clock_skew_expires_every_new_jwt() {
+fn client_stops_retrying_if_every_new_jwt_appears_expired_due_to_clock_skew() {
     let text = r#"
 version = 1
 name = "apart"
@@ -368,7 +368,7 @@ fn explanation_of_a_violation_mentions_one_of_the_offending_calls() {
 }
 
 #[test]
-fn verdict_is_undecided_if_the_token_limit_blocks_the_liveness_check() {
+fn verdict_is_undecided_if_the_liveness_check_hits_the_auth_token_limit() {
     let plan = r#"
 version = 1
 name = "full"

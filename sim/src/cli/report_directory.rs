@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn saving_a_history_backs_up_a_same_named_history_of_another_plan() {
+    fn history_of_a_different_plan_is_backed_up_before_being_overwritten() {
         let directory = tempfile::TempDir::new().unwrap();
         for (key, files) in [("a", 1), ("a", 1), ("b", 2)] {
             let text = format!(

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn new_fuzz_command_backs_up_an_existing_results_file() {
+    fn fuzzing_without_resume_backs_up_an_existing_results_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("fuzz.runs.jsonl");
         for seed in 1..=2 {

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn client_wait_lasts_from_first_attempt_until_success_or_denial() {
+    fn measured_client_wait_time_includes_failed_attempts() {
         let rows = [
             (vec![(0, 5, ok()), (100, 110, ok())], (2, 10)),
             (
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn coverage_failure_message_lists_every_count_that_is_too_low() {
+    fn insufficient_coverage_message_lists_every_unmet_minimum() {
         let history = history(&[
             (0, 1, ok()),
             (2, 3, ok()),

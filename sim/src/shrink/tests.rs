@@ -115,7 +115,7 @@ fn minimisation_returns_none_if_the_failure_is_not_reproducible() {
 /// twice, once with a put and once with a delete. Both violate the same property, and the minimiser must not switch
 /// from one to the other.
 #[test]
-fn minimiser_preserves_the_original_violation_when_a_plan_has_two() {
+fn minimiser_does_not_switch_to_a_different_violation() {
     let text = r#"
 version = 1
 name = "two-ways"

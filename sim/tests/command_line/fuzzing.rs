@@ -27,7 +27,7 @@ fn fuzz_seed_gives_the_same_trace_hash_in_every_command() {
 }
 
 #[test]
-fn saved_plan_of_a_failing_fuzz_run_replays_without_a_seed_argument() {
+fn plan_saved_by_the_fuzzer_can_be_replayed_without_a_seed_argument() {
     let report = tempfile::tempdir().unwrap();
     let bug = ["--bug", "stale-member-check/a", "--format", "json"];
     let fuzz = [&["fuzz", "--seeds", "1..40", "--profile", "auth"], &bug[..]].concat();
@@ -171,7 +171,7 @@ fn fuzz_resumes_from_a_truncated_results_file() {
 }
 
 #[test]
-fn fuzz_command_exits_2_if_another_process_locked_its_results_file() {
+fn fuzz_command_exits_2_if_the_results_file_is_locked() {
     let report = tempfile::tempdir().unwrap();
     let results = report.path().join("fuzz-default.runs.jsonl");
     let first = std::fs::File::create(&results).unwrap();
@@ -254,7 +254,7 @@ fn planted_bug_is_found_by_fuzzing_and_its_plan_is_minimised() {
 }
 
 #[test]
-fn failure_with_a_seed_above_2_to_the_63_is_saved_replayed_and_reported() {
+fn failing_run_with_a_seed_above_i64_max_can_be_replayed() {
     const SEED: &str = "18446744073709551615";
     let report = tempfile::tempdir().unwrap();
     let run = |command: &str| {
@@ -280,7 +280,7 @@ fn failure_with_a_seed_above_2_to_the_63_is_saved_replayed_and_reported() {
 }
 
 #[test]
-fn command_line_warns_that_it_ignores_the_madsim_seed_variable() {
+fn setting_the_madsim_seed_variable_prints_a_warning() {
     let report = tempfile::tempdir().unwrap();
     let mut command = command(report.path(), &["scenarios"]);
     let output = command.env("MADSIM_TEST_SEED", "7").output().unwrap();

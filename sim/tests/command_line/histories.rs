@@ -9,7 +9,7 @@ use std::process::Stdio;
 const EXAMPLES: &str = "sim/judge/tests/histories/examples";
 
 #[test]
-fn check_command_infers_the_data_model_or_takes_it_from_the_model_flag() {
+fn check_command_infers_the_data_model_unless_the_model_flag_is_given() {
     let report = tempfile::tempdir().unwrap();
     let stale = format!("{EXAMPLES}/stale-read.edn");
     let inferred = simulate(report.path(), &["check", &stale]);
@@ -216,7 +216,7 @@ fn run_command_prefers_a_scenario_to_a_directory_of_the_same_name() {
 }
 
 #[test]
-fn check_command_takes_one_history_from_the_folder_of_a_jepsen_run() {
+fn check_command_reads_only_one_history_per_jepsen_run_directory() {
     let store = tempfile::tempdir().unwrap();
     let run = store.path().join("lin-kv/20260101T000000");
     std::fs::create_dir_all(run.join("node-logs")).unwrap();
@@ -247,7 +247,7 @@ fn check_command_takes_one_history_from_the_folder_of_a_jepsen_run() {
 }
 
 #[test]
-fn check_command_judges_a_real_clusters_history_by_the_rules_in_its_header() {
+fn check_command_applies_the_rule_set_named_in_the_history_header() {
     let report = tempfile::tempdir().unwrap();
     let file = report.path().join("live-1.jsonl");
     let events = r#"{"at_us":1,"event":"invoke","call":1,"client":"alice","member":1,"op":{"do":"get","key":"a"}}

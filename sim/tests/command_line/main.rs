@@ -50,7 +50,7 @@ const LOGIN: &str = "scenarios/login-vs-change-password.toml";
 const SINGLE: &str = "scenarios/single-member.toml";
 
 #[test]
-fn run_command_prints_one_json_line_per_run_and_saves_the_first_history() {
+fn run_command_prints_one_json_line_per_run() {
     let report = tempfile::tempdir().unwrap();
     let output = simulate(
         report.path(),
@@ -280,7 +280,7 @@ fn invalid_input_exits_2_with_an_error_message() {
 }
 
 #[test]
-fn run_accepts_a_scenario_name_instead_of_a_path() {
+fn run_command_accepts_a_scenario_name_instead_of_a_path() {
     let report = tempfile::tempdir().unwrap();
     let arguments = ["run", "single-member", "--seed", "1", "--format", "json"];
     let run = simulate(report.path(), &arguments);

@@ -24,7 +24,7 @@ fn history_lines(run: &Value) -> Vec<String> {
 }
 
 #[test]
-fn run_branched_at_an_event_matches_the_original_run_only_up_to_that_event() {
+fn run_reseeded_midway_diverges_only_after_the_reseed() {
     let report = tempfile::tempdir().unwrap();
     let replay = |name: &str| {
         json_result(
@@ -95,12 +95,12 @@ fn explore_command_finds_planted_race_between_login_and_password_change() {
 }
 
 #[test]
-fn explore_command_finds_planted_bug_in_which_a_follower_uses_stale_permissions() {
+fn explore_command_finds_planted_use_of_stale_permissions_on_a_follower() {
     assert_race_is_covered("race-stale-follower", "stale-member-check/a");
 }
 
 #[test]
-fn explore_command_finds_planted_bug_in_which_a_follower_rejects_a_new_token() {
+fn explore_command_finds_planted_rejection_of_a_new_token_by_a_follower() {
     assert_race_is_covered("race-token-lag", "token-activation-lag");
 }
 
@@ -110,7 +110,7 @@ fn explore_command_finds_planted_race_between_write_and_role_revocation() {
 }
 
 #[test]
-fn explore_command_resumes_an_interrupted_search_and_exits_1_if_planted_bug_is_not_found() {
+fn explore_command_resumes_an_interrupted_search() {
     let report = tempfile::tempdir().unwrap();
     let command = "explore race-revoked-write --shard 2/8 --bug lock-key-stays";
     let first = json_result(report.path(), command, 1);
@@ -195,7 +195,7 @@ fn why_command_reports_the_event_that_made_a_failure_inevitable() {
 }
 
 #[test]
-fn replay_with_until_flag_shows_a_new_token_on_the_leader_but_not_yet_on_a_follower() {
+fn replay_command_shows_member_states_at_the_requested_time() {
     let report = tempfile::tempdir().unwrap();
     let options = "race-token-lag --bug token-activation-lag";
     let found = json_result(report.path(), &format!("explore {options}"), 0);

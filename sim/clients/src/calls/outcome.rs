@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_errors_that_rule_out_any_effect_are_classified_as_refused() {
+    fn call_is_classified_as_refused_only_if_it_certainly_had_no_effect() {
         let rows = [
             (
                 Code::PermissionDenied,

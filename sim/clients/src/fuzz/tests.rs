@@ -21,7 +21,7 @@ fn generated_plans_are_valid_and_round_trip_through_toml() {
 }
 
 #[test]
-fn jwt_plans_require_a_successful_call_unless_their_only_signing_member_is_lost() {
+fn generated_jwt_plan_expects_successful_calls_if_several_members_can_sign_tokens() {
     let is_exempt = |seed: &u64| broad_plan(FuzzProfile::Jwt, *seed).expect.allowed == 0;
     let exempt: Vec<u64> = SEEDS.filter(is_exempt).collect();
     assert!((1..100).contains(&exempt.len()), "{exempt:?}");
@@ -48,7 +48,7 @@ fn same_seed_gives_same_plan_and_different_seeds_give_different_plans() {
 }
 
 #[test]
-fn leases_and_watches_each_appear_in_about_a_third_of_broad_plans() {
+fn leases_and_watches_each_appear_in_about_a_third_of_mixed_workload_plans() {
     let count = |matches_op: fn(&Op) -> bool| {
         let has_op = |seed: &u64| {
             let clients = broad_plan(FuzzProfile::Default, *seed).clients;
@@ -119,7 +119,7 @@ fn kind(kind: &FaultKind) -> String {
 }
 
 #[test]
-fn generated_slow_clusters_without_faults_count_as_healthy() {
+fn generated_slow_cluster_without_faults_is_required_to_stay_available() {
     let is_about_costs = |seed: &u64| {
         let rng = &mut part_rng(FuzzProfile::Default, *seed, GeneratedPlanPart::Costs);
         costs::is_slow_cluster_plan(FuzzProfile::Default, rng)
@@ -136,7 +136,7 @@ fn generated_slow_clusters_without_faults_count_as_healthy() {
 }
 
 #[test]
-fn plans_generated_for_a_real_cluster_are_valid_and_need_no_adapting() {
+fn plans_generated_for_a_real_cluster_are_usable_without_changes() {
     for cluster_use in [ClusterUse::Shared, ClusterUse::Disposable] {
         for seed in 1..=200 {
             let generated = generate_live_plan(seed, cluster_use);
@@ -149,7 +149,7 @@ fn plans_generated_for_a_real_cluster_are_valid_and_need_no_adapting() {
 }
 
 #[test]
-fn cluster_wide_calls_are_generated_for_disposable_clusters_but_not_shared_ones() {
+fn cluster_wide_calls_are_generated_only_for_disposable_clusters() {
     let names = |cluster_use| -> BTreeSet<&str> {
         let clients = (1..=200).flat_map(|seed| generate_live_plan(seed, cluster_use).clients);
         let steps = clients.flat_map(|client| client.steps);

@@ -302,7 +302,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn list_of_fault_time_field_names_is_complete() {
+    fn field_name_list_of_the_fault_time_struct_is_complete() {
         let time = FaultTime {
             at_ms: RandomRange { low: 1, high: 2 },
             wait_for: Some("a".into()),

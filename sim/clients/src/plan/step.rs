@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn list_of_step_option_field_names_is_complete() {
+    fn field_name_list_of_the_step_options_struct_is_complete() {
         let table = toml::Table::try_from(all_options_set()).unwrap();
         let mut names: Vec<&str> = OPTION_FIELDS.to_vec();
         names.sort_unstable();

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nearest_returns_the_name_with_the_smallest_edit_distance() {
+    fn suggested_name_has_the_smallest_edit_distance() {
         let names = ["token-lag", "token-limits", "new-enemy"];
         assert_eq!(nearest("token-limit", names), Some("token-limits"));
         assert_eq!(nearest("", names), Some("token-lag"));
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn listed_bug_names_are_valid_and_a_misspelt_name_gets_a_suggestion() {
+    fn misspelt_planted_bug_name_gets_a_suggestion() {
         let names = bug_names();
         assert!(names.iter().all(|name| !Bug::named(name).is_empty()));
         assert!(names.contains(&"authn-changepw-toctou"));

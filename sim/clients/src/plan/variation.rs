@@ -171,14 +171,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variations_round_trip_through_text() {
+    fn seed_suffix_round_trips_through_text() {
         for text in ["", "/0:1", "/120:3/200:1", "+4+17", "/9:2+1"] {
             assert_eq!(text.parse::<RunVariation>().unwrap().to_string(), text);
         }
     }
 
     #[test]
-    fn error_for_a_malformed_variation_describes_the_valid_syntax() {
+    fn error_for_a_malformed_seed_suffix_describes_the_valid_syntax() {
         for (text, expected) in [
             ("120:3", "expected /EVENT:K (switch to random sequence K"),
             ("/120", "expected EVENT:K"),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn adding_a_branch_to_a_variation_removes_the_branches_at_later_events() {
+    fn adding_an_rng_reseed_point_removes_later_reseed_points() {
         let variation: RunVariation = "/10:1/20:2+3".parse().unwrap();
         assert_eq!(variation.branched(15, 7).to_string(), "/10:1/15:7+3");
     }

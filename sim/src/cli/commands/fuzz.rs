@@ -186,7 +186,7 @@ mod tests {
     use clap::Parser as _;
 
     #[test]
-    fn fuzz_command_succeeds_if_its_shard_has_no_seeds() {
+    fn fuzz_command_succeeds_on_an_empty_shard_of_seeds() {
         let directory = tempfile::tempdir().unwrap();
         let report = directory.path().join("report");
         let line = "gatehouse-sim fuzz --seeds 1..3 --shard 4/4 --report";

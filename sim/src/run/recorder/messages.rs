@@ -235,7 +235,7 @@ mod tests {
     type MessageLossCase = (&'static [(LinkOrMemberOutage, u64, u64)], &'static str);
 
     #[test]
-    fn lost_raft_message_is_attributed_to_the_first_outage_it_encountered() {
+    fn loss_of_a_raft_message_is_attributed_to_the_earliest_relevant_outage() {
         use LinkOrMemberOutage::{DownOrPaused, Isolated, LinkCut};
         let rows: &[MessageLossCase] = &[
             (&[], "no connection"),

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn trace_hash_changes_if_an_event_or_its_time_or_message_count_changes() {
+    fn trace_hash_changes_if_any_hashed_input_changes() {
         let base = hash_of(5, 7, &What::Healed);
         assert_eq!(hash_of(5, 7, &What::Healed), base);
         assert_ne!(hash_of(6, 7, &What::Healed), base);

@@ -130,7 +130,7 @@ fn out_of_range_values_are_rejected_with_the_field_name() {
 }
 
 #[test]
-fn invalid_cluster_and_token_settings_are_rejected() {
+fn plan_with_an_invalid_cluster_configuration_is_rejected() {
     assert_errors(&[
         (
             "members = 3",
@@ -176,7 +176,7 @@ fn invalid_cluster_and_token_settings_are_rejected() {
 }
 
 #[test]
-fn steps_with_invalid_references_or_conflicting_options_are_rejected() {
+fn plan_step_with_invalid_options_is_rejected() {
     assert_errors(&[
         (
             "wait_for = \"in\"",
@@ -252,7 +252,7 @@ fn txn_of(inner: &str) -> String {
 }
 
 #[test]
-fn transactions_that_nest_too_deeply_or_hold_invalid_ops_are_rejected() {
+fn plan_with_an_invalid_transaction_is_rejected() {
     let put = "do = \"put\", key = \"k\", value = \"v\"";
     let nested = |depth| (1..=depth).fold(put.to_owned(), |inner, _| txn_of(&inner));
     let plan = |step: &str| BASE.replacen(put, step, 1);
@@ -278,7 +278,7 @@ fn transactions_that_nest_too_deeply_or_hold_invalid_ops_are_rejected() {
 }
 
 #[test]
-fn invalid_faults_and_delay_windows_are_rejected() {
+fn plan_with_an_invalid_fault_or_delay_is_rejected() {
     let rows = [
         (
             "[[window]]\nname = \"commit-to-publish\"\nms = [9, 3]",
@@ -388,7 +388,7 @@ fn invalid_disk_faults_are_rejected() {
 }
 
 #[test]
-fn unknown_name_in_expected_coverage_points_is_rejected() {
+fn plan_expecting_an_unknown_coverage_counter_is_rejected() {
     let known = format!("{BASE}[expect.marks]\ncommit-to-publish = 1\ntoken-waited = 1\n");
     assert_eq!(toml::from_str::<Plan>(&known).unwrap().check(), Ok(()));
     let message = validation_error(&format!("{BASE}[expect.marks]\ntoken-wait = 1\n"));
@@ -413,7 +413,7 @@ fn checker_is_given_the_largest_clock_drift_in_the_plan() {
 }
 
 #[test]
-fn parse_error_names_line_column_and_field() {
+fn parse_error_includes_the_location_of_the_invalid_field() {
     let text = BASE.replacen("repeat = 3", "repaet = 3", 1);
     let error = toml::from_str::<Plan>(&text).unwrap_err().to_string();
     assert!(error.contains("line 12, column"), "{error}");
@@ -421,7 +421,7 @@ fn parse_error_names_line_column_and_field() {
 }
 
 #[test]
-fn invalid_cluster_token_client_and_bug_settings_are_rejected() {
+fn plan_with_an_invalid_setting_is_rejected() {
     assert_errors(&[
         (
             "members = 3",
@@ -479,7 +479,7 @@ fn invalid_cluster_token_client_and_bug_settings_are_rejected() {
 }
 
 #[test]
-fn copies_of_a_plan_client_get_numbered_names() {
+fn copies_of_a_client_get_numbered_names() {
     let text = BASE.replacen(", label = \"in\"", "", 1);
     let text = text.replacen(", wait_for = \"in\"", "", 1);
     let text = text.replacen("name = \"alice\"", "name = \"alice\"\ncopies = 2", 1);

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn median_runs_to_detect_a_bug_considers_every_starting_position() {
+    fn runs_needed_to_detect_a_bug_are_reported_as_a_median() {
         assert_eq!(median_runs_to_find(&[true, true, true]), Some(1));
         // The five starting points need 3, 2, 1, 2 and 1 runs.
         assert_eq!(
