@@ -109,8 +109,8 @@ pub enum Retention {
     /// Keeps all history: automatic compaction is disabled.
     #[default]
     Everything,
-    /// Keeps the history of this length of time: every revision that was the newest at some moment in that period. The
-    /// duration must not be zero.
+    /// Keeps the recent history, going back by this duration. Every revision that was current at some moment in that
+    /// period stays readable. The duration must not be zero.
     Time(Duration),
     /// Keeps this many revisions, at least one.
     Revisions(i64),
@@ -215,8 +215,9 @@ pub struct Config {
     /// Lifetime of a simple token after its last use. It must be at least [`TOKEN_TTL_HEARTBEATS_MIN`] heartbeat
     /// intervals.
     ///
-    /// All members must use the same value. A member tells the leader that a token is in use at intervals that grow
-    /// with this value. A leader with a smaller value would therefore expire tokens that are still in use.
+    /// All members must use the same value. Each member periodically tells the leader which tokens are in use, and a
+    /// member with a longer lifetime reports less often. A leader with a shorter lifetime could therefore expire a
+    /// token between two reports.
     pub token_ttl: Duration,
     /// Limits on the number of simple tokens. They are enforced for the logins that this member receives.
     pub token_limits: TokenLimits,
@@ -226,8 +227,8 @@ pub struct Config {
     pub watch: WatchRules,
     /// Maximum number of operations in one branch of a transaction.
     pub max_txn_ops: usize,
-    /// Maximum size of a request that this member accepts from a client, in bytes. If another member has accepted a
-    /// larger request, this member still replicates and applies it.
+    /// Maximum size of a request that this member accepts from a client, in bytes. The limit does not apply to log
+    /// entries: this member still replicates and applies a larger request that another member has accepted.
     pub max_request_bytes: usize,
     /// Number of applied entries after which the log is truncated, at least 1. The value may differ between members.
     pub snapshot_count: u64,
@@ -272,8 +273,8 @@ pub struct ExtraConfig {
     /// Version settings for rolling upgrades: the version that the member advertises, and whether its peers may run
     /// another one.
     pub age: VersionConfig,
-    /// Whether the member makes itself the only member of a new cluster, with the data that it has
-    /// (`--force-new-cluster`). The setting has no effect if the previous start had it too.
+    /// Whether the member keeps its data but becomes the only member of a new cluster (`--force-new-cluster`). The
+    /// setting is ignored if it was also set at the previous start.
     pub force_new_cluster: bool,
     /// Hash of a new password for the user `root`, from `gatehouse reset-root-password`. The member sets this password
     /// for the whole cluster before it reports that it is ready.

@@ -85,8 +85,8 @@ pub(super) fn unix_sockets(urls: &[HttpUrl]) -> Vec<UnixSocket> {
 pub(super) struct HttpUrl {
     /// Whether the scheme is `https` or `unixs`.
     pub(super) secure: bool,
-    /// Host name, IPv4 address, or IPv6 address in brackets. For a Unix socket, this is the host name that the server's
-    /// TLS certificate must contain, which is derived from the socket's file name.
+    /// Host name, IPv4 address, or IPv6 address in brackets. For a Unix socket, the host name is derived from the
+    /// socket's file name, and is used to verify the server's TLS certificate.
     pub(super) host: String,
     /// TCP port, or 0 for a Unix socket.
     pub(super) port: u16,

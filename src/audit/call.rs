@@ -187,11 +187,11 @@ impl CallAuditRecorder {
         });
     }
 
-    /// Adds the call's record to the audit log, if the audit level covers the call. A stream is recorded when it is
-    /// allowed, and a second time if it later ends with an error.
+    /// Adds the call's record to the audit log, if the configured audit level includes this kind of call. A streaming
+    /// call gets one record when it is allowed, and a second record if it later ends with an error.
     ///
-    /// The record of a rejected call is based on the state that rejected it. If no such state has been stored, the
-    /// closure `current` supplies the member's current state.
+    /// To explain a rejection, the record needs the member's state at the time of the rejection. If this recorder has
+    /// not stored that state, it calls the closure `current` and uses the current state instead.
     pub(crate) fn finish(
         &self,
         outcome: impl FnOnce() -> CallOutcome,

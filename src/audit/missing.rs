@@ -9,14 +9,14 @@ use crate::state::{
 /// A permission that a denied call needed.
 pub(super) enum MissingPermission {
     Role(&'static str),
-    /// The call needs this maintenance role, such as `gatehouse:backup`. The boolean is true if the cluster has an
-    /// ordinary role with the same name, which does not allow maintenance calls.
+    /// The call needs this maintenance role, such as `gatehouse:backup`. The boolean is true if that name is already
+    /// taken by an ordinary role. An ordinary role does not allow maintenance calls, whatever its name.
     Maintenance(MaintenanceRole, bool),
     Keys {
         kind: PermissionKind,
         range: RawRange,
-        /// Id of a lease that the request named, if the permission is needed only because the key is attached to that
-        /// lease.
+        /// Id of the lease that makes this permission necessary. It is set if the request refers to the key only
+        /// indirectly, through the key's lease.
         lease: Option<i64>,
     },
 }

@@ -36,8 +36,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use writer::AuditWriter;
 
-/// Maximum time for which a member waits for the audit log to be synced. A member waits for that before it syncs its
-/// store, and before it exits.
+/// Maximum time for which a member waits for a sync of the audit log. The member requests such a sync before it syncs
+/// its store, and before it exits.
 const SYNC_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Handle to a member's audit log. Clones refer to the same log. The default value is a log that is switched off.
@@ -47,8 +47,8 @@ pub(crate) struct AuditLog(Option<Arc<EnabledAuditLog>>);
 struct EnabledAuditLog {
     level: AuditLevel,
     queue: Arc<AuditRecordQueue>,
-    /// Number of the latest request to sync the audit log that the writer task has handled, whether or not the sync
-    /// succeeded. Sync requests are numbered from 1.
+    /// Serial number of the latest sync request that the audit log's writer task has handled. A request counts as
+    /// handled even if the sync failed. Sync requests are numbered from 1.
     answered: WatchedValue<u64>,
     observer: Arc<dyn Observer>,
 }
@@ -122,9 +122,10 @@ impl AuditLog {
         log.queue.push(line);
     }
 
-    /// Adds a `change` record to the audit log if an applied log entry has changed a user or a role, or has enabled or
-    /// disabled auth. `is_own` returns true if the entry belongs to a call that this member received. Only a planted
-    /// bug uses it.
+    /// Adds a `change` record to the audit log if the applied log entry was an auth change. An auth change modifies a
+    /// user or a role, or enables or disables auth.
+    ///
+    /// The closure `is_own` returns true if this member proposed the entry. Only a planted bug calls that closure.
     pub(crate) fn applied(
         &self,
         command: &Command,

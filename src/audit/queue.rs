@@ -15,9 +15,9 @@ use tokio::sync::Notify;
 /// that would exceed the limit are dropped.
 const PENDING_BYTES_MAX: usize = 16 << 20;
 
-/// Additional queue space, in bytes, that only two kinds of audit record may use: `change` (an auth change) and `gap`
-/// (log entries skipped by a raft snapshot). A flood of client calls therefore cannot cause these records to be
-/// dropped.
+/// Queue space, in bytes, that is reserved for two kinds of audit record: `change` (an auth change) and `gap` (log
+/// entries skipped by a raft snapshot). Records of client calls cannot use this space, so a flood of calls cannot cause
+/// a `change` or `gap` record to be dropped.
 const RESERVED_BYTES: usize = 16 << 20;
 
 /// Total size of the queued audit records, in bytes, at which the writer task is woken to write them at once. Below
@@ -31,8 +31,8 @@ pub(crate) struct AuditCounts {
     pub(crate) records: u64,
     /// Number of records that were dropped because the queue was full.
     pub(crate) dropped: u64,
-    /// Number of audit records that are not durable yet. A record that was dropped from the full queue is included
-    /// until the `dropped` record that reports the loss is durable.
+    /// Number of audit records that are not durable yet. The number includes records that were dropped because the
+    /// queue was full. Those stay in the count until their loss is durably reported by a `dropped` record.
     pub(crate) pending: u64,
     /// Number of failed attempts to write, sync or reopen the file.
     pub(crate) errors: u64,
@@ -59,11 +59,11 @@ struct AuditQueueState {
     /// and the records that the writer task has taken from the queue but not yet synced.
     pending_bytes: usize,
     counts: AuditCounts,
-    /// Number of audit records that were dropped because the queue was full, and that no `dropped` record has reported
-    /// yet.
+    /// Number of lost audit records that have not been reported yet. Records are lost when the queue is full, and a
+    /// later record of the kind `dropped` reports the loss.
     unreported: u64,
-    /// First and last raft log index of the `change` and `gap` records that were dropped from the full queue and have
-    /// not been reported yet. The next `dropped` record includes both indexes.
+    /// Range of raft log indexes (first and last) for which `change` or `gap` records were dropped because the queue
+    /// was full. The next `dropped` record reports this range and clears it.
     unreported_changes: Option<(u64, u64)>,
     /// First and last raft log index of the `change` records (auth changes) and `gap` records (log entries skipped by a
     /// raft snapshot) that may not be durable yet.

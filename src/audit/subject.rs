@@ -30,9 +30,9 @@ pub(crate) struct RequestTargets {
     granted: Vec<V2Grant>,
     /// Roles or key patterns that a v2 request revokes.
     revoked: Vec<V2Grant>,
-    /// The complete new list of a v2 user's roles, or of a v2 role's key patterns. It is set under
-    /// `--v2-auth=receiver`, where a log entry replaces the whole user or role instead of granting and revoking single
-    /// items.
+    /// The complete new list of a v2 user's roles, or of a v2 role's key patterns. It is set only with
+    /// `--v2-auth=receiver`. In that mode, a log entry replaces the whole user or role instead of granting and revoking
+    /// single items.
     holds: Vec<V2Grant>,
 }
 

@@ -26,13 +26,13 @@ pub(super) struct AuditWriter {
     file: AppendFile,
     path: PathBuf,
     queue: Arc<AuditRecordQueue>,
-    /// Publishes the serial number of the latest request to sync the audit log that this writer has handled. The task
-    /// that made the request waits for this number.
+    /// Channel on which this writer announces that it has handled a request to sync the audit log. The value is the
+    /// serial number of that request. The requesting task waits for this number.
     answer: WatchedValueSetter<u64>,
     last_request: u64,
-    /// Whole lines that were taken from the queue and are not durable yet.
+    /// Audit records, as complete JSON lines, that the writer has taken from the queue but has not synced yet.
     unsynced: Vec<u8>,
-    /// Time at which the oldest audit record that is not synced yet was taken from the queue.
+    /// Time at which the writer took the oldest unsynced audit record from the queue.
     unsynced_since: Instant,
     /// Number of bytes at the start of the buffer `unsynced` that have already been written to the file. Only complete
     /// lines are counted.

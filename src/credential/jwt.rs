@@ -123,8 +123,8 @@ impl Jwt {
         })
     }
 
-    /// Spawns a task that reloads changed key files, and ends when this value is dropped. Does nothing if the keys did
-    /// not come from files.
+    /// Spawns a task that reloads the key files whenever they change. The task ends when this `Jwt` is dropped. No task
+    /// is spawned if the keys did not come from files.
     pub(crate) fn start_reloading(&self) {
         let Some(reloader) = self.reloader.as_ref().map(Arc::downgrade) else {
             return;

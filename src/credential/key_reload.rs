@@ -75,8 +75,8 @@ pub(super) struct KeyReloader {
     secret: Option<KeyFile>,
     /// Contents of the key files, or the read error, at the previous poll.
     previous: KeyFilesReadResult,
-    /// Contents of the key files, or the read error, at the last attempt to load them. They are kept so that unchanged
-    /// files are not loaded, or reported as invalid, a second time.
+    /// Result of reading the key files at the last load attempt: their contents, or the read error. A poll that gets
+    /// the same result does nothing, so unchanged files are neither loaded again nor reported as invalid again.
     handled: KeyFilesReadResult,
     current: WatchedValueSetter<CurrentJwtKeys>,
 }

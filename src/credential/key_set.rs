@@ -49,8 +49,11 @@ pub(super) struct TrustedKey {
 }
 
 impl TrustedKey {
-    /// Whether this key should be tried for a JWT whose header has the signing `method` and the key id (`kid`) `id`.
-    /// Both must match the key's own, unless the key or the token leaves them unspecified.
+    /// Whether this key should be tried for a JWT. `method` is the signing method in the JWT's header, and `id` is the
+    /// key id (`kid`) in that header.
+    ///
+    /// If this key is restricted to one signing method, `method` must be that method. If both this key and the JWT have
+    /// a key id, the ids must be equal.
     fn is_candidate(&self, method: &str, id: Option<&str>) -> bool {
         let JwksKey {
             id: own_id,
@@ -74,9 +77,9 @@ pub(super) struct JwtKeySet {
 impl JwtKeySet {
     /// Builds the key set from the contents of the key `files`.
     ///
-    /// `method` is the signing method of the keys that the options `priv-key` and `pub-key` name. It may be empty if
-    /// neither option is given. `rules` are the requirements on the claims of tokens that a key from the JWKS file
-    /// verifies.
+    /// `method` is the signing method for the keys from the options `priv-key` and `pub-key`. It may be empty if
+    /// neither option is given. `rules` apply to the keys from the JWKS file: a token signed by one of those keys must
+    /// have claims that meet `rules`.
     ///
     /// # Errors
     /// Returns a [`JwtError`] if the method is unknown, a key is missing or invalid, or `pub-key` lacks the public key

@@ -84,8 +84,8 @@ pub(crate) struct PasswordHasher {
 }
 
 struct PasswordHasherInner {
-    /// The bcrypt cost factor for new password hashes. The same cost is used for the dummy hash, against which a
-    /// password is checked if the user has no valid hash.
+    /// The bcrypt cost factor for new password hashes. It is also the cost of `dummy_hash`, which stands in for a
+    /// missing or invalid hash during a password check.
     cost: u32,
     workers: WorkerPool,
     /// Dummy bcrypt hash for users who have no valid password hash. Their password is checked against this hash, so

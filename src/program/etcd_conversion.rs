@@ -26,10 +26,11 @@ const STAGING_DIR: &str = "converting";
 /// Subdirectory of the data directory into which the conversion moves etcd's `member` directory, as a backup.
 const BACKUP_DIR: &str = "etcd-backup";
 
-/// Name of a file that keeps etcd from starting while its data directory is being converted.
+/// Name of a guard file that keeps etcd from starting while its data directory is being converted.
 ///
-/// etcd takes an entry called `proxy` for the data of its v2 proxy mode. It refuses to start if both `proxy` and
-/// `member` exist. Once `member` has been moved away, etcd still fails, because `proxy` is not a directory.
+/// etcd expects `proxy` to be a directory with the data of its v2 proxy mode. While the directory `member` still
+/// exists, etcd refuses to start because it finds both names. After the conversion has moved `member` away, etcd fails
+/// because `proxy` is not a directory.
 const EARLY_GUARD: &str = "proxy";
 
 const GUARD_TEXT: &str = "\
@@ -156,8 +157,10 @@ fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     File::open(data_dir)?.sync_all()
 }
 
-/// Completes the conversion of etcd's data directory. Renames the guard file, which keeps etcd from starting, to
-/// `member`. Then moves the new store from [`STAGING_DIR`] into the data directory.
+/// Completes the conversion of etcd's data directory.
+///
+/// A guard file in the directory keeps etcd from starting. This function renames the guard file to `member`, the name
+/// under which etcd expects its data. It then moves the new store from [`STAGING_DIR`] into the data directory.
 fn finish(data_dir: &Path) -> io::Result<()> {
     let (early_guard, guard) = (data_dir.join(EARLY_GUARD), data_dir.join(MEMBER_DIR));
     if !guard.exists() {

@@ -90,8 +90,8 @@ pub(super) fn open_backup(file: &Path, verify: bool) -> Result<BackupFile<File>,
     backup.map_err(|error| ProgramError::backup(file, error))
 }
 
-/// Returns true if `data_dir` is an empty directory, and false if it does not exist. Anything else is an error. The
-/// entry `lost+found`, which a new file system has, is ignored.
+/// Checks that `data_dir` is either empty or absent, and returns an error otherwise. Returns true if it is an empty
+/// directory, and false if it does not exist. The entry `lost+found`, which a new file system has, is ignored.
 fn exists_empty(data_dir: &Path) -> io::Result<bool> {
     let entries = match data_dir.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),

@@ -106,11 +106,11 @@ pub(super) fn pending(data_dir: &Path) -> io::Result<Option<PasswordHash>> {
     }
 }
 
-/// Spawns a task that deletes the password reset file from `data_dir`, so that a later start does not reset the
-/// password of `root` again.
+/// Spawns a task that deletes the password reset file from `data_dir`. If the file stayed, the next start would reset
+/// the password of `root` again.
 ///
-/// The member must signal the returned sender, instead of `ready`, once it has set the password and is ready. The task
-/// then deletes the file and passes the signal on to `ready`.
+/// The task waits for a signal on the returned sender. The member must send that signal once it has set the password
+/// and is ready. The task then deletes the file and signals `ready`.
 pub(super) fn remove_when_ready(
     data_dir: PathBuf,
     ready: oneshot::Sender<()>,

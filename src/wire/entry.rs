@@ -113,8 +113,8 @@ pub(crate) fn decode(entry: &Bytes) -> Result<Command, EntryDecodeError> {
     })
 }
 
-/// Applies the options of a membership change to `op`, and returns the result. The options (`MemberChangeOptions`) are
-/// decoded from `message`, the protobuf request from which `op` itself was decoded.
+/// Adds the options of a membership change (`MemberChangeOptions`) to `op`, and returns the result. `message` is the
+/// encoded protobuf request. It contains both the change `op` and its options.
 fn with_change_options(op: MemberOp, message: Bytes) -> Result<MemberOp, EntryDecodeError> {
     let options =
         pb::MemberChangeOptions::decode(message).map_err(|cause| malformed(&cause.to_string()))?;

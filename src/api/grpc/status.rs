@@ -89,9 +89,9 @@ fn code_and_text(error: &ApiError) -> Option<GrpcCodeAndText> {
 
 /// gRPC code and text with which an overloaded member rejects a call.
 ///
-/// The code is `Unknown`, because etcd sends that code. etcd's source defines a more specific code for this error, but
-/// never sends it. The cause is etcd's table that maps errors to codes: it lists the error value of the client library
-/// instead of the server's.
+/// The code is `Unknown`, because that is what etcd sends. etcd defines a more specific code for this error, but its
+/// lookup of that code fails. Its lookup table lists the client library's error value, and the server returns a
+/// different error value.
 const TOO_MANY_REQUESTS: GrpcCodeAndText = (Code::Unknown, "etcdserver: too many requests");
 
 fn map_request_error(error: RequestError) -> GrpcCodeAndText {

@@ -72,8 +72,8 @@ struct DrainableRequestBody {
     /// Whether the client is sending the request body. A client that sent `Expect: 100-continue` starts only after the
     /// server has tried to read the body.
     is_being_sent: bool,
-    /// Channel on which the unread part of the request body is handed back to the middleware that discards it. It is
-    /// `None` once the body has ended or failed.
+    /// Channel that returns the unread rest of the request body to the middleware. The middleware then reads and
+    /// discards that rest. The field is `None` once the body has ended or failed.
     unread: Option<oneshot::Sender<Body>>,
 }
 

@@ -322,9 +322,12 @@ impl Api {
 
     /// Decodes the base64 password hash that a client sent instead of a password.
     ///
-    /// If the text is not valid base64, the function returns the same error as etcd. It first rejects a caller who is
-    /// not an admin. It next rejects a user `name` that does not exist. Only then does it reject the hash. If the user
-    /// was created without a password, the invalid hash is ignored.
+    /// If `encoded` is not valid base64, the result matches etcd's. The first case that applies decides:
+    ///
+    /// 1. The caller is not an admin: the caller is rejected.
+    /// 2. The user `name` does not exist: the result is `UserNotFound`.
+    /// 3. The user was created without a password: the invalid hash is ignored.
+    /// 4. Otherwise the result is `NoPasswordUser`.
     async fn decode_client_hash(
         &self,
         call: &CallContext,

@@ -121,8 +121,8 @@ impl Api {
         result
     }
 
-    /// Returns the metrics that count how often the health check `check` has passed and failed. Each endpoint (`/livez`
-    /// or `/readyz`) has its own counts, and `probe` selects the endpoint.
+    /// Returns the pass and failure counts of the health check `check` at the endpoint `probe`. The endpoints `/livez`
+    /// and `/readyz` have separate counts.
     pub(super) fn check_results(
         &self,
         probe: HealthProbe,

@@ -123,10 +123,11 @@ impl Api {
         ResolvedCaller { caller, view }
     }
 
-    /// Identifies the caller from the claims of a JWT whose signature has been verified.
+    /// Identifies the caller from the `claims` of a JWT. The JWT's signature must already have been verified.
     ///
-    /// One claim is an auth revision. If that revision is newer than this member's, the member first catches up with
-    /// the cluster. If the claimed revision is still newer afterwards, the token is treated as invalid.
+    /// A JWT from a login contains the auth revision at which it was issued. If this member has not reached that
+    /// revision, it first catches up with the cluster. If it has still not reached the revision afterwards, the token
+    /// is treated as invalid.
     async fn resolve_claims(
         &self,
         call: &CallContext,
@@ -157,11 +158,11 @@ impl Api {
         Ok(ResolvedCaller { caller, view })
     }
 
-    /// Identifies the caller of a call whose JWT was issued by an external identity provider for `user`.
+    /// Identifies the caller from a JWT that an external identity provider issued for `user`.
     ///
-    /// Such a token is valid as long as its user exists. It contains no auth revision, so this member cannot tell
-    /// whether its own state is too old. If the user is unknown, the member therefore first catches up with the
-    /// cluster.
+    /// The token is accepted only if `user` exists. This member may lag and not know a new user yet, and the token
+    /// contains no auth revision that would reveal the lag. If the user is unknown, the member therefore catches up
+    /// with the cluster first.
     async fn resolve_provider_user(
         &self,
         call: &CallContext,

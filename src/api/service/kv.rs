@@ -107,9 +107,9 @@ impl Api {
 
     /// Compacts the key history up to a revision.
     ///
-    /// If the request sets `physical`, the response is delayed until this member has removed the old versions from its
-    /// store. The response is also delayed if the store has reached its quota. In that case the caller will next disarm
-    /// the NOSPACE alarm and write, and the write needs the freed space.
+    /// In two cases, the response waits until this member has removed the old versions from its store. The first case
+    /// is a request that sets `physical`. The second case is a store that is out of space. The client will then
+    /// typically disarm the NOSPACE alarm and resume writing, so the space must be free by then.
     pub(in crate::api) async fn compact(
         &self,
         call: &CallContext,

@@ -108,8 +108,8 @@ pub(super) struct Api {
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     closing: WatchedValue<bool>,
     audit: AuditLog,
-    /// One caller identity that all calls share. Only the planted bugs `shared-identity-slot` use it, to make a call
-    /// run as the wrong user.
+    /// Storage for one caller identity, shared by all calls. It is used only by the variants of the planted bug
+    /// `shared-identity-slot`, which make a call run as the wrong user.
     planted_identity_slot: PlantedBugSharedIdentity,
 }
 

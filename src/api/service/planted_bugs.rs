@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Delay in each iteration of the endless retry loop that the planted bug `old-revision-retry-spin` causes. Without
-/// this delay, the loop would never let simulated time advance in a single-member cluster.
+/// Delay in each iteration of an endless retry loop, which the planted bug `old-revision-retry-spin` causes. In a
+/// single-member cluster, a loop without this delay would keep simulated time from advancing.
 const PLANTED_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// The cluster's internal identity, which passes every permission check. Some planted bugs check the permission of a
@@ -70,11 +70,11 @@ impl Api {
         Ok(self.node.view())
     }
 
-    /// Hook for planted bugs in writes. Returns the caller as which the write is proposed. With no bug enabled, that is
-    /// the caller in `resolved`.
+    /// Hook for planted bugs in writes. Returns the caller identity to put into the proposal. With no bug enabled, that
+    /// is the caller in `resolved`.
     ///
-    /// Some bugs check the permission here, on the member that receives the write, instead of when the log entry is
-    /// applied. Other bugs return the wrong caller.
+    /// A correct member checks the permission when it applies the log entry. Some bugs check it here instead, before
+    /// the write is proposed. Other bugs return the wrong caller.
     pub(in crate::api) fn planted_check_write_early(
         &self,
         resolved: ResolvedCaller,

@@ -65,9 +65,9 @@ pub(in crate::api) fn delete_range(request: &pb::DeleteRangeRequest) -> Result<(
 
 /// Maximum depth to which transactions may be nested.
 ///
-/// The limit ensures that every accepted request can be decoded again from the raft log. Each level of nesting adds two
-/// levels of protobuf messages, and the log entry adds a few more around the request. The recursion limit of the
-/// protobuf decoder is only slightly more than twice this value.
+/// The limit ensures that every accepted request can be decoded again from the raft log. The protobuf decoder has a
+/// recursion limit. Each nested transaction uses two levels of recursion, and the enclosing log entry uses a few more.
+/// This depth keeps the total below the decoder's limit.
 const NESTING_MAX: usize = 40;
 
 /// Validates a transaction, including all transactions that are nested in it.

@@ -16,7 +16,7 @@ const AUTH_FAILED: (i32, &str) = (
 enum LoginDuringPasswordChangeOutcome {
     /// The login failed and no token was issued.
     Rejected,
-    /// The login returned a token, but the token was no longer valid after the password change had been acknowledged.
+    /// The login returned a token, but the password change invalidated that token.
     IssuedAndRevoked,
     /// The login returned a token, and the token was still valid after the password change. A correct server never
     /// produces this outcome.

@@ -23,8 +23,8 @@ pub(super) struct EtcdReleaseRange(pub(super) u8, pub(super) u8);
 pub(super) const ALL: EtcdReleaseRange = EtcdReleaseRange(4, 6);
 pub(super) const SINCE_5: EtcdReleaseRange = EtcdReleaseRange(5, 6);
 pub(super) const SINCE_6: EtcdReleaseRange = EtcdReleaseRange(6, 6);
-/// Release range of a feature gate that was introduced in etcd 3.7. No flag uses this range, because etcd 3.7 added
-/// only feature gates.
+/// Release range for a feature gate that etcd 3.7 introduced. Only feature gates use this range, because etcd 3.7 added
+/// no flags.
 pub(super) const SINCE_7: EtcdReleaseRange = EtcdReleaseRange(7, 7);
 pub(super) const UNTIL_5: EtcdReleaseRange = EtcdReleaseRange(4, 5);
 pub(super) const UNTIL_4: EtcdReleaseRange = EtcdReleaseRange(4, 4);

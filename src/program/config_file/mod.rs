@@ -107,8 +107,10 @@ impl ConfigFileReader<'_> {
         FlagValueSource::File { path, line, column }
     }
 
-    /// Converts a top-level entry, whose key in lower case is `key`, to a flag value. Fails for a key that must be
-    /// nested in a block such as `peer-transport-security`, unless its value is empty or false.
+    /// Converts a top-level `entry` of the configuration file to a flag value. `key` is the entry's key in lower case.
+    ///
+    /// Some keys are valid only inside a block such as `peer-transport-security`. At the top level, such a key is an
+    /// error unless its value is empty or false.
     fn top_level_input(
         &mut self,
         entry: &YamlEntry,

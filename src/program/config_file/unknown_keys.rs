@@ -23,8 +23,9 @@ const SECURITY_WORDS: [&str; 12] = [
     "tls",
 ];
 
-/// Controls how many typos an unknown configuration key may have and still match a known key. One typo is allowed for
-/// every this many characters of the known key.
+/// Number of characters that a known configuration key needs for each tolerated typo. For example, an unknown key may
+/// differ from a known key of eight characters by two typos and still match it. Short keys tolerate fewer typos,
+/// because they would otherwise match unrelated words.
 const CHARACTERS_PER_ERROR: usize = 4;
 
 /// Maximum number of typos (edit distance) with which an unknown configuration key still matches a known key.

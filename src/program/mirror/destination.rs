@@ -21,8 +21,8 @@ pub(super) struct MirrorDestination<'a> {
 }
 
 impl<'a> MirrorDestination<'a> {
-    /// Opens the destination cluster, and reads its key `key`. Earlier runs of the mirror have stored their position
-    /// under that key, that is, how far they have copied the source cluster.
+    /// Reads the mirror's position from the key `key` of the destination cluster `remote`, and returns a handle to that
+    /// cluster. The position says how far earlier runs have copied the source cluster.
     pub(super) async fn open(
         remote: &'a ClusterClient,
         key: &'a str,
@@ -95,15 +95,14 @@ impl<'a> MirrorDestination<'a> {
         Ok(())
     }
 
-    /// Returns whether `value` equals the JSON text that this mirror last wrote to the destination cluster to record
-    /// its progress.
+    /// Whether `value` equals the progress record (a JSON text) that this mirror last wrote to the destination cluster.
     fn is_last_written(&self, value: &[u8]) -> bool {
         let position = self.position;
         position.is_some_and(|position| position.to_json(self.prefix).as_bytes() == value)
     }
 
-    /// Deletes the key in which the mirror stores its progress on the destination cluster. This is used to clean up
-    /// when the mirror has failed to start.
+    /// Deletes the mirror's progress key from the destination cluster. A new mirror calls this to clean up if it cannot
+    /// confirm that the source and the destination are different clusters.
     pub(super) async fn delete_position(&self) -> Result<(), MirrorError> {
         let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
             key: self.position_key.to_owned().into(),

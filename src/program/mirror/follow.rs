@@ -101,10 +101,11 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Applies one transaction of the source cluster that is too large for the destination cluster, by splitting it
-    /// into several smaller transactions. Each of these, except the last one, also writes an "unfinished" flag into the
-    /// mirror's stored progress. If the mirror is interrupted between two of the transactions, that flag reveals the
-    /// interruption.
+    /// Copies an oversized transaction of the source cluster by splitting it into several smaller transactions for the
+    /// destination cluster.
+    ///
+    /// Every part except the last sets an "unfinished" flag in the mirror's stored progress. If the mirror is
+    /// interrupted between two parts, its next run sees that flag.
     async fn apply_in_parts(
         &mut self,
         changes: Vec<KeyChange>,

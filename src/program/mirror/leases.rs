@@ -90,10 +90,11 @@ impl MirroredLeases {
         Ok(())
     }
 
-    /// Renews the leases in the destination cluster `to` that are due for renewal. If `all` is set, renews every lease.
+    /// Renews the mirrored leases in the destination cluster `to`: all leases if `all` is set, and otherwise only those
+    /// that are due.
     ///
-    /// A lease may turn out to have expired in the destination already. Such a lease is recorded as missing there.
-    /// Returns the keys that were attached to the expired leases.
+    /// Some leases may already have expired in the destination. The method records them as missing, and returns the
+    /// keys that were attached to them.
     pub(super) async fn renew(
         &mut self,
         to: &ClusterClient,

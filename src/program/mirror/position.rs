@@ -72,9 +72,10 @@ impl MirrorPosition {
     }
 }
 
-/// Whether `key` is a bookkeeping key in which a mirror saves its progress. That may be this mirror, whose key is
-/// `own`, or any other mirror. Progress keys are never copied, because they are meaningful only in the cluster that
-/// holds them.
+/// Whether `key` is a progress key, that is, a key in which a mirror saves how far it has copied. `own` is this
+/// mirror's progress key. The progress keys of other mirrors are recognised too.
+///
+/// Progress keys are never copied, because they are meaningful only in the cluster that holds them.
 pub(super) fn is_position_key(key: &[u8], own: &str) -> bool {
     key == own.as_bytes() || key.starts_with(POSITION_KEY_PREFIX.as_bytes())
 }

@@ -166,8 +166,8 @@ impl MirrorSession<'_> {
         }
     }
 
-    /// Compares all keys of the source and destination clusters, and changes the destination where they differ.
-    /// Afterwards the destination equals the source as the source was at one revision.
+    /// Compares all mirrored keys of the source and destination clusters, and updates the destination where they
+    /// differ. Afterwards the destination matches a snapshot of the source at a single revision.
     async fn copy_all_keys(&mut self) -> Result<MirrorPosition, MirrorError> {
         let (cluster, revision) = self.source_id_and_revision().await?;
         let mut position = MirrorPosition {

@@ -18,8 +18,8 @@ use table::FIELD_VERSIONS;
 #[derive(Clone, Copy)]
 struct ProtobufFieldVersion {
     since: Version,
-    /// Name of the field's protobuf type, if that type is a message or enum whose own fields or values must also be
-    /// checked for their cluster versions. Otherwise it is `None`.
+    /// Name of the field's protobuf message or enum type. It is set if the contents of that type must be checked too,
+    /// because they may require a newer cluster version than the field itself.
     nested_type: Option<&'static str>,
 }
 

@@ -16,8 +16,8 @@ use serde_json::json;
 pub(super) struct V2KeysError {
     code: u16,
     cause: String,
-    /// etcd index of the latest change made through the v2 API. It is 0 if the request failed before the v2 data was
-    /// read.
+    /// The etcd index (the v2 API's counter of changes) at the time of the error. It is 0 if the request failed before
+    /// the v2 data was read.
     index: u64,
 }
 

@@ -72,9 +72,10 @@ impl Api {
             || !active_alarms(&self.node.view(), Some(Alarm::NoSpace)).is_empty()
     }
 
-    /// Checks that the store has space for the write `op`. If `op` adds data and the store would reach its quota with
-    /// that data, the write is rejected and the NOSPACE alarm is raised. A caller who may not make the write raises no
-    /// alarm, because the alarm stops the writes of all users.
+    /// Checks that the store has space for the write `op`. A write that adds data is rejected if the store would then
+    /// reach its quota. The rejection also raises the NOSPACE alarm.
+    ///
+    /// The alarm stops the writes of all users. It is therefore raised only if `caller` has the permission for `op`.
     ///
     /// # Errors
     /// Returns [`ApplyError::NoSpace`] if the write is rejected.

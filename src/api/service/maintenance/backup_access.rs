@@ -86,9 +86,10 @@ async fn wait_for_denial(node: &Node, caller: &Caller, call_id: &str) -> ApiErro
     error.unwrap_or(ApplyError::PermissionDenied).into()
 }
 
-/// Checks that `caller` may continue to receive a backup that has already started. Like a watch, the backup continues
-/// if the caller's token expires. It ends if the user loses the permission, gets a new password or is deleted. The
-/// error is the one that a new Snapshot call would get.
+/// Checks that `caller` may continue to receive a backup that has already started.
+///
+/// An expired token does not end the backup. The check fails if the user has lost the permission, has a new password or
+/// was deleted. It then returns the error that a new Snapshot call would get.
 fn check_running_backup(state: &State, caller: &Caller) -> Result<(), ApplyError> {
     let check = |caller: &Caller| {
         state.check_requirement(const { AuthRequirement::of("Snapshot") }, caller)

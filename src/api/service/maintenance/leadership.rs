@@ -10,8 +10,8 @@ impl Api {
     /// Handles the `MoveLeader` RPC, which transfers the raft leadership to another member. The response is sent once
     /// this member sees the target as the leader.
     ///
-    /// The RPC must be sent to the current leader. The client's permission is checked before this member checks that it
-    /// is the leader. etcd checks in the same order (`server/etcdserver/api/v3rpc/maintenance.go`).
+    /// The RPC must be sent to the current leader. The method first checks the client's permission, and then checks
+    /// that this member is the leader. etcd checks in the same order (`server/etcdserver/api/v3rpc/maintenance.go`).
     pub(in crate::api) async fn move_leader(
         &self,
         call: &CallContext,

@@ -105,9 +105,12 @@ impl Api {
         Ok(view)
     }
 
-    /// Logs a warning if `call` was denied because of a role that only looks like a maintenance role. That is an
-    /// ordinary role with a name such as `gatehouse:backup`, which does not allow maintenance calls. The explanation
-    /// cannot go into the client's error, because clients compare the error text with etcd's.
+    /// Logs a warning if `call` was denied although the user seems to have the required maintenance role, such as
+    /// `gatehouse:backup`.
+    ///
+    /// This happens if the user's role is really an ordinary role with the same name. An ordinary role does not allow
+    /// maintenance calls. The explanation cannot go into the client's error, because clients compare the error text
+    /// with etcd's.
     pub(super) fn warn_about_inactive_role(&self, call: &CallContext, error: &ApiError) {
         if matches!(error, ApiError::Refused(ApplyError::PermissionDenied))
             && let Some(role) = AuthRequirement::maintenance_role_for(call.rpc())
@@ -152,11 +155,11 @@ impl Api {
         }
     }
 
-    /// Makes one attempt to start a backup.
+    /// Makes one attempt to start a backup. Returns `None` if the attempt must be repeated.
     ///
-    /// While auth is disabled, the permission for a backup may be checked against stale local state. If auth turns out
-    /// to have been enabled since that check, the method returns `None`. It must then be called again, and the next
-    /// attempt checks the permission with a quorum read.
+    /// While auth is disabled, the permission check may use this member's local state, which can be stale. If auth
+    /// turns out to be enabled in the backup itself, that check was not sufficient, and the method returns `None`. The
+    /// next attempt then checks the permission with a quorum read.
     async fn try_snapshot(
         &self,
         call: &CallContext,

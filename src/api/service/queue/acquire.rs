@@ -47,10 +47,11 @@ pub(super) struct AcquiredLock {
     pub(super) lease: i64,
 }
 
-/// Reply that the background task which waits for a lock sends to the handler of the client's RPC.
+/// Reply from the background task of a lock request to the handler of the client's RPC.
 ///
-/// The reply holds the result of the wait, and a channel on which the handler confirms that it has received the result.
-/// If the client has disconnected in the meantime, that channel is dropped without a confirmation.
+/// The reply holds the result of waiting for the lock, and a confirmation channel. The handler uses the channel to
+/// confirm that it has received the result. If the client has disconnected, the channel is dropped without a
+/// confirmation.
 struct LockAcquisitionReply {
     result: Result<AcquiredLock, ApiError>,
     receipt: oneshot::Sender<()>,
@@ -260,9 +261,11 @@ impl LockAcquisitionTask {
         }
     }
 
-    /// Renews the lease `granted` periodically and never returns. `granted` is the lease that the server created
-    /// because the client's lock request named none. If it is `None`, nothing is renewed. The renewals continue even if
-    /// the client's auth token becomes invalid.
+    /// Renews the lease `granted` periodically and never returns. The renewals continue even if the client's auth token
+    /// becomes invalid.
+    ///
+    /// If a lock request names no lease, the server creates one, and `granted` is its id. Otherwise `granted` is
+    /// `None`, and nothing is renewed.
     async fn renew(&self, granted: Option<i64>) -> Infallible {
         let Some(lease) = granted else {
             return pending().await;

@@ -159,12 +159,13 @@ impl Api {
         Ok((entry, is_first.then_some(header)))
     }
 
-    /// Removes a client's `entry` from the queue of a lock or election, after the client has stopped waiting. The entry
-    /// is kept if a later call has reused it.
+    /// Removes a client's `entry` from the queue of a lock or election, after the client has stopped waiting.
     ///
-    /// The deletion is retried until it is applied or rejected. An entry that was left behind would block the clients
-    /// behind it until the entry's lease expired. The member therefore deletes the key on its own behalf, even if the
-    /// client has lost its permission or its token. The transaction can delete only the version that the client wrote.
+    /// An abandoned entry would block the other waiting clients until its lease expired. The member therefore deletes
+    /// the key on its own behalf, even if the client has lost its permission or its token. The deletion is retried
+    /// until it is applied or rejected.
+    ///
+    /// A later call with the same lease may have rewritten the key. In that case the key is not deleted.
     pub(super) async fn leave_queue(
         &self,
         call: &CallContext,

@@ -35,8 +35,8 @@ pub(in crate::api) use request::{
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// Default limit on the size of a v2 request body, in bytes. If `--max-request-bytes` is larger, that flag is the limit
-/// instead. etcd has the same limit of 10 MiB, and does not limit the size of v2 requests in any other way.
+/// Default limit on the size of a v2 request body, in bytes. `--max-request-bytes` can raise the limit, but cannot
+/// lower it. That is because etcd accepts v2 requests of up to 10 MiB, regardless of that flag.
 const BODY_BYTES_MAX: usize = 10 << 20;
 
 /// Maximum number of attempts for one v2 request. A request needs another attempt if the user's password is changed at
@@ -209,8 +209,8 @@ impl Api {
         now.saturating_add(ttl.saturating_mul(1_000_000_000))
     }
 
-    /// Describes the expiry time `expiry` in two ways. The first result is the number of seconds until then, rounded
-    /// up. The second result is `expiry` in RFC 3339 format.
+    /// Converts the expiry time of a v2 key to the two forms that responses use. The first result is the number of
+    /// seconds until `expiry`, rounded up. The second result is `expiry` in RFC 3339 format.
     pub(in crate::api) fn v2_time_left(&self, expiry: i64) -> (i64, String) {
         let left = expiry.saturating_sub(self.clock.unix_nanos());
         (

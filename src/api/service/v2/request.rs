@@ -63,7 +63,8 @@ impl<E: Into<ApiError>> From<E> for V2Error {
 /// The v2 index, raft index and raft term that a v2 response reports in its headers.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::api) struct V2ResponseHeaderValues {
-    /// Value of the v2 API's change counter at the latest change that the response reflects.
+    /// The etcd index of the latest change that the response reflects. The etcd index is the v2 API's counter of
+    /// changes.
     pub(in crate::api) index: u64,
     /// Raft log index at which the request was served. For a write, this is the index of its log entry. For a read, it
     /// is the member's applied index.

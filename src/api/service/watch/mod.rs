@@ -71,8 +71,8 @@ struct ActiveWatch {
     /// The server's decision to cancel this watch, or `None` while the watch may continue. The first value is the last
     /// revision whose events may still be sent to the client. The second value is the reason for the cancellation.
     pending_cancellation: Option<(i64, ApplyError)>,
-    /// Audit record of the request that created the watch. It is kept so that a second record can be written to the
-    /// audit log if the watch is cancelled for a lost permission.
+    /// Audit record of the request that created the watch. If the client later loses its permission, the watch is
+    /// cancelled, and this value is used to write a second record.
     audit: CallAuditRecorder,
 }
 
@@ -364,10 +364,11 @@ where
         Ok(())
     }
 
-    /// Cancels watch `id` if the server has already decided to cancel it, for example because the client has lost its
-    /// permission. That decision is stored in the watch's `ended` field.
+    /// Cancels watch `id` if its field `pending_cancellation` is set. The server sets that field when, for example, the
+    /// client loses its permission.
     ///
-    /// Call this method only after all events that the client may still see have been queued for sending.
+    /// The client may still be entitled to some earlier events. Queue those events for sending before you call this
+    /// method.
     fn cancel_if_pending(&mut self, id: i64, view: &ReadView) {
         let ended = self
             .watches
@@ -390,11 +391,11 @@ where
     /// Queues a progress notification for watch `id`. If `id` is [`NO_WATCH`], the notification covers the whole
     /// stream. Returns whether a notification was queued.
     ///
-    /// No notification is queued while there are events that have not been sent yet.
+    /// No notification is queued while events are still waiting to be sent.
     ///
-    /// No notification is queued either if the current revision is lower than the start revision of a watch that it
-    /// would cover. After a disconnect, a client resumes a watch from the last revision that it has received. Such a
-    /// notification would therefore make the client resume at too early a revision.
+    /// A watch may also have a start revision that lies in the future. No notification may cover that watch yet. After
+    /// a disconnect, a client resumes from the last revision that it has received, so the notification would make it
+    /// resume before its start revision.
     fn send_progress(&mut self, id: i64) -> bool {
         let Some(revision) = self.stream.progress().filter(|_| self.lagging.is_empty()) else {
             return false;
