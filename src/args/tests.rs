@@ -90,7 +90,7 @@ fn corruption_check_flags_also_work_under_their_experimental_names() {
 }
 
 #[test]
-fn metrics_flag_and_defrag_flag_are_copied_to_the_configuration() {
+fn monitoring_flags_are_copied_to_the_configuration() {
     let monitoring = |flags| {
         let extras = parse(flags).unwrap().extras;
         (extras.times_calls, extras.yields_to_defragment)
@@ -108,7 +108,7 @@ fn metrics_flag_and_defrag_flag_are_copied_to_the_configuration() {
 }
 
 #[test]
-fn compaction_retention_can_be_given_as_hours_duration_or_revision_count() {
+fn compaction_retention_is_a_time_or_a_revision_count() {
     let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
     for (flags, expected) in [
         ("", Retention::Everything),
@@ -183,7 +183,7 @@ fn assert_errors(rows: &[(&str, &str)]) {
 }
 
 #[test]
-fn error_for_invalid_flag_names_the_flag_value_and_reason() {
+fn invalid_flag_value_gets_a_descriptive_error() {
     assert_errors(&[
         (
             "--election-timeout 400",
@@ -300,7 +300,7 @@ fn listen_urls_may_use_ipv6_addresses_or_the_wildcard_address() {
 }
 
 #[test]
-fn snapshot_status_command_and_restore_command_parse_their_arguments() {
+fn backup_subcommands_parse_their_arguments() {
     use commands::backup::{SnapshotCommand, SnapshotStatusFormat};
     let parse = |line: &str| Args::try_parse_from(line.split(' ')).map(|args| args.command);
     let status = parse("gatehouse snapshot status a.db -w json").unwrap();
@@ -335,7 +335,7 @@ fn snapshot_status_command_and_restore_command_parse_their_arguments() {
 }
 
 #[test]
-fn mirror_command_validates_flags_and_redacts_passwords_in_debug_output() {
+fn mirror_subcommand_parses_and_validates_its_flags() {
     use commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorSettings};
     let settings = |flags: &str| {
         let line = format!("gatehouse mirror --from http://a:1,http://b:1 {flags}");

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn audit_record_escapes_control_characters_and_invalid_utf8_unambiguously() {
+    fn audit_record_escapes_unprintable_bytes_unambiguously() {
         for (bytes, expected) in [
             (&b"/registry/a b"[..], "/registry/a b"),
             ("grüße".as_bytes(), "grüße"),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn audit_line_says_how_much_of_a_long_text_or_list_is_omitted() {
+    fn audit_record_marks_truncated_values() {
         let mut line = AuditLineBuilder::new();
         line.bytes("key", &[b'k'; 2000]);
         line.list("keys", &[7; 600], |item, line| line.number("n", *item));

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn full_audit_queue_reports_dropped_records_and_reserves_space_for_auth_changes() {
+    fn full_audit_queue_drops_call_records_before_auth_change_records() {
         let queue = AuditRecordQueue::new(Clock::system());
         for _ in 0..19 {
             queue.push(large(&queue, "call"));

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn jwt_verifies_with_its_original_claims_until_it_expires() {
+    fn jwt_is_valid_only_until_its_expiry_time() {
         let jwt = secret("HS256");
         let token = jwt.sign(&"alice".into(), 7, 100).unwrap();
         assert_eq!(verified(&jwt, &token, 159), claims("alice", 7));

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn password_hash_matches_only_the_password_it_was_made_from() {
+    fn password_hash_matches_only_the_original_password() {
         block_on(async {
             let passwords = PasswordHasher::new(4, 2);
             for (set, presented, expected) in [

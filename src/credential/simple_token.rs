@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn simple_token_must_be_a_prefix_a_dot_and_a_decimal_index() {
+    fn malformed_simple_token_is_rejected() {
         for text in [
             "",
             "abc",

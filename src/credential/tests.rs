@@ -117,7 +117,7 @@ fn provider_token(changes: &Value) -> String {
 }
 
 #[test]
-fn service_account_jwts_are_accepted_for_every_key_type_in_jwks_and_pem_files() {
+fn service_account_jwts_are_accepted_with_every_supported_key_type() {
     let odd_jwks = format!("\u{feff}{}", JWKS.replace('\n', "\r\n"));
     let pem = [
         data!("rsa.pub"),
@@ -177,7 +177,7 @@ fn identity_provider_jwt_is_accepted_only_if_all_its_claims_are_valid() {
 }
 
 #[test]
-fn user_name_is_the_configured_prefix_plus_the_email_claim_of_the_jwt() {
+fn user_name_can_be_derived_from_the_email_claim_of_a_jwt() {
     let mut settings = provider_settings();
     settings.claims.user_claim = Some("email".to_owned());
     settings.claims.user_prefix = Some("sso:".to_owned());
@@ -214,7 +214,7 @@ fn jwt_is_rejected_if_its_header_names_a_wrong_key_id_or_algorithm() {
 }
 
 #[test]
-fn jwt_in_login_token_format_is_rejected_if_signed_by_identity_provider() {
+fn identity_provider_key_cannot_sign_a_valid_login_jwt() {
     let mut settings = provider_settings();
     (settings.method, settings.private) = ("EdDSA".to_owned(), Some("key".into()));
     let files = InMemoryKeyFiles::default();
@@ -227,7 +227,7 @@ fn jwt_in_login_token_format_is_rejected_if_signed_by_identity_provider() {
 }
 
 #[test]
-fn issued_jwt_carries_the_key_id_of_its_signing_key_from_the_jwks() {
+fn key_id_in_an_issued_jwt_comes_from_the_jwks_file() {
     for (method, private, id) in [
         ("RS256", data!("rsa.key"), "rsa"),
         ("ES512", data!("p521.key"), "p521"),
@@ -250,7 +250,7 @@ fn issued_jwt_carries_the_key_id_of_its_signing_key_from_the_jwks() {
 }
 
 #[test]
-fn unusable_jwks_keys_are_skipped_and_loading_fails_if_no_key_is_usable() {
+fn jwks_file_loads_only_if_at_least_one_key_is_usable() {
     let set: Value = serde_json::from_str(JWKS).unwrap();
     let changed = |field: &str, value: Value| {
         let mut key = set["keys"][0].clone();
@@ -283,7 +283,7 @@ fn unusable_jwks_keys_are_skipped_and_loading_fails_if_no_key_is_usable() {
 }
 
 #[test]
-fn jwt_signed_with_the_issuer_key_of_a_certificate_chain_is_rejected() {
+fn only_the_first_certificate_in_a_chain_is_trusted_to_sign_jwts() {
     let chain = [data!("p256.crt"), data!("rsa.crt")].concat();
     let jwt = load(&provider_settings(), chain).unwrap();
     assert_eq!(jwt.key_status().trusted, 1);
@@ -292,7 +292,7 @@ fn jwt_signed_with_the_issuer_key_of_a_certificate_chain_is_rejected() {
 }
 
 #[test]
-fn old_jwts_stay_valid_after_key_rotation_until_their_public_key_is_removed() {
+fn jwt_stays_valid_until_the_old_public_key_is_removed() {
     let (jwt, files) = signer("EdDSA", data!("ed25519.key"), data!("ed25519.pub"));
     let old = login(&jwt);
     let (_, removal) = jwt.verify(&old, NOW).unwrap();

@@ -309,7 +309,7 @@ mod tests {
     use prost_reflect::DescriptorPool;
 
     #[test]
-    fn metrics_method_table_lists_every_grpc_method() {
+    fn every_grpc_method_has_call_metrics() {
         let services = include_bytes!("../pb/services.bin");
         let services = DescriptorPool::decode(services.as_slice()).unwrap();
         let mut expected = Vec::new();

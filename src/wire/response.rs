@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn txn_operations_report_old_revision_before_first_write_and_new_revision_after() {
+    fn revision_in_txn_responses_advances_at_the_first_write() {
         let read = || TxnOpResponse::Range(RangeResult::default());
         let put = || TxnOpResponse::Put(None);
         check(vec![], &[]);

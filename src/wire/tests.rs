@@ -32,13 +32,13 @@ proptest! {
 }
 
 #[test]
-fn log_entry_in_a_newer_format_is_rejected_and_error_names_the_format() {
+fn log_entry_in_a_newer_format_is_rejected() {
     let result = decode(&Bytes::from_static(&[2, 0]));
     assert_eq!(result, Err(EntryDecodeError::NewerVersion { found: 2 }));
 }
 
 #[test]
-fn login_entry_that_lacks_token_limits_is_decoded_as_having_no_limits() {
+fn token_limits_missing_from_a_login_log_entry_default_to_unlimited() {
     // A header with request id 7, and a login of `a` with its prefix hash and epoch 2 but no further fields.
     let hash = [1_u8; 32];
     let fields = [&[0x0a, 1, b'a', 0x52, 32][..], &hash, &[0x58, 2]].concat();

@@ -429,7 +429,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
     }
 
     #[test]
-    fn internal_error_exposes_request_id_but_not_cause() {
+    fn internal_error_hides_its_cause_from_the_client() {
         let at = KvRevision { main: 7, sub: 0 };
         let faults: [ApiError; 2] = [
             ValueError {

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn minimum_lease_ttl_outlasts_an_election() {
+    fn minimum_lease_ttl_exceeds_the_election_timeout() {
         assert_eq!(shortest_ttl(Duration::from_secs(1)), 2);
         assert_eq!(shortest_ttl(Duration::from_secs(2)), 3);
         assert_eq!(shortest_ttl(Duration::from_millis(100)), 1);

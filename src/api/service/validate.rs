@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_txn_cannot_write_a_key_that_its_parent_branch_writes() {
+    fn nested_txn_and_enclosing_txn_cannot_write_the_same_key() {
         let duplicate = Err(RequestError::DuplicateKey);
         check(
             vec![put_op("a"), nested(vec![put_op("a")], vec![])],

@@ -24,7 +24,7 @@ fn client(cluster: &TestCluster, at: usize) -> HealthClient<Channel> {
 }
 
 #[test]
-fn grpc_health_check_succeeds_for_server_and_fails_for_unknown_service() {
+fn grpc_health_check_accepts_only_the_empty_service_name() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         let mut health = client(&cluster, 1);
@@ -72,7 +72,7 @@ async fn metric(at: usize, name: &str) -> f64 {
 }
 
 #[test]
-fn metrics_show_when_the_leader_is_lost_and_a_proposal_fails() {
+fn metrics_reflect_a_network_partition_of_the_leader() {
     simulate(1, None, |cluster| async move {
         let token = cluster
             .enable_auth()

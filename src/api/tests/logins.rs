@@ -66,7 +66,7 @@ fn distinct_race_outcomes(bug: Option<Bug>) -> Vec<LoginDuringPasswordChangeOutc
 }
 
 #[test]
-fn password_change_invalidates_tokens_from_concurrent_logins() {
+fn login_racing_with_a_password_change_leaves_no_valid_token() {
     assert_eq!(
         distinct_race_outcomes(None),
         [
@@ -77,7 +77,7 @@ fn password_change_invalidates_tokens_from_concurrent_logins() {
 }
 
 #[test]
-fn token_survives_password_change_when_planted_bug_reads_credential_version_late() {
+fn reading_the_password_version_too_late_lets_a_token_survive_a_password_change() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouC))
             .contains(&LoginDuringPasswordChangeOutcome::Survived)
@@ -85,7 +85,7 @@ fn token_survives_password_change_when_planted_bug_reads_credential_version_late
 }
 
 #[test]
-fn token_survives_password_change_when_planted_bug_skips_credential_version_check() {
+fn skipping_the_password_version_check_lets_a_token_survive_a_password_change() {
     assert!(
         distinct_race_outcomes(Some(Bug::AuthnChangepwToctouA))
             .contains(&LoginDuringPasswordChangeOutcome::Survived)
@@ -172,7 +172,7 @@ fn lagging_member_accepts_login_with_newly_changed_password() {
 }
 
 #[test]
-fn login_rejects_new_password_when_planted_bug_skips_read_index() {
+fn login_without_read_index_rejects_a_new_password_on_a_lagging_member() {
     let login = login_on_lagging_member(Some(Bug::AuthnChangepwToctouB));
     assert_eq!(error_code_and_text(&login), Some(AUTH_FAILED));
 }

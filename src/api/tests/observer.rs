@@ -4,7 +4,7 @@
 use super::test_cluster::simulate;
 
 #[test]
-fn observer_is_given_the_request_id_of_every_read_and_write() {
+fn event_observer_receives_the_request_id_of_each_kv_call() {
     simulate(1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let longest = "x".repeat(64);

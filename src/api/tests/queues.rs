@@ -106,7 +106,7 @@ async fn log_in_root(cluster: &TestCluster) -> TestClient {
 }
 
 #[test]
-fn waiting_lock_call_outlives_the_ttls_of_its_token_and_lease() {
+fn lock_call_can_wait_longer_than_the_token_ttl_and_the_lease_ttl() {
     simulate_with(TOKEN_TTL, 1, None, |cluster: TestCluster| async move {
         let (admin, bob) = set_up_users(&cluster).await;
         grant(&admin, 7).await;

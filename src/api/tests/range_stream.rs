@@ -90,7 +90,7 @@ fn range_stream_is_unaffected_by_concurrent_writes() {
 }
 
 #[test]
-fn range_stream_rejects_unauthenticated_callers_and_unsupported_options() {
+fn range_stream_rejects_invalid_requests() {
     simulate(1, None, |cluster| async move {
         let root = cluster.enable_auth().await;
         let anonymous = open(&cluster.client(1), &everything()).await;

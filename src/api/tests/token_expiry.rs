@@ -36,14 +36,14 @@ async fn idle_token_works(cluster: TestCluster) -> bool {
 }
 
 #[test]
-fn only_tokens_that_are_unused_on_all_members_expire() {
+fn token_expires_only_if_unused_on_every_member() {
     for seed in 0..4 {
         assert!(!simulate_with(TTL, seed, None, idle_token_works));
     }
 }
 
 #[test]
-fn idle_token_stays_valid_when_planted_bug_skips_expiry() {
+fn planted_expiry_bug_keeps_an_idle_token_valid() {
     let bug = Some(Bug::TokenLifetimeB);
     assert!(simulate_with(TTL, 0, bug, idle_token_works));
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 #[test]
-fn lagging_member_delays_calls_until_it_knows_their_token() {
+fn call_with_a_new_token_waits_for_a_lagging_member_to_catch_up() {
     for seed in 0..5 {
         simulate(seed, None, |cluster| async move {
             cluster.enable_auth().await;
@@ -36,7 +36,7 @@ fn lagging_member_delays_calls_until_it_knows_their_token() {
 }
 
 #[test]
-fn isolated_member_returns_unavailable_for_a_token_it_cannot_verify() {
+fn unverifiable_token_gets_status_unavailable_on_an_isolated_member() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         cluster.isolate(2);
@@ -63,7 +63,7 @@ fn isolated_member_returns_unavailable_for_a_token_it_cannot_verify() {
 }
 
 #[test]
-fn lagging_member_limits_how_many_calls_may_wait_for_token_validation() {
+fn lagging_member_rejects_calls_when_too_many_await_token_validation() {
     simulate(1, None, |cluster| async move {
         cluster.enable_auth().await;
         cluster.isolate(2);

@@ -125,7 +125,7 @@ fn watch_keeps_delivering_after_client_half_closes_stream() {
 }
 
 #[test]
-fn watch_delivers_each_past_and_new_event_exactly_once_in_order() {
+fn watch_from_a_past_revision_delivers_every_event_once_in_order() {
     simulate(1, None, |cluster: TestCluster| async move {
         let root = cluster.enable_auth().await;
         let mut watcher = WatchStreamClient::open(&root).await;

@@ -83,7 +83,7 @@ fn assert_rejected(line: &str, environment: &[(&str, &str)], expected: &str) {
 }
 
 #[test]
-fn usage_error_names_the_problem_and_the_source_of_the_value() {
+fn usage_error_says_what_is_wrong_and_where() {
     for (line, expected) in [
         ("--nmae=secret", "unexpected argument '--nmae' found"),
         ("m1", "unexpected argument 'm1' found"),
@@ -148,7 +148,7 @@ fn usage_error_names_the_problem_and_the_source_of_the_value() {
 }
 
 #[test]
-fn error_for_conflicting_flags_names_the_source_of_the_value() {
+fn flag_conflict_error_says_where_the_flag_was_set() {
     let read = read_all("", &[("ETCD_ELECTION_TIMEOUT", "100")]).unwrap();
     let error = read
         .merged_flags
@@ -159,7 +159,7 @@ fn error_for_conflicting_flags_names_the_source_of_the_value() {
 }
 
 #[test]
-fn warnings_list_ignored_flags_and_unknown_environment_variables() {
+fn ignored_settings_produce_warnings() {
     let warnings = |line, environment| read_all(line, environment).unwrap().warnings;
     let none: [&str; 0] = [];
     // Values that match the server's actual behaviour produce no warning.
@@ -200,7 +200,7 @@ fn warnings_list_ignored_flags_and_unknown_environment_variables() {
 }
 
 #[test]
-fn all_flags_and_environment_variables_are_ignored_if_config_file_is_given() {
+fn config_file_disables_flags_and_environment_variables() {
     let name = UserSuppliedFlagValue {
         flag: crate::args::table::find("name").unwrap(),
         name: "name".to_owned(),

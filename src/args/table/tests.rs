@@ -18,7 +18,7 @@ fn arguments() -> Vec<(String, String)> {
 }
 
 #[test]
-fn flag_table_and_clap_list_the_same_supported_flags() {
+fn supported_flags_in_the_flag_table_match_the_clap_arguments() {
     let arguments: BTreeSet<String> = arguments().into_iter().map(|(name, _)| name).collect();
     let works = flags().filter(|flag| matches!(flag.support, FlagSupportLevel::Supported));
     let works: BTreeSet<String> = works.map(|flag| flag.name.to_owned()).collect();
@@ -26,7 +26,7 @@ fn flag_table_and_clap_list_the_same_supported_flags() {
 }
 
 #[test]
-fn flag_names_are_unique_and_every_alias_refers_to_a_known_flag() {
+fn every_flag_name_resolves_to_exactly_one_flag() {
     let mut names = BTreeSet::new();
     for flag in flags() {
         assert!(
@@ -51,7 +51,7 @@ fn flag_names_are_unique_and_every_alias_refers_to_a_known_flag() {
 }
 
 #[test]
-fn harmless_values_listed_for_unsupported_flags_are_valid_for_the_flag_type() {
+fn tolerated_values_of_unsupported_flags_have_valid_syntax() {
     for flag in flags().chain(features::GATES) {
         let (FlagSupportLevel::Ignored {
             neutral_values: same,

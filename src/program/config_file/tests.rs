@@ -93,7 +93,7 @@ fn yaml_keys_and_values_map_to_flags() {
 }
 
 #[test]
-fn certificate_options_under_client_transport_security_set_the_client_flags() {
+fn client_tls_yaml_block_sets_the_client_certificate_flags() {
     assert_parses_to(
         "client-transport-security: {allowed-cn: [a], skip-client-san-verification: true}\n",
         &[
@@ -104,7 +104,7 @@ fn certificate_options_under_client_transport_security_set_the_client_flags() {
 }
 
 #[test]
-fn nested_yaml_blocks_set_tls_flags_and_socket_flags() {
+fn keys_in_nested_yaml_blocks_map_to_flags() {
     assert_parses_to(
         "client-transport-security:\n  cert-file: a\n  client-cert-auth: true\n  allowed-hostname: [h]\n\
          peer-transport-security: {cert-file: b, client-cert-auth: true, allowed-cn: [c, d]}\n\
@@ -142,7 +142,7 @@ fn advertise_client_urls_is_optional_in_config_file() {
 }
 
 #[test]
-fn config_file_accepts_utf8_and_utf16_and_rejects_invalid_text() {
+fn config_file_must_be_valid_utf8_or_utf16() {
     let expected = vec![
         ("name".to_owned(), "mü".to_owned()),
         ("max-wals".to_owned(), "5".to_owned()),
@@ -259,7 +259,7 @@ fn config_file_errors_name_line_and_column() {
 }
 
 #[test]
-fn anchors_aliases_and_merge_keys_are_resolved() {
+fn yaml_aliases_and_merge_keys_are_resolved() {
     assert_parses_to(
         "name: &a b\ndata-dir: *a\nlog-outputs: [*a, c]\n",
         &[("name", "b"), ("data-dir", "b"), ("log-outputs", "b,c")],
@@ -308,7 +308,7 @@ fn whole_numbers_may_be_written_in_floating_point_notation() {
 }
 
 #[test]
-fn yaml_comment_needs_no_space_after_a_quote_or_a_bracket() {
+fn yaml_comment_may_directly_follow_a_closing_quote_or_bracket() {
     assert_parses_to(
         "# größe\r\nname: 'mü'# one\r\ndata-dir: \"a'#b\"#two\r\nlog-outputs: [stderr]# three\r\nwal-dir: a'#b\r\n",
         &[
@@ -334,7 +334,7 @@ fn ca_file_is_ignored_only_if_trusted_ca_file_is_also_set() {
 }
 
 #[test]
-fn unknown_keys_are_ignored_with_a_warning() {
+fn unknown_config_keys_are_ignored_with_a_warning() {
     let text = "Name: a\ndata_dir: b\nfuture: {a: [{b: c}]}\nclient-cert-auth: false\n\
                 peer-transport-security:\n  debug: true\n  auto-tsl: false\n";
     let mut warnings = Vec::new();
@@ -354,7 +354,7 @@ fn unknown_keys_are_ignored_with_a_warning() {
 }
 
 #[test]
-fn unknown_keys_that_look_like_security_settings_are_errors() {
+fn unknown_config_key_resembling_a_security_setting_is_an_error() {
     for text in [
         "client-transport-security: {client-cert-auht: true}",
         "client-transport-security: {clientCertAuth: true}",

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn mirror_batch_rejects_duplicate_keys_and_changes_beyond_its_limits() {
+    fn mirror_batch_accepts_only_changes_that_fit_in_one_txn() {
         let mut batch = KeyChangeBatch::new(3);
         assert!(
             batch.has_room(&[put(2 * BYTES_MAX)]),

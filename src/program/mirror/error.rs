@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn grpc_errors_are_classified_as_transient_permanent_or_compacted() {
+    fn mirror_classifies_grpc_errors_by_whether_a_retry_can_help() {
         let of = |code, text| MirrorError::from_status(code, text, str::to_owned);
         let transient = |text: &str| MirrorError::Transient(text.to_owned());
         let permanent = |text: &str| MirrorError::Permanent(text.to_owned());

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mirror_tracks_a_lease_only_while_a_key_is_attached_to_it() {
+    fn mirror_forgets_a_lease_without_attached_keys() {
         let mut leases = MirroredLeases::default();
         let (a, b) = (Bytes::from("a"), Bytes::from("b"));
         leases.attach(&a, 7);

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn prefix_converts_to_key_range() {
+    fn key_prefix_is_converted_to_a_key_range() {
         assert_eq!(prefix_range(""), (vec![0], vec![0]));
         assert_eq!(prefix_range("/a/"), (b"/a/".to_vec(), b"/a0".to_vec()));
     }

@@ -105,7 +105,7 @@ fn version_for(op: Op) -> Version {
 }
 
 #[test]
-fn minimum_cluster_version_of_a_log_entry_is_set_by_its_newest_field() {
+fn log_entry_requires_the_cluster_version_of_its_newest_protobuf_field() {
     let put = Put {
         key: "k".into(),
         value: "v".into(),

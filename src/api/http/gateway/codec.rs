@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_fields_are_ignored_and_unknown_enum_values_rejected() {
+    fn json_request_may_have_unknown_fields_but_not_unknown_enum_values() {
         let read = |text: &str| {
             let txn = method("etcdserverpb.KV", "Txn").unwrap().input();
             from_json(txn, text.as_bytes()).map(|message| message.encode_to_vec())

@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn election_observe_stream_reports_every_new_leader_and_new_value() {
+    fn election_observer_sees_every_leader_update() {
         let mut candidates = ElectionServiceCandidates::new(vec![kv("a", 7, 7), kv("b", 5, 6)]);
         assert_eq!(candidates.take_leader_update(), Some(kv("b", 5, 6)));
         assert_eq!(candidates.take_leader_update(), None);
