@@ -97,7 +97,7 @@ fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
     }
     if !options.method.is_empty() && has_only_jwks {
         return Err(
-            "sign-method applies to priv-key and pub-key, not to jwks, whose keys state their own method; remove it",
+            "sign-method applies to priv-key and pub-key only; remove sign-method, because JWKS keys do not need it",
         );
     }
     if options.jwks.is_none() && *claims != ClaimRules::default() {

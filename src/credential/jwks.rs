@@ -77,7 +77,7 @@ fn read_key(entry: &Value) -> Result<JwksKey, String> {
         || operations.is_some_and(|operations| !operations.contains(&KeyOperations::Verify))
     {
         return Err(
-            "the key is not meant for verifying signatures, according to its use or key_ops field"
+            "the key is not meant for verifying signatures, according to its field 'use' or 'key_ops'"
                 .to_owned(),
         );
     }

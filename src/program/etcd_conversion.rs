@@ -140,7 +140,7 @@ fn retire_etcd_files(data_dir: &Path) -> io::Result<()> {
     // A relative symbolic link would point elsewhere from its new place.
     let moved = match from.read_link() {
         Ok(target) if target.is_relative() => Err(io::Error::other(
-            "the source is a relative symbolic link, which would break if it were moved",
+            "etcd's member directory is a relative symbolic link, and moving the link would break it",
         )),
         Ok(_) | Err(_) => fs::rename(&from, &to),
     };

@@ -124,7 +124,7 @@ pub(super) fn remove_when_ready(
         if let Err(error) = fs::remove_file(&path).and_then(|()| File::open(&data_dir)?.sync_all())
         {
             tracing::error!(
-                "cannot remove {}: {error}; remove it, or every start resets the password of root",
+                "cannot remove {}: {error}; remove the file manually, or every restart will reset root's password",
                 path.display()
             );
         }
