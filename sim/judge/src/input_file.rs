@@ -8,8 +8,8 @@ use std::path::Path;
 
 /// Opens the regular file at `path` for reading.
 ///
-/// Paths of descriptors that the shell has already opened, such as `/dev/stdin` or `/dev/fd/63` from `<(…)`, are
-/// accepted even if they are pipes. Such a pipe already has a writer, so opening it does not block.
+/// A pipe is accepted too if the path names a file descriptor that the shell has already opened, such as `/dev/stdin`,
+/// or `/dev/fd/63` from `<(…)`. Such a pipe already has a writer, so opening it does not block.
 ///
 /// # Errors
 /// Returns the operating system's error, or an `InvalidInput` error that names the file type if `path` is not a regular

@@ -28,8 +28,8 @@ pub(crate) struct ForceNewClusterRecovery<'h> {
     survivor: u64,
 }
 
-/// The restart with `--force-new-cluster` in which a member durably created the new cluster. There may have been
-/// earlier attempts that a crash interrupted.
+/// The successful restart of a member with `--force-new-cluster`, that is, the restart that wrote the new cluster to
+/// disk. Earlier attempts may have been interrupted by a crash.
 struct ForceNewClusterRestart<'h> {
     /// Index, in the history's list of events, of the `Started` event that records this restart.
     position: usize,
@@ -76,9 +76,9 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// entries that this cluster inherited.
     ///
     /// # Errors
-    /// Returns a violation of P25 (forced recovery) if the new cluster lost an entry that its member had
-    /// applied, accepted a token from before the recovery, or reused an auth revision. Returns `Undecided` if the new
-    /// cluster cannot be checked.
+    /// Returns a violation of P25 (forced recovery) in three cases: the new cluster lost an entry that the restarted
+    /// member had applied, it accepted a token from before the recovery, or it reused an auth revision. Returns
+    /// `Undecided` if the new cluster cannot be checked.
     pub(crate) fn recovered_history(&self) -> Result<History, Verdict> {
         if v2::split(self.history).is_some() {
             return Err(undecided(

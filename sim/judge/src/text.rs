@@ -23,7 +23,7 @@ thread_local! {
     static SHARED: RefCell<Vec<Text>> = const { RefCell::new(Vec::new()) };
 }
 
-/// An immutable, cheaply cloned string of the size of one pointer. Dereferences to `str`.
+/// An immutable string that is cheap to clone and is only one pointer wide. Dereferences to `str`.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text(ArcStr);
 

@@ -71,8 +71,8 @@ struct MemberAuditEvents<'h> {
     /// entries to its store although it could not sync their audit records.
     excused: Vec<RangeInclusive<u64>>,
     lines: Vec<&'h str>,
-    /// The history event that holds the end of the member's audit log, as `(event index, time in microseconds)`. `None`
-    /// if the history does not contain this audit log.
+    /// The history event that records the last lines of the member's audit log, as `(event index, time in
+    /// microseconds)`. `None` if the history does not contain this audit log.
     read: Option<(usize, u64)>,
 }
 

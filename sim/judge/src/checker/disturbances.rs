@@ -45,9 +45,9 @@ const TAIL_REMOVED: &str = " removed the log's entries ";
 /// wall clock.
 const CLOCK_FAULT_PREFIX: &str = "clock of ";
 
-/// Prefix of the description of a history event that reports that another server version was installed on a member.
-/// This event does not make the cluster unstable. The new version takes effect only when the member restarts, and the
-/// restart is a separate event.
+/// Prefix that marks a fault event as the installation of another server version on a member. Such an event does not
+/// make the cluster unstable. The new version takes effect only when the member restarts, and the restart is a separate
+/// event.
 const VERSION_CHANGE_PREFIX: &str = "install ";
 
 /// Description text of the history event that ends all active faults at once. The event does not end a slow network
@@ -104,8 +104,9 @@ impl ClusterInstabilityPeriods {
         to_us <= self.end_us && self.last_disturbed_at(to_us) < from_us
     }
 
-    /// Returns the earliest time by which the cluster had been stable for `length_us` without interruption. Only the
-    /// time from `from_us` onwards counts. Returns `None` if the history ends before there is such a time.
+    /// Finds the first period of `length_us` microseconds in which the cluster was stable without interruption, and
+    /// returns the time at which the period ends. The period starts at `from_us` or later. Returns `None` if the
+    /// history ends before there is such a period.
     pub(super) fn first_stable_for(&self, from_us: u64, length_us: u64) -> Option<u64> {
         let over = self.intervals.partition_point(|(_, to)| *to <= from_us);
         let mut since_us = from_us;

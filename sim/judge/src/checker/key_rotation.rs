@@ -107,8 +107,8 @@ fn check_login(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<P
     })
 }
 
-/// Returns a violation if `call` is a watch that outlived the key that signed its JWT. Once the watch's member has
-/// stopped trusting that key, the watch must not receive any change that is written later.
+/// Returns a violation if `call` is a watch that kept running after the signing key of its JWT was removed. Once the
+/// watch's member has stopped trusting that signing key, the watch must not receive events for later writes.
 fn check_watch(evidence: &IndexedHistory<'_>, call: &ClientCall<'_>) -> Option<PropertyViolation> {
     let (token, key) = (call.token?, evidence.jwt_keys.signer(call.token)?);
     let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {

@@ -20,8 +20,8 @@ const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// Minimum time between sending a lease renewal and the lease's expiry for the renewal to count as sent in time, in
-/// microseconds. Such a renewal must keep the lease alive. For a lease with a TTL of 5 s, etcd's clients send their
+/// Lead time that a lease renewal needs, in microseconds. If a client sends a renewal at least this long before the
+/// lease would expire, the renewal must keep the lease alive. For a lease with a TTL of 5 s, etcd's clients send their
 /// renewals more than 3 s before the expiry.
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 

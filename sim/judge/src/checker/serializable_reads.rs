@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 /// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
 struct CandidateLogIndexRange {
-    /// Lowest log index from which the read may have been served. It is the larger of two values. The first is the
-    /// highest index that the member had served before the read was sent. The second is the applied index that the
-    /// member had on disk when it started.
+    /// Lowest log index from which the read may have been served. It is the larger of two lower bounds. First, reads on
+    /// one member are monotonic, so the read cannot be older than what the member had served before. Second, the member
+    /// has no state older than the applied index that it found on disk when it started.
     low: u64,
     /// Highest index that the member had applied when the call returned.
     high: u64,

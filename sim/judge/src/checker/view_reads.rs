@@ -123,8 +123,8 @@ impl ReadResponseChecker {
     /// Checks reads against one state of the reference model. `indices` is the range of log indices that have this
     /// state.
     ///
-    /// Two groups of calls are checked. The first group was answered from this state. The second group should have seen
-    /// this state, but was answered from an older one.
+    /// Two groups of calls are checked. The calls in the first group were answered from this state. The calls in the
+    /// second group should have seen this state, but were answered from an older one.
     pub(super) fn visit_state(
         &mut self,
         pass: &ReplayState<'_>,
@@ -158,8 +158,8 @@ impl ReadResponseChecker {
         }
     }
 
-    /// Reports a violation for each stale linearizable read that has not been reported yet. A read is left over if the
-    /// replay of the raft log stopped before the log index that the read should have seen.
+    /// Reports a violation for each stale linearizable read that has not been reported yet. A read is still unreported
+    /// if the replay of the raft log stopped before the log index that the read should have seen.
     pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
         for call in self
             .outdated

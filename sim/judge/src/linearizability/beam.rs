@@ -226,8 +226,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(())
     }
 
-    /// Adds the candidate order `from` to `finished`, if the returning call need not be appended to `from` because it
-    /// can already have taken effect there. `slot` identifies that call among those in progress.
+    /// Handles the case in which the call that is returning now may already have taken effect in the candidate order
+    /// `from`. In this case nothing needs to be appended, and a copy of `from` is added to `finished`. `slot`
+    /// identifies the call among those in progress.
     fn finish_without_placing(
         &mut self,
         from: &CandidateOrder<M::State>,
@@ -282,8 +283,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     }
 
     /// Returns the candidate order that results from appending a call with an unknown outcome to `from`. Identical
-    /// calls of this kind form a group, and `group` is the index of one group. The call is the group's first one that
-    /// is not yet in `from`.
+    /// calls of this kind form a group, and `group` is the index of one group. The method appends the first call of
+    /// that group that is not yet in `from`.
     ///
     /// Returns `None` if no such call has been sent yet, or if the call is invalid or cannot help to explain any
     /// response.
@@ -324,7 +325,8 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// Returns the candidate order that results from appending `call` to `from`. `state` is the object's state after
     /// `call`. Every read in progress whose response is valid in `state` is appended too.
     ///
-    /// The caller of this method must still record in the result that `call` cannot be appended a second time.
+    /// The method does not mark `call` as used in the returned order. The caller must do so, to prevent `call` from
+    /// being appended twice.
     fn successor(
         &mut self,
         from: &CandidateOrder<M::State>,

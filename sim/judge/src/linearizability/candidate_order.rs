@@ -16,11 +16,12 @@ const WRITE_COST: usize = 3;
 /// it includes. A call is conditional if its effect depends on the state, like a compare-and-set.
 const CONDITIONAL_COST: usize = 2;
 
-/// Number of elements of `CandidateOrder::used` that cost as much as one search step or one stored state. The search
-/// uses this ratio to charge long lists to its budget.
+/// Number of counters in the list `CandidateOrder::used` that count as one unit of the search budget, that is, as one
+/// search step or one stored state. A candidate order with a long list thus uses more of the budget.
 const COUNTERS_PER_UNIT: usize = 32;
 
-/// Number of comparisons between two candidate orders that are charged to the budget as one step.
+/// Number of comparisons that count as one step of the search budget. Each comparison tests whether one candidate order
+/// makes another redundant.
 const COMPARISONS_PER_STEP: usize = 4;
 
 /// One valid order of the calls up to some point of a history, which the beam search tries to extend to a
@@ -34,15 +35,17 @@ pub(super) struct CandidateOrder<S> {
     pub(super) required: CallSlotSet,
     /// The calls in progress that may still be appended to the order. Reads are never in this set.
     ///
-    /// A blind write can be in this set without being in `required`. Such a write may already have taken effect just
-    /// before another blind write, which overwrote it before any read saw it.
+    /// A blind write (a write that does not depend on the previous state) can be optional: it is in this set, but not
+    /// in `required`. Such a write may already have taken effect just before another blind write, which overwrote it
+    /// before any read saw it.
     pub(super) available: CallSlotSet,
     /// Whether the order ends with a blind write or a call with an unknown outcome, with no read after it. Appending a
     /// blind write is then pointless, because it would erase the effect of that last call.
     pub(super) is_last_call_unobserved: bool,
     /// For each group of identical calls with an unknown outcome, the number of its calls that are in the order.
     used: Rc<[usize]>,
-    /// Total cost of the calls with an unknown outcome that are in the order. The search prefers a low cost.
+    /// Total penalty for the calls with an unknown outcome that this order includes. The beam search prefers orders
+    /// with a low penalty, because they leave more of these calls available to explain later responses.
     cost: usize,
 }
 
@@ -112,15 +115,15 @@ fn hash(state: &impl Hash) -> u128 {
     hasher.digest128()
 }
 
-/// A set of candidate orders for the beam search, without redundant ones. An order is redundant if another order in the
-/// set can be extended in every way that it can.
+/// A set of candidate orders for the beam search, without redundant ones. An order A is redundant if the set has an
+/// order B that allows every continuation that A allows.
 pub(super) struct CandidateOrderSet<S> {
-    /// The calls in progress that are neither read-only nor blind writes, such as a compare-and-set. Two candidate
-    /// orders are compared for redundancy only if they agree on which of these calls must still be appended.
+    /// The calls in progress that both read and change the state, such as a compare-and-set. One candidate order can
+    /// make another redundant only if both still have to append the same calls from this set.
     updates: CallSlotSet,
     /// The candidate orders, grouped so that only orders in the same group need to be compared for redundancy. The
-    /// map's key holds the hash of an order's state, and the calls of `updates` that must still be appended to the
-    /// order.
+    /// map's key holds the hash of an order's state, and the read-modify-write calls (see `updates`) that must still be
+    /// appended to the order.
     buckets: BTreeMap<(u128, CallSlotSet), Vec<CandidateOrder<S>>>,
     size: usize,
 }

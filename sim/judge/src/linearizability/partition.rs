@@ -18,8 +18,9 @@ pub(super) struct HistoryPartition<'h, M: Model> {
     /// may leave them out. Each element is an index into `calls`. The list is in the order in which the calls were
     /// sent.
     pub(super) optional: Vec<usize>,
-    /// Index, in `events`, of the first event after the earliest blind write with an unknown outcome was sent. It is
-    /// `usize::MAX` if there is no such write.
+    /// Send time of the earliest blind write that has an unknown outcome, given as the index of the next event in
+    /// `events`. It is `usize::MAX` if there is no such write. A blind write is a write whose result does not depend on
+    /// the previous state.
     pub(super) first_optional_write: usize,
     /// The calls that have an unknown outcome and whose effect depends on the previous state. An append is an example
     /// of such a call. Each element is an index into `calls`.

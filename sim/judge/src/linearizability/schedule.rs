@@ -17,8 +17,8 @@ const FIRST_ROUND_STEPS: u64 = 4_000;
 /// partition of the history is searched up to that limit.
 const STEP_GROWTH_FACTOR: u64 = 4;
 
-/// Number of steps per call that the depth-first search must have spent before the beam search is tried too. The
-/// depth-first search is the faster of the two on an easy history.
+/// Threshold for starting the beam search, in search steps per call. Below the threshold only the depth-first search
+/// runs, because it is faster than the beam search on an easy history.
 const EASY_STEPS_PER_CALL: u64 = 8;
 
 /// A partition whose calls cannot be linearized. A partition holds the calls to one independent object, such as a key.

@@ -323,7 +323,8 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
         answer.is_none_or(|answer| self.model.can_reach(state, call, answer))
     }
 
-    /// Returns whether a write that was sent before the event `end` could still be appended to the linearization.
+    /// Returns whether any write could still be appended to the linearization. Only writes that were sent before the
+    /// event with the index `end` are considered.
     ///
     /// A write with a known outcome qualifies if it is not yet in the linearization. A write with an unknown outcome
     /// always qualifies.

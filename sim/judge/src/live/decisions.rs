@@ -24,8 +24,8 @@ pub(super) struct AuthDecisionResults {
     /// to allow or deny such a call has already been reported as wrong, or the rule set may tolerate it.
     pub(super) settled: BTreeSet<u64>,
     /// The calls that may have been executed without permission, keyed by call number. The server did not reject these
-    /// calls, and at least one of the auth states that were possible at the time denies them. The value is the cause to
-    /// report if the linearization search shows that the call ran in a state that denies it.
+    /// calls, although each was forbidden in at least one auth state that was possible at the time. The value is the
+    /// cause to report if the linearization search proves that the call lacked permission.
     pub(super) suspects: BTreeMap<u64, ViolationCause>,
     /// Numbers of the lock and election calls that were denied before they could write their key.
     pub(super) denied_outright: BTreeSet<u64>,
@@ -69,12 +69,14 @@ struct AuthDecisionCheck<'e, 'h> {
     indexed: &'e IndexedHistory<'h>,
     call: &'e Call<'h>,
     category: CallCategory,
-    /// The interval of the history from which the auth state of the call's member may date, if that member lags behind
-    /// the cluster.
+    /// The interval of the history that bounds how stale the member's auth state can be. If the member that handles the
+    /// call lags, it may use any auth state that the cluster had during this interval.
     lagging: EventInterval,
-    /// The interval of the history whose auth states every rule set accepts as the basis for allowing or denying the
-    /// call. It is the duration of the call. For a call that a member answers from its local state, it equals
-    /// `lagging`.
+    /// The interval of the history against which the call is authorised. Under both etcd's and Gatehouse's rules, the
+    /// server may use any auth state that the cluster had during this interval.
+    ///
+    /// Normally the interval is the duration of the call. If a member answers the call from its local, possibly stale
+    /// state, the interval starts earlier and equals the field `lagging`.
     interval: EventInterval,
 }
 
@@ -120,7 +122,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         }
         if call.error() == Some(Refusal::OldRevision) {
             if !findings.tolerate(Tolerance::OldAuthRevision) {
-                let objection = "that error is never correct for a simple token";
+                let objection = "that error is correct only for a JWT, never for a simple token";
                 findings.add_call(causes::OLD_AUTH_REVISION, call, objection, &[]);
             }
             return true;
@@ -289,8 +291,9 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
             || lists_root_role && findings.tolerate(Tolerance::RootRoleListsStoredGrants)
     }
 
-    /// Returns whether this is a lock or election call that was denied before it could write its key. That is certain
-    /// if the call was denied, and every auth state that its member may have had denies it.
+    /// Returns whether this is a lock or election call that was denied before it could write its key. The result is
+    /// true only if the call returned a denial, and the call is forbidden in every auth state that its member may have
+    /// had.
     fn is_denied_outright(&self) -> bool {
         if self.category != CallCategory::LockOrElection || !self.indexed.states.cover(self.lagging)
         {
@@ -345,9 +348,11 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         Some((denial, state, needed))
     }
 
-    /// Returns the cause of violation to report if the call turns out to have run without permission. Returns `None` if
-    /// every auth state that was possible during the call allows it, or if it is neither a key-value call nor an auth
-    /// call.
+    /// Checks whether the call may have lacked permission. If so, returns the cause to report in case a later check
+    /// proves the violation.
+    ///
+    /// Returns `None` if the call is allowed in every auth state that was possible while it ran. Also returns `None`
+    /// for calls other than key-value calls and auth calls.
     fn possible_denial(&self) -> Option<ViolationCause> {
         if !self.needs_current_state() {
             return None;

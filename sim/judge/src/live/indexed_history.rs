@@ -139,11 +139,11 @@ impl<'h> IndexedHistory<'h> {
         })
     }
 
-    /// Returns the interval of the history from which the state of a lagging member may date when that member handles
-    /// `call`.
+    /// Returns the interval of the history that bounds how stale the member that handles `call` can be. The member may
+    /// be in any state that the cluster had during this interval.
     ///
-    /// The interval starts when the latest linearizable call that the member had already answered was sent. To answer
-    /// that call, the member had to catch up with the cluster. The interval ends with `call`.
+    /// A member must catch up with the cluster to answer a linearizable call. The interval therefore starts at the send
+    /// time of the latest linearizable call that the member answered before `call`. The interval ends with `call`.
     pub(super) fn lagging_interval(&self, call: &Call<'_>) -> EventInterval {
         let is_linearizable = |op: &Op| {
             let category = CallCategory::of(op);
@@ -162,8 +162,8 @@ impl<'h> IndexedHistory<'h> {
         }
     }
 
-    /// Returns the keys that were certainly attached to a lease during the whole of `interval`. Whether `call` itself
-    /// deletes or detaches a key is ignored.
+    /// Returns the keys that were certainly attached to a lease during the whole of `interval`. A key is listed even if
+    /// `call` itself deletes the key or detaches it from the lease.
     pub(super) fn certainly_leased(
         &self,
         call: &Call<'_>,

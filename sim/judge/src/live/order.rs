@@ -119,8 +119,10 @@ fn without_leases(op: &Op) -> Op {
     op
 }
 
-/// Returns an upper bound on the revisions that the writes of `call` created. The bound is the lowest revision that any
-/// later linearizable key-value call returned. A call is later if it was sent after `call` had succeeded.
+/// Returns an upper bound on the key-value revisions that the writes of `call` created.
+///
+/// A linearizable key-value call that is sent after `call` has succeeded must see those writes. The bound is therefore
+/// the lowest revision that such a call returned. Returns `None` if there is no such response.
 fn revision_after(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<i64> {
     call.reply()?;
     let later = indexed
@@ -180,10 +182,10 @@ fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
 /// Looks for a call that ran without permission, in a history that is not linearizable. Returns the cause of violation
 /// to report for that call.
 ///
-/// `decisions.suspects` lists the calls that may have lacked permission. This function turns off the auth check for one
-/// of them after another, until the history becomes linearizable, and blames the last one. A server's missing
-/// permission check is thus reported with the same cause even if the call raced with an auth change or lost its
-/// response.
+/// `decisions.suspects` lists the calls that may have lacked permission. This function exempts these calls from the
+/// auth check, adding one call at a time, until the history becomes linearizable. It blames the call that was added
+/// last. A server's missing permission check is thus reported with the same cause even if the call raced with an auth
+/// change or lost its response.
 fn blame_suspect(
     history: &History,
     assumptions: &Assumptions,

@@ -18,8 +18,8 @@ pub(super) enum CallCategory {
     LockOrElection,
     /// Status, MemberList and the list of alarms.
     ClusterInfo,
-    /// Maintenance and membership calls that only administrators may make. The field is the cause of violation to
-    /// report if the server allows the call to anyone else.
+    /// Maintenance and membership calls that only administrators may make. The field is the violation cause to report
+    /// if the server accepts such a call from a non-administrator.
     Administration(ViolationCause),
     /// Calls on users and roles, and those that enable or disable authentication.
     Auth,
@@ -64,8 +64,8 @@ impl CallCategory {
 #[derive(Clone, Debug)]
 pub(super) struct RequiredPermission<'h> {
     pub(super) cause: ViolationCause,
-    /// If the permission is needed because its key is attached to a lease that the call uses, the number of the call
-    /// that attached the key to the lease.
+    /// Number of the call that attached this permission's key to a lease. It is set only if the permission is needed
+    /// because the checked call uses that lease.
     pub(super) attached_by: Option<u64>,
     permission: Permission<'h>,
 }
@@ -126,8 +126,9 @@ impl fmt::Display for RequiredPermission<'_> {
     }
 }
 
-/// The causes of violation that concern one option or part of a call, such as `prev_kv` or a nested transaction. The
-/// permissions that a call needs are sorted in the order of this list, after the call's basic permissions.
+/// Sort order of the extra permissions that a call needs for its options or parts, such as `prev_kv` or a nested
+/// transaction. Each element is the cause that is reported if a server does not check that permission. A call's basic
+/// permissions sort before all of these.
 const OPTION_ORDER: [ViolationCause; 6] = [
     causes::PREV_KV,
     causes::PUT_LEASE,

@@ -47,8 +47,8 @@ impl LeaseTable {
         attached.map(|(key, _)| key.clone()).collect()
     }
 
-    /// Checks the preconditions of a call that concern leases. A new lease must not exceed the maximum TTL, and its id
-    /// must be unused. A lease that the call revokes or attaches a key to must exist.
+    /// Checks a call's lease-related preconditions. A new lease must not exceed the maximum TTL, and its id must be
+    /// unused. A lease that the call revokes or attaches a key to must exist.
     pub(super) fn check(&self, op: &Op) -> Result<(), Refusal> {
         let is_known = |lease: &i64| self.live.contains_key(lease);
         match op {

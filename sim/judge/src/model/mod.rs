@@ -138,8 +138,7 @@ impl ReferenceModel {
         self.members.check(op)
     }
 
-    /// Checks the preconditions of a call that concern keys, users and roles. The caller's permission must already have
-    /// been checked.
+    /// Checks a call's preconditions on keys, users and roles. The caller's permission must already have been checked.
     ///
     /// Preconditions that concern the cluster's membership are not checked. The membership is unknown in a history that
     /// contains only the clients' calls.

@@ -25,14 +25,14 @@ pub(crate) struct IssuedToken {
     /// password changes, and when auth is disabled.
     ///
     /// The list can have several elements, because an epoch may end while the token's login is in flight. It holds
-    /// every epoch during the login in which the presented password was correct. It does not matter in which of them
-    /// the member really issued the token.
+    /// every epoch that overlaps the login, provided that the presented password was correct in that epoch. It does not
+    /// matter in which of them the member really issued the token.
     pub epochs: Vec<u64>,
     /// For a JWT, the auth revision that is stored in its claims. `None` for a simple token or a certificate.
     ///
-    /// The cluster does not store JWTs, so it cannot expire or evict them. A JWT becomes invalid only because of its
-    /// own claims, such as its expiry time, or because its user is deleted, the user's password is changed or auth is
-    /// disabled.
+    /// The cluster does not store JWTs, so it cannot expire or evict them. A JWT can become invalid because of its own
+    /// claims, such as its expiry time. It also becomes invalid if its user is deleted, if the user's password changes,
+    /// or if auth is disabled.
     ///
     /// The `epochs` field is empty for a JWT in two cases: if the JWT was signed outside the cluster, and if the
     /// checker has not yet replayed the login that issued it.

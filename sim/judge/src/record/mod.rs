@@ -32,8 +32,9 @@ pub const FORMAT: &str = "gatehouse-history";
 /// version.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// Prefix of the description of the [`What::Fault`] event that stops all members and restarts one of them with
-/// `--force-new-cluster`. The number of that member follows the prefix.
+/// Prefix that marks a [`What::Fault`] event as a `--force-new-cluster` restart. In this fault, all members stop and
+/// one of them restarts with that flag. In the event's description, the number of the restarted member follows the
+/// prefix.
 #[doc(hidden)]
 pub const FORCE_NEW_CLUSTER_FAULT: &str = "force a new cluster from n";
 
@@ -63,9 +64,9 @@ pub struct Header {
     pub scenario: String,
     /// Random seed of the run.
     pub seed: u64,
-    /// Suffix of the seed that says how this run deviates from the normal run of that seed. For example, `/120:3` means
-    /// that the run repeats the first 120 events, and then continues with alternative random sequence number 3.
-    /// `docs/searching.md` describes the syntax. The suffix is usually empty.
+    /// Text that follows the seed in the run's name. It says how this run deviates from the normal run of that seed.
+    /// For example, `/120:3` means that the run repeats the first 120 events, and then continues with alternative
+    /// random sequence number 3. `docs/searching.md` describes the syntax. The suffix is usually empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub variation: String,
     /// Name of the planted bug that was enabled for this run, if any. A planted bug is a deliberate bug in the server
@@ -387,8 +388,8 @@ pub enum What {
         /// it.
         lines: Box<[String]>,
     },
-    /// A member synced its store to disk, although it had failed to sync the audit log records of some raft log
-    /// entries. A crash may therefore lose those records.
+    /// A member failed to sync the audit log records of some raft log entries, but still synced its store to disk. A
+    /// crash can therefore lose those audit records while the effects of the entries survive.
     AuditLagged {
         /// Member whose audit log could not be synced.
         member: u64,
@@ -503,8 +504,8 @@ pub struct Signed {
     /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
     pub expires_us: i64,
     /// Whether members must reject the JWT, regardless of its expiry. This is true if it was signed with a key that the
-    /// members do not trust. It is also true for a token from an identity provider that is meant for another audience
-    /// or names the user `root`.
+    /// members do not trust. For a JWT from an identity provider, it is also true if the JWT has the wrong audience or
+    /// names the user `root`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub forged: bool,
 }
@@ -552,8 +553,8 @@ pub struct TokenNote {
 pub struct LeaseNote {
     /// Id of the lease.
     pub lease: i64,
-    /// Log index of the last renewal of the lease that was known to the member that proposed the expiry. If the lease
-    /// was never renewed, this is the log index at which the lease was granted.
+    /// Log index of the lease's last renewal, as far as the proposing member knew when it proposed the expiry. If the
+    /// lease was never renewed, this is the log index at which the lease was granted.
     pub renewed_index: u64,
 }
 

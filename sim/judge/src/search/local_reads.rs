@@ -18,7 +18,7 @@ const READS_ADDED_SINGLY_MAX: usize = 8;
 
 /// Checks the serializable reads against `order`, a linearization of the other calls. Returns the index of the first
 /// read whose response `order` does not explain. Returns `None` if `order` explains all reads, or if this function
-/// finds another linearization that does.
+/// finds another linearization that explains them.
 ///
 /// Another linearization may succeed because concurrent calls can be ordered either way, and a read can reveal which of
 /// them came first. This function therefore adds an unexplained read to the search and runs the search again. The added

@@ -18,8 +18,8 @@ use crate::linearizability::Budget;
 use crate::record::{Op, TokenRules};
 use std::collections::BTreeSet;
 
-/// Minimum number of trial searches for which the minimiser's step budget must suffice. One trial may therefore use at
-/// most the whole budget divided by this number.
+/// Divisor that limits the cost of one trial search. A trial may use at most the minimiser's step budget divided by
+/// this number, so the budget lasts for at least this many trials.
 const TRIALS_PER_BUDGET: u64 = 20;
 
 /// Maximum number of steps in one trial search while a counterexample is minimised. If a few responses contradict each
@@ -53,8 +53,8 @@ pub(super) struct MinimisedCounterexample {
     /// these logins. They are shown because they help the user to understand why a token was wrongly accepted or
     /// rejected.
     pub(super) logins: BTreeSet<usize>,
-    /// The evidence that the counterexample is not linearizable. It was obtained for the counterexample's calls
-    /// together with the calls in `logins`.
+    /// The evidence that the counterexample is not linearizable. The evidence covers the counterexample's calls, and
+    /// also the login calls in `logins`.
     pub(super) refutation: NonLinearizabilityEvidence,
 }
 

@@ -17,8 +17,8 @@ const FULL_BUDGET: Budget = Budget {
     states: 2_000_000,
 };
 
-/// Limits on the steps and the stored states of the linearization search, when the search only double-checks an
-/// existing verdict. With these limits the search takes less than a second.
+/// Step and memory limits for a linearization search that only double-checks an existing verdict. With these limits the
+/// search takes less than a second.
 const CROSS_CHECK_BUDGET: Budget = Budget {
     steps: 300_000,
     states: 200_000,
@@ -32,8 +32,9 @@ const VIOLATION_CALLS_MAX: usize = 3_000;
 /// skipped for longer histories.
 const PASSED_CALLS_MAX: usize = 400;
 
-/// One in this many histories without a violation is checked a second time, by the linearization search. The histories
-/// are selected by their seed. This rate gives thousands of second checks in a night of fuzzing, at negligible cost.
+/// Sampling interval for double-checking `Ok` verdicts. Of the histories that pass, one in this many is checked a
+/// second time, by the linearization search. The histories are selected by their seed. This rate gives thousands of
+/// second checks in a night of fuzzing, at negligible cost.
 const PASSED_SAMPLE_INTERVAL: u64 = 64;
 
 /// Returns whether the history holds only what the clients observed. That is the case if it has no event in which a

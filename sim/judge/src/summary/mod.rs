@@ -22,8 +22,7 @@ pub struct Summary {
     /// The lines below the headline, as `(label, text)` pairs. The first labels are `property`, `expected` and
     /// `observed`. One line with the label `call N` follows for each call that is involved.
     ///
-    /// The list is empty unless a known property was violated. In that empty case, the headline holds the whole
-    /// verdict.
+    /// The list is filled only if a known property was violated. Otherwise the headline holds the whole verdict.
     pub details: Vec<(String, String)>,
 }
 

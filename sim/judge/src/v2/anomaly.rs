@@ -170,7 +170,8 @@ fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> V2Anomaly
     }
 }
 
-/// Executes a call that a member permitted, regardless of whether the member should have permitted it.
+/// Executes a call without checking its permissions, because the member is known to have permitted the call, rightly or
+/// wrongly.
 ///
 /// Returns the state after the call, or `None` if the call cannot have produced the response `answer`. If `is_stale` is
 /// true, a read is also allowed to return an earlier value of its key.

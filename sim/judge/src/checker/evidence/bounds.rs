@@ -17,14 +17,16 @@ pub(crate) struct CallLogIndexBounds {
     /// the calls that had returned before this call was sent.
     pub(crate) low: u64,
     /// Lowest log index whose state the call may see if the member answers it without a ReadIndex. It is the smaller of
-    /// two values, both taken when the call was sent: the highest log index that had been acknowledged to any client,
-    /// and the member's applied index.
+    /// two values, both taken when the call was sent. The first is the member's applied index, which can be below `low`
+    /// if the member lags. The second is `low`, the highest acknowledged log index: a member that is ahead of it need
+    /// not show entries that no client has seen yet.
     pub(crate) local_low: u64,
     /// Lowest log index from which the member may answer this call without going back in time. This bound applies even
-    /// to a serializable call. It is the larger of two values:
-    /// - The highest index that the member had served before the call was sent. A restart of the member does not reset
-    ///   this value.
-    /// - The highest index that the cluster had acknowledged when the member started for the first time.
+    /// to a serializable call. Two rules each give a lower bound, and this is the larger one:
+    /// - Reads on one member are monotonic, even across a restart. This gives the highest index that the member had
+    ///   served before the call was sent.
+    /// - A new member must catch up before it serves reads. This gives the highest index that the cluster had
+    ///   acknowledged when the member started for the first time.
     pub(crate) floor: u64,
     /// Highest index that any member had applied when the call returned.
     pub(crate) high: u64,
@@ -64,8 +66,8 @@ pub(crate) struct LinearizationPoint {
 /// updates them event by event, while it computes which log indices each call may have seen.
 #[derive(Default)]
 struct ObservedLogIndexMaxima {
-    /// The call that is latest in the linearization order among the calls that have returned so far. The tuple holds
-    /// the call's position in this order and its call number.
+    /// Of the calls that have returned so far, the one that comes last in the linearization order. The tuple holds the
+    /// call's position in this order and its call number.
     answered: Option<(LinearizationPoint, u64)>,
     /// Highest index that any member has applied.
     applied: u64,

@@ -81,7 +81,7 @@ impl IndexedHistory<'_> {
     }
 
     /// Whether `call` only removes a client's own key from the queue of waiters of a lock or an election. A member
-    /// makes such a call after the client has stopped waiting, and needs no permission of the client for it.
+    /// makes such a call after the client has stopped waiting, and the client's permissions are not checked for it.
     ///
     /// The deletion must be conditional on the key's modification revision. That revision must have been written on
     /// behalf of the same client.

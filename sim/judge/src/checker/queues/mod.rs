@@ -227,8 +227,8 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
 
 /// Whether the key that this Lock or Campaign call wrote is still in the queue of waiters.
 ///
-/// Another call with the same lock or election name and the same lease writes the same key. If such a call may have
-/// written the key, the function returns `false`.
+/// Two calls write the same key if they have the same lock or election name and the same lease. If another call may
+/// have written the key, the function returns `false`.
 fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;
@@ -296,8 +296,8 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
     }
 }
 
-/// Whether a Lock or Campaign call wrongly left its key in the queue of waiters. The call must be one that the client
-/// gave up on or that the member rejected.
+/// Whether a Lock or Campaign call wrongly left its key in the queue of waiters. Use this function only for a call that
+/// the client gave up on or that the member rejected.
 ///
 /// The key is allowed to stay in the queue in these cases:
 /// - The key had just reached the front of the queue.

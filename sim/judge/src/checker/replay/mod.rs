@@ -312,8 +312,8 @@ impl LogReplayer<'_, '_> {
 
 /// Converts the reference model's result for a log entry to the response that the client must receive.
 ///
-/// The two differ only if the member ignored the caller's token. The error "user name is empty" then becomes an
-/// invalid-token error, so that the client logs in again.
+/// The result and the response differ only if the member ignored the caller's token and treated the caller as
+/// anonymous. The error "user name is empty" then becomes an invalid-token error, so that the client logs in again.
 fn client_response(
     caller: Caller,
     call: &ClientCall<'_>,

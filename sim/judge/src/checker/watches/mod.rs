@@ -41,9 +41,9 @@ struct WatchPermissionLoss {
     /// Highest key-value revision whose events the watch may still receive after it lost its permission.
     revision: i64,
     refusal: Refusal,
-    /// First log index at which the member can notice that the watch has lost its permission. Normally this equals the
-    /// field `index`, where the permission was lost. It is higher if the member skipped that log entry by installing a
-    /// snapshot.
+    /// First log index at which the member can notice that the watch has lost its permission. Normally this is the
+    /// index of the log entry that removed the permission (the field `index`). It is higher if the member skipped that
+    /// log entry by installing a snapshot.
     noticed: u64,
 }
 
@@ -211,8 +211,8 @@ impl WatchChecker {
         compacted.is_some_and(|(_, oldest)| next < *oldest)
     }
 
-    /// Returns a violation if a client kept its watch open long enough but did not receive something that was due. This
-    /// can be a watch event, or the cancellation that must follow a lost permission.
+    /// Returns a violation if a watch response is overdue: the client kept its watch open long enough, but the response
+    /// never arrived. The response can be a watch event, or the cancellation that must follow a lost permission.
     fn check_missed(
         &self,
         pass: &ReplayState<'_>,

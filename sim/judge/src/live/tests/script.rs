@@ -23,7 +23,8 @@ pub(super) struct HistoryBuilder {
 }
 
 impl HistoryBuilder {
-    /// Returns a history that ends with authentication on, and root and alice logged in at member 1.
+    /// Returns a builder whose history already holds the setup calls: auth is enabled, and root and alice have logged
+    /// in at member 1.
     ///
     /// Alice may read and write `a..b`, and may only write `w`. Lease 1 has the key `s`, which was written at revision
     /// 2, the current one. Leases 2 and 3 have no keys.

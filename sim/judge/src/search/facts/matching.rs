@@ -71,11 +71,12 @@ impl KeyObservations<'_> {
 const LOOKAHEAD_REVISIONS: i64 = 300;
 
 impl InferredKeyFacts<'_> {
-    /// Returns whether the writes of unanswered calls can still account for the revisions that follow the state `keys`.
+    /// Returns whether the writes of unanswered calls can explain the revisions that come after the keyspace state
+    /// `keys`.
     ///
-    /// Later reads can show that a key was written although no answered call wrote it. There can also be revisions for
-    /// which the call that created them is unknown. Each such write needs one such revision of its own, and each such
-    /// revision needs a write.
+    /// The check matches two sets. The first holds the writes that later reads reveal but that no answered call made.
+    /// The second holds the revisions that no known call created. Each of these writes needs its own revision from the
+    /// second set, and each of these revisions needs a write.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
         if self.has_multi_key_writes {
             return true;
@@ -216,9 +217,9 @@ impl InferredKeyFacts<'_> {
         next
     }
 
-    /// Returns whether every revision after `from` can be explained by a write. Only revisions for which the creating
-    /// call is unknown are considered. Each of them must be matched with one of the writes of unanswered calls that
-    /// `intervals` allows.
+    /// Returns whether the writes of unanswered calls can explain every unattributed revision after `from`. A revision
+    /// is unattributed if the call that created it is unknown. `intervals` says how many of these writes can lie in
+    /// each range of revisions.
     ///
     /// The check stops at the last revision for which the creating call is known.
     fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {

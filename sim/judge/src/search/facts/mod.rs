@@ -58,8 +58,8 @@ pub(super) struct InferredKeyFacts<'h> {
 /// declared from the highest priority to the lowest, so smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WriteSearchPriority {
-    /// A later read shows that the key must have been written in this way no later than the given revision. The search
-    /// tries such writes first.
+    /// A later read depends on this write, or on an identical one. The field is the highest revision at which the write
+    /// can have happened. The search tries such writes first.
     NeededBy(i64),
     /// No response shows whether the write took effect. The search tries such a write after the writes that a read
     /// depends on.

@@ -66,9 +66,9 @@ impl LinearizationSearch<'_, '_, '_, '_> {
     /// Returns the calls of unknown outcome that the search can append to the linearization in `state`. Each tuple
     /// holds the call's index, whether the call changes the state, and the state after the call.
     ///
-    /// The list is sorted so that the most promising call is last. Among the calls that the linearization must still
-    /// include, one has the earliest deadline. A candidate is most promising if it makes the response of that call
-    /// correct. Otherwise a candidate ranks higher the sooner some later response depends on it.
+    /// The list is sorted so that the most promising call is last. A candidate is most promising if it explains the
+    /// response of the most urgent call, which is the required call with the earliest deadline. The other candidates
+    /// are ranked by how soon a later response depends on them.
     pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();

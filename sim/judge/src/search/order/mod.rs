@@ -113,16 +113,16 @@ pub(super) struct LinearizationSearch<'p, 'g, 'c, 'h> {
     /// a pair. Its first element is the auth revision that the call returned. Its second element is the number of auth
     /// changes that must still be linearized before the call.
     pending_auth_changes: BTreeMap<usize, (u64, u64)>,
-    /// For each AuthStatus call, the number of extra auth changes that may still be linearized before that call. With
-    /// more of them, the auth revision would exceed the value that the call returned. Changes that are already known to
-    /// precede the call do not count as extra.
+    /// For each AuthStatus call, the number of extra auth changes that may be linearized before it. A change is extra
+    /// unless it is already known to precede the call. With more extra changes, the auth revision would exceed the
+    /// value that the call returned.
     ///
     /// Only a search over the calls of one user or role uses this map.
     extra_changes_allowed: BTreeMap<usize, u64>,
     extra_changes_made: u64,
-    /// One flag for each call in the partial linearization, which says whether the call is an extra change. An extra
-    /// change is a call that incremented the auth revision, although the search could not know in advance that it
-    /// would. `extra_changes_made` is the number of flags that are true.
+    /// For each call in the partial linearization, whether the call is an extra auth change. An auth change is extra if
+    /// the search could not know in advance that the call would increment the auth revision. `extra_changes_made` is
+    /// the number of flags that are true.
     is_extra_change: Vec<bool>,
     /// One search input for each slice of the history. A slice is the subset of the calls that concern one user or one
     /// role. Whenever the search linearizes a call that affects a slice, it checks that the rest of that slice can
@@ -500,8 +500,8 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
         state
     }
 
-    /// Returns whether the call `id` could change the state if it came later in the linearization, given that it
-    /// changes nothing now. An example is a call that grants a role which the user has at the moment.
+    /// Returns whether the call `id`, which changes nothing in the current state, could change a later state. For
+    /// example, granting a role again has no effect now, but has one after the role has been revoked.
     ///
     /// For most calls the result is false. The response of a key-value call already shows what the call changed. Most
     /// other calls fail if they have nothing to change.
