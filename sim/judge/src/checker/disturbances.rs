@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn fault_stays_active_until_its_own_end_event_or_a_heal_event() {
+    fn fault_stays_active_until_a_matching_end_event_or_until_all_faults_are_healed() {
         check(&[fault("clock of n2 runs 50 ppm fast")], &[false]);
         let events = [
             fault("kill n2"),

@@ -54,7 +54,7 @@ fn file_truncated_at_any_byte_is_rejected() {
 }
 
 #[test]
-fn file_is_rejected_if_two_lines_with_different_timestamps_are_swapped() {
+fn history_file_with_timestamps_out_of_order_is_rejected() {
     let file = recorded();
     let original = lines(&file);
     let mut rejected = 0;

@@ -380,7 +380,7 @@ fn error_from_a_custom_header_check_points_at_the_invalid_field() {
 }
 
 #[test]
-fn column_of_finds_the_field_name_and_not_an_equal_string_value() {
+fn error_column_lookup_does_not_mistake_a_string_value_for_a_field_name() {
     let line = r#"{"client":"member","what":"\"member\":1","member" : 7}"#;
     assert_eq!(column_of(line, "member"), line.find('7').map(|at| at + 1));
     assert_eq!(column_of(line, "call"), None);
@@ -497,7 +497,7 @@ fn login() -> String {
 }
 
 #[test]
-fn call_events_in_an_impossible_order_are_rejected() {
+fn history_file_with_an_impossible_sequence_of_call_events_is_rejected() {
     let early = r#"{"at_us":4,"event":"healed"}"#;
     let odd = INVOKE.replace(
         r#"{"do":"auth-enable"}"#,

@@ -248,7 +248,7 @@ fn check(script: CoverageHistoryBuilder, expected: &[(Mark, u64)]) {
 }
 
 #[test]
-fn coverage_counts_installed_snapshots_but_not_sent_ones() {
+fn coverage_counts_a_snapshot_only_once_installed() {
     let mut script = CoverageHistoryBuilder::default();
     script.push(What::SnapshotSent {
         member: 1,
@@ -279,7 +279,7 @@ fn coverage_counts_each_login_retry() {
 }
 
 #[test]
-fn coverage_counts_a_concurrent_auth_change_only_for_accepted_kv_calls() {
+fn coverage_counts_a_successful_kv_call_concurrent_with_an_auth_change() {
     let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     script.execute(1, Some(alice), put());
@@ -294,7 +294,7 @@ fn coverage_counts_a_concurrent_auth_change_only_for_accepted_kv_calls() {
 }
 
 #[test]
-fn coverage_counts_a_token_used_on_a_member_that_did_not_issue_it() {
+fn coverage_counts_a_token_issued_by_one_member_and_used_on_another() {
     let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     script.execute(1, Some(alice), put());
@@ -317,7 +317,7 @@ fn coverage_counts_a_call_that_waits_for_its_token_to_replicate() {
 }
 
 #[test]
-fn coverage_counts_a_timed_out_wait_for_a_token_only_if_the_member_has_not_applied_the_login() {
+fn coverage_counts_a_call_timing_out_before_the_token_has_replicated() {
     let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(3, "alice");
     let calls: Vec<u64> = (0..3).map(|_| script.send(3, Some(alice), get())).collect();
@@ -403,7 +403,7 @@ fn coverage_does_not_count_disabling_auth_when_all_tokens_have_expired() {
 }
 
 #[test]
-fn coverage_counts_only_accepted_automatic_compactions() {
+fn coverage_counts_only_successful_automatic_compactions() {
     let mut script = CoverageHistoryBuilder::default();
     script.execute(1, None, Op::Compact { revision: 1 });
     for decision in ["ok", "mvcc: required revision has been compacted"] {
@@ -429,7 +429,7 @@ fn expire_lease(script: &mut CoverageHistoryBuilder, renewed_index: u64, revisio
 }
 
 #[test]
-fn coverage_counts_lease_expiries_that_delete_keys_or_are_prevented_by_a_renewal() {
+fn coverage_counts_lease_expiries_by_outcome() {
     let granted = || {
         let mut script = CoverageHistoryBuilder::default();
         script.execute(1, None, Op::LeaseGrant { lease: 7, ttl: 5 });
@@ -524,7 +524,7 @@ fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
 }
 
 #[test]
-fn coverage_counts_an_admin_recreated_while_its_call_is_in_flight() {
+fn coverage_counts_recreating_an_admin_user_with_a_call_in_flight() {
     let mut script = CoverageHistoryBuilder::with_auth();
     let alice = script.log_in(1, "alice");
     let before = script.send(1, Some(alice), user_add("x"));

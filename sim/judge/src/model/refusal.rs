@@ -207,7 +207,7 @@ mod tests {
     use super::Refusal;
 
     #[test]
-    fn every_etcd_error_is_parsed_with_and_without_its_prefix() {
+    fn every_etcd_error_is_parsed_with_and_without_the_etcdserver_prefix() {
         for refusal in Refusal::ALL {
             assert_eq!(Refusal::from_text(refusal.text()), Some(refusal));
             assert_eq!(

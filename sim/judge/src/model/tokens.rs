@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn older_of_two_tokens_refreshed_together_is_evicted_first() {
+    fn older_token_is_evicted_first_if_refresh_times_are_equal() {
         let mut model = model(2, 10);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "alice");
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn login_at_the_total_token_limit_is_allowed_only_if_it_evicts_a_token_of_the_same_user() {
+    fn total_token_limit_rejects_a_login_unless_the_login_replaces_an_old_token() {
         let mut model = model(2, 3);
         for (index, user) in [(3, "alice"), (4, "alice"), (5, "bob")] {
             assert!(model.can_issue_token(user));
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn expiry_entry_is_ignored_if_the_token_was_refreshed_meanwhile() {
+    fn token_expiry_is_ignored_if_the_token_was_refreshed_after_the_expiry_was_proposed() {
         let mut model = model(9, 9);
         log_in(&mut model, 3, "alice");
         model.refresh(4, &note(3, 0));
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn password_change_invalidates_tokens_and_frees_their_quota() {
+    fn tokens_invalidated_by_a_password_change_do_not_count_towards_the_token_limit() {
         let mut model = model(9, 2);
         log_in(&mut model, 3, "alice");
         log_in(&mut model, 4, "bob");

@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn nested_comparisons_do_not_see_the_outer_transactions_writes() {
+    fn comparison_in_a_nested_txn_does_not_see_writes_of_the_outer_txn() {
         let mut keys = Keyspace::default();
         keys.perform(&put("a", "1"));
         let inner = |value: &str| Op::Txn {

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn string_equality_does_not_depend_on_how_pieces_were_appended() {
+    fn equal_strings_built_from_different_pieces_compare_equal() {
         let concatenate = |pieces: &[&str]| {
             let pieces = pieces.iter().map(|piece| Content::from(*piece));
             pieces.fold(Content::default(), |all, piece| all.followed_by(&piece))
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn prefix_check_accepts_only_real_prefixes() {
+    fn string_prefix_test_is_true_only_for_prefixes() {
         let begins = |pieces: [&str; 2], whole: &str| {
             let [one, two] = pieces.map(Content::from);
             one.followed_by(&two).begins(&Content::from(whole))

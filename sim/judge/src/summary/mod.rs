@@ -213,7 +213,7 @@ violation P7: n3 rejected alice's valid token
     }
 
     #[test]
-    fn summary_uses_default_headline_when_the_message_has_none() {
+    fn summary_falls_back_to_a_default_headline() {
         let sentence = "n1 and n2 differ at index 4 for call 1: call 2 was applied";
         let verdict = Verdict::violation("P9", sentence.to_owned(), (1..=14).collect());
         let summary = Summary::new(&verdict, &puts("k", 14));

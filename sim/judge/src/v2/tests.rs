@@ -286,7 +286,7 @@ fn verdict_names_the_stale_data_that_caused_a_wrong_response() {
 }
 
 #[test]
-fn verdict_names_an_outdated_auth_setting_or_a_concurrent_auth_change_as_the_cause() {
+fn verdict_names_the_auth_anomaly_behind_a_wrong_response() {
     let no_guests = V2Ask::RoleDelete {
         role: "guest".into(),
     };
@@ -321,7 +321,7 @@ fn verdict_names_an_outdated_auth_setting_or_a_concurrent_auth_change_as_the_cau
 /// In this history, a member acknowledges the revocation of a role and then still allows a read that needs the role.
 /// The member cannot have been lagging, so none of the known causes explains the violation.
 #[test]
-fn verdict_names_no_cause_for_a_violation_of_unknown_kind() {
+fn verdict_names_no_cause_if_no_known_anomaly_explains_the_violation() {
     let mut calls = auth_setup();
     calls.extend([("root:p1", revoke(), ""), ("bob:p1", get(), "one")]);
     let verdict = split(&history(calls)).unwrap().check_v2();

@@ -31,7 +31,7 @@ const FIRST: &str = r#"{"event":"change","call":"UserAdd","index":2,"auth_revisi
 const SECOND: &str = r#"{"event":"change","call":"UserAdd","index":3,"auth_revision":3}"#;
 
 #[test]
-fn audit_log_must_list_all_auth_changes_in_order_but_may_repeat_records_after_a_restart() {
+fn audit_log_must_list_all_auth_changes_in_order() {
     let history = |lines: &[&str]| with_log(two_changes(false), lines);
     assert_passes(&history(&[START, FIRST, SECOND]));
     assert_passes(&history(&[FIRST, "{\"eve", START, FIRST, SECOND]));
@@ -62,7 +62,7 @@ fn audit_record_must_agree_with_its_log_entry() {
 }
 
 #[test]
-fn audit_log_needs_a_gap_record_for_a_snapshot_and_a_change_record_for_an_applied_auth_change() {
+fn audit_log_must_mark_log_entries_skipped_by_a_snapshot_as_a_gap() {
     let gap = r#"{"event":"gap","first_index":2,"last_index":3}"#;
     assert_passes(&with_log(two_changes(true), &[gap]));
     assert_violates(
@@ -80,7 +80,7 @@ fn audit_log_needs_a_gap_record_for_a_snapshot_and_a_change_record_for_an_applie
 }
 
 #[test]
-fn audit_record_may_be_lost_only_after_a_disk_fault_and_only_if_its_entry_is_not_reapplied() {
+fn audit_record_may_be_lost_only_after_a_disk_fault() {
     for (has_fault, restart_index, is_excused) in
         [(true, 3, true), (false, 3, false), (true, 2, false)]
     {

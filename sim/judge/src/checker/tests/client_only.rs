@@ -118,7 +118,7 @@ fn rejecting_a_valid_token_is_a_violation() {
 }
 
 #[test]
-fn token_rejection_is_allowed_only_if_expiry_or_eviction_was_possible() {
+fn token_may_be_rejected_if_the_token_could_have_expired() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     script.force_deny(
@@ -140,7 +140,7 @@ fn token_rejection_is_allowed_only_if_expiry_or_eviction_was_possible() {
 }
 
 #[test]
-fn login_result_must_be_correct_at_some_moment_during_the_call() {
+fn login_result_must_match_the_auth_state_at_some_moment_during_the_login() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let login_call = script.invoke("alice", 2, None, login("alice", "old"));
     script.execute("root", 1, Some(root), change_password("alice", "new"));
@@ -212,7 +212,7 @@ fn write_with_unknown_outcome_may_or_may_not_take_effect() {
 /// The explanation of a violation shows the users and roles that the checker expected. The explanation lists only a few
 /// relevant calls, but the checker must compute this state from all calls of the history.
 #[test]
-fn violation_explanation_derives_the_expected_users_and_roles_from_the_whole_history() {
+fn explanation_of_a_violation_shows_the_auth_state_computed_from_all_calls() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let login = script.log_in("b", 1, "alice", "old");
     script.execute("b", 1, Some(login), put("/app/x", "1"));

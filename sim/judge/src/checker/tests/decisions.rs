@@ -160,7 +160,7 @@ fn write_sent_after_an_acknowledged_grant_must_be_allowed() {
 }
 
 #[test]
-fn changing_another_user_must_not_cause_an_old_auth_revision_error() {
+fn change_to_an_unrelated_user_must_not_cause_an_old_auth_revision_error() {
     // The log entry is rejected, once for a permitted key and once for a forbidden one.
     for key in ["/app/x", "/elsewhere"] {
         let (mut script, root) = TestHistoryBuilder::with_auth();
@@ -188,7 +188,7 @@ fn invalid_token_error_for_a_call_without_a_token_is_a_violation() {
 }
 
 #[test]
-fn write_is_allowed_although_the_auth_revision_changed_after_its_proposal() {
+fn proposed_write_may_succeed_despite_an_unrelated_auth_change() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/app/x", "1"));
@@ -251,7 +251,7 @@ fn write_with_unknown_outcome_is_allowed_to_commit_or_be_lost() {
 }
 
 #[test]
-fn write_with_unknown_outcome_must_still_be_authorised() {
+fn applying_an_unauthorised_write_is_a_violation_even_if_the_client_timed_out() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let call = script.invoke("alice", 2, Some(alice), put("/other", "1"));
@@ -269,7 +269,7 @@ fn write_with_unknown_outcome_must_still_be_authorised() {
 }
 
 #[test]
-fn concurrent_writes_may_commit_in_either_order_but_their_revisions_must_match_the_log() {
+fn revisions_of_concurrent_writes_must_follow_the_log_order() {
     let mut script = TestHistoryBuilder::new();
     let first = script.invoke("a", 1, None, put("x", "1"));
     let early = script.propose(first);

@@ -65,7 +65,7 @@ fn members_must_agree_on_every_log_entry() {
 }
 
 #[test]
-fn verdict_shows_the_tokens_on_which_members_disagree() {
+fn verdict_names_the_tokens_if_members_disagree_about_a_token_log_entry() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.model().token(root).unwrap().index;
     let refresh = script.refresh(&[root]);
@@ -228,7 +228,7 @@ fn history_with_a_gap_in_the_log_is_not_accepted() {
 }
 
 #[test]
-fn log_entry_that_no_call_proposed_gives_an_undecided_verdict() {
+fn log_entry_without_a_matching_proposal_gives_an_undecided_verdict() {
     let (mut history, _) = history_with_one_write();
     history
         .events
@@ -317,7 +317,7 @@ fn contradictory_event_from_a_member_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn unknown_error_gives_an_undecided_verdict_but_transient_and_validation_errors_pass() {
+fn error_response_gives_an_undecided_verdict_only_if_the_error_is_unrecognised() {
     let refuse = |code: &str, message: &str| {
         let mut script = TestHistoryBuilder::new();
         let call = script.invoke("a", 1, None, put("x", "1"));

@@ -159,7 +159,7 @@ fn lease_must_expire_neither_early_nor_long_after_its_ttl() {
 }
 
 #[test]
-fn new_leader_must_reset_leases_to_their_full_ttl_if_the_history_header_requires_it() {
+fn leader_change_must_reset_leases_to_the_full_ttl_if_so_configured() {
     let expired_after = |ms, leader_restarts_leases| {
         let (mut script, _, _, granted) = script_with_due_lease();
         script.push(What::Role {

@@ -63,7 +63,7 @@ fn token_issued_for_an_old_password_must_not_allow_a_read() {
 }
 
 #[test]
-fn login_may_be_retried_and_then_rejected_after_a_password_change() {
+fn member_may_retry_a_login_after_a_concurrent_password_change() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.invoke("mallory", 2, None, login("alice", "old"));
     let request = script.propose(login);
@@ -76,7 +76,7 @@ fn login_may_be_retried_and_then_rejected_after_a_password_change() {
 }
 
 #[test]
-fn changing_another_user_must_not_cause_a_login_retry() {
+fn change_to_an_unrelated_user_must_not_cause_a_login_retry() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let login = script.invoke("alice", 2, None, login("alice", "old"));
     let request = script.propose(login);
@@ -119,7 +119,7 @@ fn lagging_member_must_not_reject_the_new_password() {
 }
 
 #[test]
-fn login_during_a_password_change_may_fail_with_either_password() {
+fn login_during_a_password_change_may_fail_with_the_old_or_the_new_password() {
     for password in ["old", "new"] {
         let (mut script, root) = TestHistoryBuilder::with_auth();
         let login = script.invoke("alice", 3, None, login("alice", password));
@@ -304,7 +304,7 @@ fn login_that_returned_an_error_must_not_issue_a_token() {
 }
 
 #[test]
-fn token_that_no_login_issued_gives_an_undecided_verdict() {
+fn token_without_a_matching_login_gives_an_undecided_verdict() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let call = script.invoke("alice", 1, Some(1), get("/app/x"));
     let message = "etcdserver: invalid auth token".into();

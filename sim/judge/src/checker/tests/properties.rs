@@ -122,7 +122,7 @@ fn denying_a_permitted_call_at_a_key_range_boundary_is_a_violation() {
 }
 
 #[test]
-fn former_holders_of_a_deleted_role_do_not_get_the_recreated_role() {
+fn recreating_a_deleted_role_must_not_restore_old_role_assignments() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let role = || crate::text::Text::from("app");
@@ -153,7 +153,7 @@ fn recreated_user_does_not_inherit_its_former_roles() {
 }
 
 #[test]
-fn role_assignment_that_survives_deletion_of_the_role_is_a_violation() {
+fn role_assignment_must_not_survive_deletion_of_the_role() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let root = Some(root);
     script.execute("root", 1, root, Op::RoleDelete { role: "app".into() });
@@ -352,7 +352,7 @@ fn wrongly_allowing_or_denying_a_maintenance_call_is_a_violation() {
 }
 
 #[test]
-fn verdict_for_a_wrongly_allowed_txn_names_the_property_that_matches_the_missing_permission() {
+fn wrongly_allowed_txn_is_classified_by_the_kind_of_missing_permission() {
     let nested = |op: Op| Op::Txn {
         compare: vec![],
         success: vec![Op::Txn {

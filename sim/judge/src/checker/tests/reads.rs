@@ -240,7 +240,7 @@ fn allowing_a_read_without_permission_is_a_violation() {
 }
 
 #[test]
-fn error_must_be_correct_at_some_moment_during_the_call() {
+fn error_response_must_match_the_cluster_state_at_some_moment_during_the_call() {
     let check = |refusal, revokes: bool| {
         let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 2, "alice", "old");
@@ -287,7 +287,7 @@ fn response_with_no_recorded_log_index_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn attempting_the_same_read_more_than_eight_times_on_a_member_is_a_violation() {
+fn member_must_not_attempt_one_read_more_than_eight_times() {
     for decisions in [8, 9] {
         let (mut script, _) = TestHistoryBuilder::with_auth();
         let call = script.invoke("nobody", 2, None, get("/app/x"));

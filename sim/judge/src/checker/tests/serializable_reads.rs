@@ -23,7 +23,7 @@ fn misreported_log_index_of_a_read_gives_an_undecided_verdict() {
 }
 
 #[test]
-fn member_serving_older_data_than_it_served_before_is_a_violation() {
+fn serializable_reads_on_one_member_must_not_go_back_in_time() {
     let (mut script, _) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let old = script.index();
@@ -61,7 +61,7 @@ fn serving_a_read_from_an_unapplied_log_index_is_a_violation() {
 }
 
 #[test]
-fn verdict_says_when_a_read_disclosed_data_written_after_a_revocation() {
+fn verdict_points_out_the_disclosure_of_data_written_after_a_revocation() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 2, "alice", "old");
     let revocation = script.execute("root", 1, Some(root), revoke_role("alice", "app"));
@@ -106,7 +106,7 @@ fn stale_read_history(
 }
 
 #[test]
-fn revoked_access_duration_is_measured_from_the_acknowledged_revocation() {
+fn delay_of_a_revocation_is_measured_from_the_acknowledgement_to_the_client() {
     for revoking_op in [
         revoke_role("alice", "app"),
         change_password("alice", "new"),

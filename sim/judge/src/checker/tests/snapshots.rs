@@ -79,7 +79,7 @@ fn snapshot_must_advance_the_applied_index() {
 }
 
 #[test]
-fn snapshot_at_an_index_that_no_member_applied_gives_an_undecided_verdict() {
+fn snapshot_at_a_never_applied_log_index_gives_an_undecided_verdict() {
     let history = change(script_with_snapshot().0, |installed| installed.index += 7);
     assert_undecided(&history, "no member recorded that index");
 }
@@ -104,7 +104,7 @@ fn serializable_read_must_not_return_data_older_than_an_installed_snapshot() {
 }
 
 #[test]
-fn in_memory_data_must_equal_what_a_restart_would_rebuild() {
+fn in_memory_state_must_equal_the_state_rebuilt_from_disk() {
     let (mut script, _) = script_with_snapshot();
     let compared = |equal| What::Compared {
         member: 3,

@@ -106,7 +106,7 @@ fn member_list_must_contain_every_member() {
 }
 
 #[test]
-fn voting_member_must_not_return_the_error_meant_for_learners() {
+fn voting_member_must_not_reject_a_call_as_unsupported_for_learners() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let call = script.invoke("root", 3, Some(root), put("/app/x", "1"));
     let outcome = Outcome::Refused {

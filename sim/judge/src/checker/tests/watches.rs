@@ -147,7 +147,7 @@ fn watch_ends_after_a_password_change_or_after_auth_is_reenabled() {
 }
 
 #[test]
-fn cancelling_a_watch_that_still_has_permission_is_a_violation() {
+fn member_must_not_cancel_an_authorised_watch() {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let alice = script.log_in("alice", 1, "alice", "old");
     let watching = WatchInTestHistory::open(&mut script, Some(alice), watch("/app/x", ""));
@@ -232,7 +232,7 @@ fn watch_on_stable_cluster(after_ms: u64) -> (TestHistoryBuilder, WatchInTestHis
 }
 
 #[test]
-fn open_watch_must_receive_its_events_and_its_cancellation_in_time() {
+fn watch_responses_must_arrive_in_time_on_a_stable_cluster() {
     let received = || vec![change(2, "/app/x", "1")];
     for after_ms in [1900, 2100] {
         let is_late = after_ms > 2000;
@@ -297,7 +297,7 @@ fn watch_must_not_be_created_without_permission() {
 }
 
 #[test]
-fn watch_must_end_when_a_snapshot_contains_the_revocation_of_its_permission() {
+fn watch_must_end_when_a_permission_revocation_arrives_in_a_snapshot() {
     for granted_again in [true, false] {
         let (mut script, root) = TestHistoryBuilder::with_auth();
         let alice = script.log_in("alice", 1, "alice", "old");

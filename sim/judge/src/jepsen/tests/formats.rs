@@ -29,7 +29,7 @@ fn register_events(read: u8) -> String {
 }
 
 #[test]
-fn history_txt_is_parsed_and_gets_the_expected_verdict() {
+fn jepsen_history_in_text_format_gets_the_expected_verdict() {
     assert_eq!(
         check(&register_events(2)),
         "Jepsen's text, cas-register: ok"
@@ -49,7 +49,7 @@ fn history_txt_is_parsed_and_gets_the_expected_verdict() {
 }
 
 #[test]
-fn events_in_a_log_are_read_and_other_multi_line_messages_are_skipped() {
+fn jepsen_log_parser_skips_unrelated_multi_line_messages() {
     for prefix in [
         "10:00:00{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ",
         "INFO [10:00] jepsen worker 0 - jepsen.print ",
@@ -70,7 +70,7 @@ fn events_in_a_log_are_read_and_other_multi_line_messages_are_skipped() {
 }
 
 #[test]
-fn edn_history_that_contains_a_jepsen_logger_name_is_detected_as_edn() {
+fn edn_history_mentioning_a_logger_name_is_not_mistaken_for_a_jepsen_log() {
     let text = r#"{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 1 :note "jepsen.util"}"#;
     assert_eq!(check(text), "EDN, register: violation");
 }
@@ -166,7 +166,7 @@ fn verdict_lines(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn verdict_on_a_run_without_a_successful_call_gives_counts_and_error_codes() {
+fn verdict_summarises_the_errors_if_no_call_succeeded() {
     let calls = [
         (":read", "[0 nil]", ":fail", ":net-timeout"),
         (":write", "[0 4]", ":info", ":net-timeout"),
@@ -195,7 +195,7 @@ fn verdict_on_a_run_without_a_successful_call_gives_counts_and_error_codes() {
 }
 
 #[test]
-fn verdict_on_a_log_without_events_says_that_there_are_no_calls() {
+fn jepsen_log_without_events_is_reported_as_having_no_calls() {
     assert_eq!(
         verdict_lines("INFO jepsen.util: Relative time begins now")[0],
         "undecided history: no informative responses: the history has no calls"

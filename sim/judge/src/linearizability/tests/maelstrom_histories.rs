@@ -141,7 +141,7 @@ fn corrupt_one_read(history: &mut History<Register>, rng: &mut Rng) {
 }
 
 #[test]
-fn beam_search_agrees_with_depth_first_search_on_histories_with_a_changed_read() {
+fn beam_search_agrees_with_depth_first_search_on_histories_with_a_corrupted_read() {
     let (model, mut violations) = (Register::default(), 0);
     let seeds = thorough(2_000, 200_000);
     for seed in 0..seeds {
@@ -177,7 +177,7 @@ fn valid_history_with_many_timed_out_writes_is_accepted_within_the_default_budge
 }
 
 #[test]
-fn verdict_names_the_key_and_gives_advice_if_the_budget_runs_out() {
+fn verdict_names_the_unchecked_key_if_the_search_budget_runs_out() {
     let mut history = generate(PARTITIONED, 1, 0);
     let call = history.invoke("client", RegisterCall::write("easy", "1"));
     history.answer(call, RegisterAnswer::Done);

@@ -136,7 +136,7 @@ fn search_agrees_with_brute_force_on_key_value_histories() {
 }
 
 #[test]
-fn beam_search_lets_a_timed_out_write_restore_the_value_after_another_write() {
+fn beam_search_can_order_a_timed_out_write_after_a_later_write() {
     // The only valid order is: write 1, write 2, the timed-out write 1, the compare-and-set, the read.
     let mut history = History::new();
     let first = history.invoke("a", RegisterCall::write("", "1"));

@@ -74,7 +74,7 @@ fn other_forbidden_calls() -> Vec<(Value, &'static str)> {
 }
 
 #[test]
-fn call_that_only_root_may_make_is_a_violation_if_allowed_for_alice_or_denied_for_root() {
+fn privileged_call_must_be_allowed_for_root_and_denied_for_an_ordinary_user() {
     let others = other_forbidden_calls()
         .into_iter()
         .map(|(op, signature)| (op, json!({}), signature));
@@ -95,7 +95,7 @@ fn call_that_only_root_may_make_is_a_violation_if_allowed_for_alice_or_denied_fo
 }
 
 #[test]
-fn call_that_any_logged_in_user_may_make_is_a_violation_if_it_succeeds_without_a_token() {
+fn lease_and_cluster_status_calls_must_not_succeed_without_a_token() {
     for (op, signature) in [
         (
             json!({"do": "lease-grant", "lease": 4, "ttl": 600}),
@@ -118,7 +118,7 @@ fn call_that_any_logged_in_user_may_make_is_a_violation_if_it_succeeds_without_a
 }
 
 #[test]
-fn forbidden_call_is_a_violation_if_it_fails_with_an_error_other_than_a_denial() {
+fn unauthorised_call_must_fail_with_an_auth_error_rather_than_another_error() {
     let remove = json!({"do": "member-remove", "old": 2});
     HistoryBuilder::new()
         .refused("alice", &remove, "member not found")
@@ -126,7 +126,7 @@ fn forbidden_call_is_a_violation_if_it_fails_with_an_error_other_than_a_denial()
 }
 
 #[test]
-fn report_lists_one_violation_per_cause_with_the_most_severe_first() {
+fn report_lists_one_violation_per_cause_in_order_of_severity() {
     let mut script = HistoryBuilder::new();
     script.refused("alice", &get("a"), INVALID_TOKEN);
     for (revision, key) in [(3, "x"), (4, "y")] {
@@ -182,7 +182,7 @@ fn successful_login_with_a_wrong_password_is_a_violation() {
 }
 
 #[test]
-fn forbidden_write_without_a_response_is_reported_once_a_read_returns_its_value() {
+fn unanswered_forbidden_write_is_a_violation_once_a_read_returns_the_written_value() {
     let mut script = HistoryBuilder::new();
     script.send("alice", &txn(&txn(&put("x", "1"))));
     script.assert_findings(&[]);
@@ -192,7 +192,7 @@ fn forbidden_write_without_a_response_is_reported_once_a_read_returns_its_value(
 }
 
 #[test]
-fn watch_may_use_a_revoked_permission_until_its_member_is_known_to_have_caught_up() {
+fn possibly_lagging_member_may_accept_a_watch_despite_a_revoked_permission() {
     let mut script = HistoryBuilder::new();
     script.change(&revoke_alices_role()).member = 2;
     script
@@ -205,7 +205,7 @@ fn watch_may_use_a_revoked_permission_until_its_member_is_known_to_have_caught_u
 }
 
 #[test]
-fn lease_keep_alive_needs_no_permission_for_a_key_that_may_have_been_detached() {
+fn lease_renewal_needs_no_permission_on_a_key_possibly_detached_from_the_lease() {
     let mut script = HistoryBuilder::new();
     script.send("root", &put("s", "unleased"));
     script

@@ -38,7 +38,7 @@ fn watch_must_not_be_cancelled_while_its_user_has_the_permission() {
 }
 
 #[test]
-fn lease_time_to_live_must_list_only_attached_keys_that_the_caller_may_read() {
+fn lease_ttl_response_must_list_only_attached_keys_readable_by_the_caller() {
     let list = json!({"do": "lease-time-to-live", "lease": 2, "keys": true});
     HistoryBuilder::new()
         .ok("root", &list, &json!({"names": ["s"]}))
@@ -113,7 +113,7 @@ fn leader_of_an_election_must_have_campaigned() {
 }
 
 #[test]
-fn wrong_watch_events_and_reads_from_an_inconsistent_store_are_reported_as_one_violation() {
+fn wrong_responses_with_a_common_cause_are_reported_as_one_violation() {
     let mut script = HistoryBuilder::new();
     script.ok("alice", &watch("a", ""), &events(&[(3, "a", "1")]));
     script.ok("alice", &get("a"), &found(3, "a", "1", 3));
@@ -126,7 +126,7 @@ fn wrong_watch_events_and_reads_from_an_inconsistent_store_are_reported_as_one_v
 }
 
 #[test]
-fn lock_key_that_appears_after_the_lock_call_returned_or_was_denied_is_a_violation() {
+fn lock_key_must_not_be_created_after_the_lock_call_has_ended() {
     let lock = json!({"do": "lock", "name": "x", "lease": 2});
     let (mut late, mut denied) = (HistoryBuilder::new(), HistoryBuilder::new());
     late.ok("root", &lock, &json!({}))

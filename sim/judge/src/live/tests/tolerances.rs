@@ -17,7 +17,7 @@ fn etcd_may_reject_a_call_because_of_an_old_auth_revision() {
 }
 
 #[test]
-fn restarted_etcd_member_may_reject_only_tokens_that_were_issued_before_its_restart() {
+fn etcd_member_may_reject_tokens_issued_before_the_member_restarted() {
     let mut script = HistoryBuilder::new();
     for what in ["kill n1", "restart n1"] {
         script.push(What::Fault {
@@ -50,7 +50,7 @@ fn etcd_may_deliver_watch_events_after_the_permission_is_revoked() {
 }
 
 #[test]
-fn etcd_may_use_stale_auth_state_for_tokens_and_lease_calls_but_not_for_write_permissions() {
+fn lagging_etcd_member_may_use_stale_auth_state_except_for_write_permissions() {
     let lagging = Tolerance::CheckOnLaggingMember;
     let mut script = HistoryBuilder::new();
     script.member = 2;
@@ -87,8 +87,7 @@ fn etcd_may_reject_a_correct_password_while_auth_is_being_disabled() {
 }
 
 #[test]
-fn etcd_may_keep_the_old_permission_for_a_regranted_range_if_another_range_has_the_same_first_key()
-{
+fn etcd_may_fail_to_replace_a_permission_if_two_granted_ranges_start_at_the_same_key() {
     let (write, written) = (put("a0", "1"), json!({"revision": 3}));
     HistoryBuilder::new()
         .change(&grant("read", "a", "b"))
@@ -102,7 +101,7 @@ fn etcd_may_keep_the_old_permission_for_a_regranted_range_if_another_range_has_t
 }
 
 #[test]
-fn only_etcd_rules_tolerate_etcds_answers_to_empty_txn_observe_status_and_role_get() {
+fn known_etcd_response_quirks_are_tolerated_for_etcd_but_not_for_gatehouse() {
     HistoryBuilder::new()
         .ok(
             ANONYMOUS,

@@ -63,7 +63,7 @@ fn counterexample_is_not_linearizable_and_is_minimal() {
 /// The violation is found by a search over only the calls that concern one role. That search does not track the
 /// caller's permissions. The state that the explanation shows must therefore come from a search over all calls.
 #[test]
-fn explanation_shows_actual_permissions_when_role_get_response_is_wrong() {
+fn explanation_of_a_wrong_role_get_response_shows_the_actual_permissions() {
     let mut explained = 0;
     for seed in 1..=12 {
         let size = WorkloadParams {
@@ -110,7 +110,7 @@ fn clear_last_permissions(history: &mut History) -> bool {
 /// response of every call that tried to write the value. This applies even to a rejection that reveals nothing else
 /// about the state, such as "no leader".
 #[test]
-fn counterexample_includes_rejected_put_whose_value_was_read() {
+fn counterexample_includes_the_rejected_put_if_a_read_returned_the_rejected_value() {
     let parse_history = |text: &str| -> History {
         let events = text
             .lines()
@@ -140,7 +140,7 @@ fn counterexample_includes_rejected_put_whose_value_was_read() {
 }
 
 #[test]
-fn ignoring_a_response_is_equivalent_to_deleting_its_return_event() {
+fn ignoring_a_response_is_equivalent_to_deleting_the_response_from_the_history() {
     for history in (0..300).filter_map(mutated) {
         let mut rng = Rng(history.events.len() as u64);
         let calls = calls::read(&history).expect("the generator produces only known errors");

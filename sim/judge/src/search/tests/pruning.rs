@@ -35,7 +35,7 @@ fn assert_actual_order_is_not_pruned(seed: u64, params: WorkloadParams) {
 }
 
 #[test]
-fn search_never_prunes_the_order_in_which_calls_really_executed() {
+fn search_never_prunes_the_actual_execution_order() {
     for seed in 1..=12 {
         for unknown_percent in [0, 20, 40] {
             let params = WorkloadParams {
@@ -50,7 +50,7 @@ fn search_never_prunes_the_order_in_which_calls_really_executed() {
 }
 
 #[test]
-fn search_never_prunes_the_real_order_despite_many_lost_responses() {
+fn search_never_prunes_the_actual_execution_order_despite_many_lost_responses() {
     for seed in 1..=6 {
         let params = WorkloadParams {
             clients: 16,
@@ -63,7 +63,7 @@ fn search_never_prunes_the_real_order_despite_many_lost_responses() {
 }
 
 #[test]
-fn search_gives_same_verdict_when_candidate_order_is_randomised() {
+fn randomising_the_search_order_does_not_change_the_verdict() {
     let (mut ordered, mut impossible) = (0, 0);
     for seed in 1..=60 {
         let params = WorkloadParams {

@@ -34,7 +34,7 @@ fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
 }
 
 #[test]
-fn checker_detects_a_log_entry_whose_result_was_flipped() {
+fn checker_detects_a_log_entry_with_an_inverted_result() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);
@@ -119,7 +119,7 @@ fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
 }
 
 #[test]
-fn checker_detects_a_response_that_precedes_the_processing_of_its_call() {
+fn checker_detects_a_response_received_before_the_request_was_processed() {
     for seed in 0..RUNS {
         let mut random = Rng(seed);
         let mut history = generate(seed);

@@ -89,7 +89,7 @@ fn revision(script: &TestHistoryBuilder) -> u64 {
 }
 
 #[test]
-fn jwt_with_an_old_auth_revision_fails_kv_calls_but_not_admin_calls() {
+fn jwt_with_an_old_auth_revision_is_rejected_for_kv_calls_but_not_for_admin_calls() {
     let (mut script, root, alice) = logged_in();
     script.execute("alice", 3, Some(alice), put("/app/x", "1"));
     script.execute("root", 1, Some(root), user_add("bob", "b"));
@@ -234,7 +234,7 @@ fn externally_signed_jwt_is_valid_for_the_user_it_names() {
 }
 
 #[test]
-fn jwt_signing_error_is_allowed_only_from_a_verify_only_member_and_for_a_correct_password() {
+fn jwt_signing_error_is_allowed_only_from_a_member_without_a_signing_key() {
     let (mut script, ..) = logged_in();
     let login = script.invoke("alice", 3, None, login("alice", "old"));
     script.respond(login, Err(Refusal::VerifyOnly));
@@ -286,7 +286,7 @@ fn jwt_identifies_its_user_even_while_auth_is_disabled() {
 }
 
 #[test]
-fn member_accepts_a_jwt_before_applying_the_login_that_issued_it() {
+fn lagging_member_may_accept_a_jwt_before_applying_the_login() {
     let (mut script, ..) = logged_in();
     let before = script.index();
     let now = revision(&script);
@@ -303,7 +303,7 @@ fn member_accepts_a_jwt_before_applying_the_login_that_issued_it() {
 }
 
 #[test]
-fn serializable_read_checks_a_jwt_against_the_state_that_it_reads() {
+fn serializable_read_may_check_a_jwt_against_stale_auth_state() {
     let (mut script, root, alice) = logged_in();
     script.execute("root", 1, Some(root), user_add("bob", "b"));
     let old = script.index();
@@ -320,7 +320,7 @@ fn serializable_read_checks_a_jwt_against_the_state_that_it_reads() {
 }
 
 #[test]
-fn invalid_token_error_is_required_when_a_member_ignored_an_expired_jwt() {
+fn expired_jwt_must_fail_with_invalid_token_rather_than_empty_user_name() {
     // The JWT has expired, and the member that handles the call has not yet applied AuthEnable.
     let ignored = |error| {
         let (mut script, _, alice) = logged_in();

@@ -175,7 +175,7 @@ fn token_must_be_refreshed_soon_after_each_use() {
 }
 
 #[test]
-fn login_over_the_user_limit_evicts_the_least_recently_refreshed_token() {
+fn login_over_the_per_user_token_limit_evicts_the_least_recently_refreshed_token() {
     let rules = TokenRules {
         per_user_max: 2,
         ..rules()
