@@ -117,8 +117,8 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn published_state(&self, _state: &crate::state::State) {}
 
-    /// Called when the member syncs its store after it has failed to sync its audit log. The audit records of the raft
-    /// log entries from index `first` to `last` are then not durable, and a crash can lose them.
+    /// Called when the member syncs its store although the sync of its audit log has failed. The audit records of the
+    /// raft log entries from index `first` to `last` are then not durable, and a crash can lose them.
     fn audit_log_lagged(&self, _first: u64, _last: u64) {}
 
     /// Called at startup when the member makes itself the only member of a new cluster (`--force-new-cluster`). `meta`

@@ -25,8 +25,9 @@ pub enum Bug {
     /// epoch is a number that increases with each password change, so the login misses a change made during the
     /// verification. Detected by property P6 (token invalidation).
     AuthnChangepwToctouC,
-    /// A lagging member stops catching up one log entry too early before it looks up a token. It has not yet applied
-    /// the login that issued the token, so it rejects the token (etcd #18437). Detected by property P7 (valid tokens).
+    /// Before a lagging member looks up a token, it must wait until it has applied the login that issued the token.
+    /// With this bug, it waits only for the preceding log entry, and rejects the token (etcd #18437). Detected by
+    /// property P7 (valid tokens).
     TokenActivationLag,
     /// A password change does not revoke the user's tokens. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensA,
@@ -78,8 +79,8 @@ pub enum Bug {
     KeyRotationC,
     /// A member that reads a half-written key file stops trusting its JWT keys. Detected by property P7 (valid tokens).
     KeyRotationD,
-    /// A watch stays open after the key that signed its caller's JWT has been removed from the trusted keys. Detected
-    /// by property P13 (watch permissions).
+    /// A watch that was opened with a JWT stays open although the JWT's signing key is no longer trusted. Detected by
+    /// property P13 (watch permissions).
     KeyRotationE,
     /// A token that an identity provider issued for another audience is accepted. Detected by property P6 (token
     /// invalidation).
@@ -90,9 +91,9 @@ pub enum Bug {
     /// A token from an identity provider still authenticates after its user was deleted. Detected by properties P6
     /// (token invalidation) and P1 (decision in log order).
     ProviderTokenC,
-    /// The state machine rejects a key-value request if any auth change was applied between the lookup of the request's
-    /// token and the request itself. It does so even if the change concerns another user. etcd behaves this way.
-    /// Detected by property P18 (unrelated auth changes).
+    /// A key-value request is rejected if an auth change is applied after the request's token was checked but before
+    /// the request is applied. As in etcd, this happens even if the change concerns another user. Detected by property
+    /// P18 (unrelated auth changes).
     StaleStampRefused,
     /// A serializable range request is authorised against one version of the state, but reads its data from a later
     /// version. Detected by property P4 (serializable reads).
@@ -103,7 +104,7 @@ pub enum Bug {
     /// Deleting a role leaves its permissions in the permission cache of the users who had the role. Detected by
     /// properties P1 (decision in log order) and P2 (revocation).
     RoleDeleteKeepsCache,
-    /// Deleting a role leaves it granted to its users, so they get any new role with the same name. Detected by
+    /// Deleting a role leaves it granted to its users, so they also hold any later role with the same name. Detected by
     /// property P15 (name reuse).
     RoleDeleteKeepsMembership,
     /// The permissions of a nested transaction are not checked. Detected by properties P12 (confidentiality) and P1
@@ -129,10 +130,11 @@ pub enum Bug {
     /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by property P16
     /// (administration).
     RootUnprotected,
-    /// A log entry that expires an unused token removes the token even if a member has reported a new use since the
-    /// entry was proposed. Detected by property P7 (valid tokens).
+    /// The leader proposes the expiry of an idle token. With this bug, the token is removed even if a member has
+    /// reported a new use since the proposal. Detected by property P7 (valid tokens).
     TokenLifetimeA,
-    /// The leader never proposes token expiry. Detected by property P17 (liveness and expiry).
+    /// Idle auth tokens never expire, because the leader never proposes their expiry. Detected by property P17
+    /// (liveness and expiry).
     TokenLifetimeB,
     /// A login that exceeds the user's token limit evicts the user's most recently used token instead of the least
     /// recently used one. Detected by properties P6 (token invalidation) and P7 (valid tokens).
@@ -191,7 +193,7 @@ pub enum Bug {
     /// anonymous write therefore runs as the user who made the previous write. Detected by property P8 (caller
     /// identity).
     SharedIdentitySlotB,
-    /// A read repeats the lookup of its caller for as long as the caller's auth revision is older than the member's. An
+    /// A read authenticates its caller in a loop until the caller's auth revision has caught up with the member's. An
     /// anonymous caller always has auth revision 0, so the loop never ends. Detected by property P17 (liveness and
     /// expiry).
     OldRevisionRetrySpin,
@@ -218,8 +220,8 @@ pub enum Bug {
     /// for compaction and alarms. Detected by property P16 (administration). If the caller is anonymous, P2
     /// (revocation) also detects it.
     MaintenanceUnguardedB,
-    /// Calls that any authenticated user should be allowed to make require the role `root`. etcd made this mistake when
-    /// it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
+    /// The role `root` is required even for calls that should be open to every authenticated user. etcd made this
+    /// mistake when it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
     /// (administration).
     MaintenanceUnguardedC,
     /// A user who holds one of the built-in maintenance roles, such as `gatehouse:backup`, may also make the calls that
@@ -264,16 +266,14 @@ pub enum Bug {
     /// before. If it has lost its data, it then votes without the log entries that it once acknowledged. Detected by
     /// property P11 (durability and delivery).
     BlankVotesAtOnce,
-    /// A log entry that only a newer server version understands is proposed while the cluster still has members with an
-    /// older version. Such a member stops when it reaches the entry. Detected by property P11 (durability and
-    /// delivery).
+    /// A new kind of log entry is proposed before all members have been upgraded. A member with the older version
+    /// cannot decode the entry, and stops. Detected by property P11 (durability and delivery).
     NewerEntryTooEarly,
     /// A member sends its raft vote without first writing it to disk. The vote is stored only if new log entries happen
     /// to be written at the same time. Detected by property P11 (durability and delivery).
     VoteNotStored,
-    /// A follower forwards a proposal to the leader of one term, and the leader appends it although a later term has
-    /// begun. The follower also sends the proposal again, so it can be applied twice. Detected by property P11
-    /// (durability and delivery).
+    /// A leader accepts a proposal that a follower forwarded in an earlier term. The follower resends its proposals
+    /// when the term changes, so the proposal can be applied twice. Detected by property P11 (durability and delivery).
     ForwardedInAnyTerm,
     /// A leader serves linearizable reads without confirming its leadership through a ReadIndex. That shortcut is safe
     /// only in a single-member cluster. Detected by the linearizability check, property P2 (revocation) or P3 (granted
@@ -338,8 +338,8 @@ pub enum Bug {
     /// A compaction removes all old key versions at once while its log entry is applied, which blocks the event loop.
     /// Detected by property P23 (maintenance without elections).
     CompactionInOneStep,
-    /// A new leader keeps the deadlines that it had as a follower, instead of giving every lease its full TTL. Detected
-    /// by property P17 (liveness and expiry).
+    /// A new leader keeps the lease deadlines that it had as a follower, instead of giving every lease its full TTL.
+    /// Detected by property P17 (liveness and expiry).
     NewLeaderKeepsLeaseDeadlines,
     /// Defragmentation makes the applied index durable, but not the newest writes that this index covers. After a
     /// crash, the member therefore has a lower revision than before (etcd #14685). Detected by the linearizability

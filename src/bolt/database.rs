@@ -84,9 +84,7 @@ impl<F: Read + Seek> BoltDatabase<F> {
     pub(super) fn page(&mut self, number: u64) -> Result<BoltPage, BoltError> {
         let damaged = |what| BoltError::Damaged { page: number, what };
         if number < 2 || number >= self.meta.pages {
-            return Err(damaged(
-                "is referenced, but is outside the range of valid page numbers",
-            ));
+            return Err(damaged("is referenced, but no data page has that number"));
         }
         self.file
             .seek(SeekFrom::Start(number * self.meta.page_size))?;

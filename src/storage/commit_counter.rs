@@ -11,10 +11,10 @@ use crate::platform::{CommitRegister, CommitRegisterSlot, REGISTER_BYTES};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Magic bytes at the start of each record in the commit counter file.
+/// Magic bytes at the start of each record in the file that counts the store's database commits.
 const MAGIC: [u8; 8] = *b"GHCOMMIT";
 
-/// Format version of the records in the commit counter file.
+/// Format version of the records in the file that counts the store's database commits.
 const FORMAT: u32 = 1;
 
 /// Byte offset of the checksum within a record of the commit counter file. The checksum comes after the magic bytes,
@@ -29,7 +29,7 @@ pub(crate) struct CommitCounter {
     store_id: u64,
 }
 
-/// The decoded contents of one intact record of the commit counter file.
+/// The decoded contents of one intact record in the file that counts the store's database commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct CommitCounterRecord {
     store_id: u64,
@@ -50,8 +50,9 @@ enum CommitCounterReadResult {
 }
 
 impl CommitCounter {
-    /// Opens the commit counter, whose file is `register`. Checks that the `loaded` store contains every transaction
-    /// that the counter records as durable, and then updates the counter.
+    /// Opens the commit counter, which counts the store's durable database transactions in the separate file
+    /// `register`. Checks that the `loaded` store contains every transaction that the counter records as durable, and
+    /// then updates the counter.
     ///
     /// Call this only after the writes that were made while opening the store are durable. If the store was newly
     /// created, call this before the store file is renamed to its final name.
@@ -130,8 +131,8 @@ fn decode(slot: &CommitRegisterSlot) -> CommitCounterReadResult {
     })
 }
 
-/// Decodes the commit counter file, which has two slots with one record each. Returns the record with the higher commit
-/// number. A partly written or corrupt record is ignored.
+/// Decodes the file that counts the store's database commits. The file has two slots with one record each. Returns the
+/// record with the higher count. A partly written or corrupt record is ignored.
 fn decode_slots(slots: Option<[CommitRegisterSlot; 2]>) -> CommitCounterReadResult {
     let Some([first, second]) = slots else {
         return CommitCounterReadResult::Missing;

@@ -83,7 +83,8 @@ pub enum StorageError {
         /// Number of durable database transactions that are missing from the store.
         missing: u64,
     },
-    /// The store is missing, although the commit counter file shows that a store existed.
+    /// The store is missing, although it once existed: the separate file that counts its database commits is still
+    /// there.
     #[error(
         "the store is missing, although {commits} commits were durable. This member has lost acknowledged writes: \
          restore the store, or {REPLACE}"
@@ -118,7 +119,7 @@ pub enum StorageError {
          {REPLACE}"
     )]
     OtherBlobs,
-    /// The commit counter file belongs to another store.
+    /// The commit counter file, which counts a store's database commits, belongs to another store.
     #[error(
         "the commit counter file, member.commits, belongs to store {found:016x}, but this is store \
          {expected:016x}: restore both from the same point in time, or {REPLACE}"

@@ -76,8 +76,8 @@ pub(crate) struct LoadedStore {
     /// Sequence number of the latest database transaction that was found at startup, either in the store or in its
     /// write-ahead log (journal). Opening the store commits one more transaction, which this number does not count.
     pub(crate) recovered_commit: u64,
-    /// Whether a write-ahead log (journal) with earlier writes was found without its store, so that a new store had to
-    /// be created. This means that the previous store file was lost.
+    /// Whether startup found a used write-ahead log (journal) but no store, and therefore created a new store. This
+    /// means that the previous store file was lost.
     pub(crate) has_orphaned_journal: bool,
     /// Whether the store did not exist and was created while opening.
     pub(crate) created: bool,
@@ -85,7 +85,7 @@ pub(crate) struct LoadedStore {
     pub(super) kv_bytes: u64,
 }
 
-/// A store's record of how far it has committed and synced its database transactions. The record is used for two
+/// The sequence numbers of a store's latest committed and latest synced database transactions. They are used for two
 /// decisions when the store is opened: whether a write-ahead log (journal) belongs to this store, and which records of
 /// that journal must be replayed.
 #[derive(Clone, Copy)]
@@ -96,8 +96,8 @@ pub(super) struct StoreCommitProgress {
     /// Sequence number of the database transaction at which the store was last synced to disk. Every such sync starts a
     /// new run of records in the write-ahead log. That run is called a generation, and this number identifies it.
     pub(super) generation: u64,
-    /// Sequence number of a database transaction that the write-ahead log (journal) is known to have reached. A journal
-    /// that ends before this transaction is an outdated copy. The value is 0 if the store does not record this number.
+    /// Lower bound on the sequence number of the last transaction in the write-ahead log (journal). A journal that ends
+    /// before this transaction is an outdated copy. The value is 0 if the store does not record this number.
     pub(super) journaled: u64,
     /// Location of the last large value (blob) that was written before the store was last synced. Large values are kept
     /// in a separate file. If that file lacks this value, the file is an outdated copy.
@@ -124,8 +124,8 @@ impl StoreCommitProgress {
     }
 }
 
-/// Reads how far the store has committed and synced its database transactions. First checks that the store has a
-/// supported format and belongs to this member.
+/// Reads the sequence numbers of the store's latest committed and latest synced database transactions. First checks
+/// that the store has a supported format and belongs to this member.
 pub(super) fn read_position(
     database: &Database,
     identity: &ExpectedStoreIdentity<'_>,

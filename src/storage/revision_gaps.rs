@@ -50,8 +50,8 @@ impl RevisionGapChecker {
         };
         if at != expected && (at != next || expected.sub == 0) {
             return Err(StorageError::corrupt(format!(
-                "the key history has a gap: found revision {}.{} where {}.{} was expected",
-                at.main, at.sub, expected.main, expected.sub
+                "the key history has a gap: expected revision {} (sub-revision {}), found {} (sub-revision {})",
+                expected.main, expected.sub, at.main, at.sub
             )));
         }
         self.expected = KvRevision {

@@ -77,8 +77,9 @@ pub(super) const COMMIT_KEY: &str = "commit";
 /// two such syncs are called a generation. The generation number is the number of the transaction that made the latest
 /// sync.
 pub(super) const GENERATION_KEY: &str = "generation";
-/// Key of the `meta` row that records how far the write-ahead log (journal) must reach. The row holds a transaction
-/// number (8 bytes). If the journal ends before that transaction, the journal file is an outdated copy.
+/// Key of the `meta` row that is used to detect an outdated write-ahead log (journal). The row holds the number of a
+/// transaction that is known to be in the journal (8 bytes). If the journal ends before that transaction, the journal
+/// file is an outdated copy.
 ///
 /// Older Gatehouse versions do not update this row. If such a version was the last to sync the store, the row is either
 /// absent or holds a lower number than the `GENERATION_KEY` row.

@@ -15,7 +15,7 @@ pub(super) struct SizeTrackingBackend<B> {
     health: StoreHealth,
 }
 
-/// The length of a database file and the extent to which it is used, both in bytes.
+/// The length of a database file and the length of its used part, both in bytes.
 #[derive(Debug, Default)]
 pub(super) struct TrackedFileSize {
     pub(super) length: AtomicU64,

@@ -30,7 +30,7 @@ mod simulated {
     use std::time::Duration;
     use tokio::net::TcpStream;
 
-    /// A simulated TCP stream that receives no faster than the bandwidth limit between its two hosts allows.
+    /// A simulated TCP stream. Its incoming data is subject to the bandwidth limit between the two hosts.
     pub(crate) type Socket = BandwidthLimitedStream<TcpStream>;
 
     thread_local! {

@@ -54,8 +54,8 @@ pub(super) fn open_auxiliary(path: &Path) -> io::Result<FileBackend> {
     })
 }
 
-/// Gives a database file that [`open`] created under a temporary name its final name, `path`. Call this once the
-/// database in the file is complete. Does nothing if a file already exists at `path`.
+/// Renames a new database file to its final name, `path`. [`open`] creates the file under a temporary name. Call this
+/// once the database in the file is complete. Does nothing if a file already exists at `path`.
 pub(super) fn mark_initialised(path: &Path) -> io::Result<()> {
     if with_path_context(path, || path.try_exists())? {
         return Ok(());

@@ -42,8 +42,8 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// File extension of the commit register. This is the small file that holds the commit counter, with which a member
-/// detects that its store has lost commits. Apart from the extension, the file has the same name as the database file.
+/// File extension of the small file that counts the store's database commits. A member uses the count to detect that
+/// its store has lost commits. Apart from the extension, the file has the same name as the database file.
 const REGISTER_EXTENSION: &str = "commits";
 
 /// File extension of the write-ahead log (journal).
@@ -197,8 +197,8 @@ impl Disk {
         }
     }
 
-    /// Returns the [`CommitRegister`], the small file next to the database that holds the store's commit counter. Open
-    /// the database before calling this, because the lock on the database file keeps other processes out.
+    /// Returns the [`CommitRegister`], the small file next to the database that counts the store's database commits.
+    /// Open the database before calling this, because the lock on the database file keeps other processes out.
     pub fn register(&self) -> CommitRegister {
         CommitRegister(match &self.0 {
             RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitCounterFile::File(

@@ -31,8 +31,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const DEFAULT_SYNC_LATENCY: Range<Duration> =
     Duration::from_micros(500)..Duration::from_micros(4_500);
 
-/// Maximum number of empty write batches that are kept for reuse. One batch is enough for a member that waits for each
-/// sync to complete before it starts the next sync.
+/// Maximum number of empty write batches that are kept for reuse. The limit can be low, because a member that waits for
+/// each sync before it starts the next one needs only one batch.
 const SPARE_BATCHES_MAX: usize = 2;
 
 /// A simulated disk that can lose unsynced writes in a crash, as a real disk does. Clones refer to the same disk.
@@ -81,8 +81,8 @@ pub(super) struct SimDiskState {
     files: Vec<SimFileContent>,
     /// The current database file.
     store: SimFileId,
-    /// The file that would be the database after a power cut. It differs from `store` while the rename of a replacement
-    /// file is not durable yet.
+    /// The file that would be the database after a power cut. It is normally `store`, the current database file. After
+    /// a new file has been renamed to the database, it stays the old file until the rename is durable.
     durable_store: SimFileId,
     /// File syncs and renames that have been issued but are not durable yet, oldest first.
     pending_changes: VecDeque<PendingDiskChange>,
@@ -176,8 +176,7 @@ impl SimDisk {
     }
 
     /// Schedules a power cut that happens after `operations` more disk operations, such as reads, writes and syncs.
-    /// Like a burning fuse, the count runs down with each operation. This lets a test crash a member in the middle of a
-    /// commit. `None` cancels the scheduled power cut.
+    /// This lets a test crash a member in the middle of a commit. `None` cancels the scheduled power cut.
     pub fn set_fuse(&self, operations: Option<u64>) {
         self.state().cut_countdown = operations;
     }
@@ -570,8 +569,8 @@ impl SimDiskState {
         }
     }
 
-    /// Makes pending syncs and renames durable, namely all those whose sequence number is below `until`. Some of them
-    /// may be durable already, because another task that waits for the same syncs may have called this function first.
+    /// Makes all pending syncs and renames with a sequence number below `until` durable. Some of them may be durable
+    /// already, because another task that waits for the same syncs may have called this function first.
     fn make_durable(&mut self, until: u64) {
         while self.first_pending_sequence < until {
             let sealed = self.pending_changes.pop_front().expect(
@@ -593,9 +592,9 @@ impl SimDiskState {
         }
     }
 
-    /// Simulates the effect of a crash on the file that holds the commit counter (the commit register). A write to that
-    /// file can be lost only if the sync of that write is still in progress. If the run also injects bit rot, no write
-    /// is lost, because a member cannot detect the damage when both faults occur together.
+    /// Simulates the effect of a crash on the file that counts the store's database commits. A write to that file can
+    /// be lost only while its sync is in progress. If the run also injects bit rot, no write is lost, because a member
+    /// needs the latest count to detect commits that the bit rot has destroyed.
     fn crash_register(&mut self) {
         if self.expects_corruption {
             self.register.finish_all_syncs();

@@ -33,9 +33,9 @@ impl SimDisk {
     /// Announces that bit rot will be injected later. Call this before a power cut if [`SimDisk::rot`] will be called
     /// after that power cut.
     ///
-    /// After this call, a power cut never loses a write to the commit counter, the file with which a member detects
-    /// that its store has lost commits. The reason is that a member cannot detect the damage if bit rot and a lost
-    /// counter write occur together.
+    /// After this call, a power cut never loses a write to the file that counts the store's database commits. A member
+    /// compares that count with its store to detect commits that bit rot has destroyed. If the latest count were lost
+    /// too, no member could detect the damage.
     pub fn expect_rot(&self) {
         self.state().expects_corruption = true;
     }

@@ -4,9 +4,9 @@ use super::slot::CommitRegisterSlot;
 use crate::platform::seeded_rng::SeededRng;
 use tokio::time::Instant;
 
-/// The simulated version of the file that holds the commit counter. Like the real file, it holds two copies of the
-/// counter, which are written alternately. It keeps the durable contents separate from the writes that are not durable
-/// yet.
+/// The simulated version of the file that counts the store's database commits. Like the real file, it holds two copies
+/// of the counter, which are written alternately. It keeps the durable contents separate from the writes that are not
+/// durable yet.
 #[derive(Debug)]
 pub(super) struct SimCommitCounterFile {
     durable: Option<[CommitRegisterSlot; 2]>,

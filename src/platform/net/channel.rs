@@ -35,8 +35,8 @@ struct ChannelInner {
     /// Alternative addresses of the server. Never empty.
     addresses: Vec<String>,
     options: ChannelOptions,
-    /// Whether keepalive counts progress, that is, any received data, as proof that the connection is alive. If true, a
-    /// late acknowledgement of a ping does not close the connection as long as data keeps arriving.
+    /// Whether keepalive treats any received data as proof that the connection is alive. If true, a late
+    /// acknowledgement of a ping does not close the connection as long as data keeps arriving.
     counts_progress: bool,
     tls: Option<ClientTls>,
     /// Lock that a call holds while it opens the connection, so that concurrent calls share one connection attempt.

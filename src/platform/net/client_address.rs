@@ -7,8 +7,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientAddress(pub(crate) Arc<str>);
 
-/// Adds a layer to the routers of one connection that puts the client's address, `peer`, into the extensions of every
-/// request. Returns `app` with that layer. The HTTP/1.1 router, `http1`, is changed in place.
+/// Adds a middleware layer to the routers of one connection. The layer puts the client's address, `peer`, into the
+/// extensions of every request. Returns `app` with that layer. The HTTP/1.1 router, `http1`, is changed in place.
 pub(super) fn attach(peer: &str, app: Router, http1: &mut Option<Router>) -> Router {
     let address = Extension(ClientAddress(peer.into()));
     *http1 = http1.take().map(|http1| http1.layer(address.clone()));

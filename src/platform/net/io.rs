@@ -20,7 +20,7 @@ pub struct FlushFilterStream<S> {
 }
 
 impl<S> FlushFilterStream<S> {
-    /// Wraps a stream that has no unflushed writes.
+    /// Wraps `stream`. All earlier writes to `stream` must have been flushed.
     pub fn new(stream: S) -> Self {
         FlushFilterStream {
             stream,

@@ -58,9 +58,9 @@ pub struct ServeOptions {
     /// Settings for the keepalive pings that the server sends to clients. `None` disables pings. The server then never
     /// notices a client that disappears without closing its connection.
     pub keepalive: Option<Keepalive>,
-    /// Whether keepalive counts progress, that is, any data received from the client, as proof that the connection is
-    /// alive. If true, a late acknowledgement of a ping does not close the connection as long as data keeps arriving.
-    /// This matters on a slow network link, where the acknowledgement can queue behind other data.
+    /// Whether keepalive treats any data from the client as proof that the connection is alive. If true, a late
+    /// acknowledgement of a ping does not close the connection as long as data keeps arriving. This matters on a slow
+    /// network link, where the acknowledgement can queue behind other data.
     pub counts_progress: bool,
     /// Time limit for the TLS handshake. The default is 5 s. The server also waits at most this long for the client's
     /// first HTTP bytes. The two waits are timed separately.
@@ -343,9 +343,9 @@ fn http2_builder(
     builder
 }
 
-/// Runs a connection until it ends. The server controls the shutdown through `drain`. When `drain` becomes `true`, the
-/// connection shuts down gracefully: open calls continue, but no new requests are accepted. When the server drops the
-/// setter of `drain`, the connection is closed immediately.
+/// Runs a connection until it ends. The server controls the shutdown through the shared flag `drain`. When `drain`
+/// becomes `true`, the connection shuts down gracefully: open calls continue, but no new requests are accepted. When
+/// the server drops the writing half of `drain`, the connection is closed immediately.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),

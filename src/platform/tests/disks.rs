@@ -14,9 +14,8 @@ fn byte(backend: &DiskFile, block: u64) -> u8 {
     out[0]
 }
 
-/// Returns the byte offset of the test block with the number `block`. The test file starts with a header that is not
-/// zero, and block 0 follows that header. Without the header, the file would start with zeros. Opening it would then
-/// empty it, because it would look like a database whose creation was interrupted.
+/// Returns the byte offset of block number `block` in the test file. Block 0 follows a non-zero header. The header is
+/// needed because a file that starts with zeros looks like a partly created database, and is emptied when it is opened.
 fn offset(block: u64) -> u64 {
     (block + 1) * BLOCK as u64
 }

@@ -36,9 +36,9 @@ impl Clock {
         }
     }
 
-    /// Returns the clock that a simulated member uses from one start until it stops. The returned clock takes its
-    /// offset and drift from `clock`, and its monotonic time starts at zero. The simulation keeps `clock` when the
-    /// member restarts.
+    /// Creates a clock for one run of a simulated member, from startup to shutdown. The returned clock takes its offset
+    /// and drift from `clock`, and its monotonic time starts at zero. The simulation keeps `clock` when the member
+    /// restarts.
     #[cfg(simulated)]
     pub fn simulated(clock: SimClock) -> Clock {
         let start = clock.elapsed();

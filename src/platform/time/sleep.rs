@@ -10,8 +10,8 @@ use tokio::time::Instant;
 /// event loop poll their sleeps each time they handle a message.
 pub(crate) struct SingleTimerSleep {
     inner: Pin<Box<tokio::time::Sleep>>,
-    /// The waker of the task that is waiting for this sleep, if a simulated timer has already been registered for that
-    /// waker.
+    /// The waker for which a simulated timer has already been registered, if any. It belongs to the task that awaits
+    /// this sleep.
     waiting: Option<Waker>,
 }
 

@@ -11,15 +11,15 @@ const BLOCK: u64 = if cfg!(simulated) { 16 } else { 1 << 10 };
 /// block.
 #[derive(Debug, Default)]
 pub(super) struct BlobAllocator {
-    /// Reference count of each block of the blob file. A blob reference counts for every block that its bytes overlap,
-    /// even partly.
+    /// Reference count of each block of the blob file. Each reference to a blob adds 1 to the count of every block that
+    /// holds a part of that blob.
     ref_counts: Vec<u32>,
     /// Number of blocks without any reference.
     free: usize,
     /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
     free_range: Range<u64>,
-    /// Number of free blocks in the blob file's gaps at the time of the last failed search for a large enough gap. The
-    /// allocator does not search again until the number of free blocks has grown beyond this value.
+    /// Number of blocks that were free when the allocator last searched the blob file and found no gap that was large
+    /// enough. The allocator searches again only after the number of free blocks has grown beyond this value.
     skipped: usize,
     /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
     /// being opened.

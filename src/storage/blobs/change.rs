@@ -14,7 +14,7 @@ pub(in crate::storage) struct BlobChangeSet {
     blobs: BlobFile,
     /// References to the blobs that this transaction's new rows point to.
     acquired: Vec<BlobRef>,
-    /// References to the blobs that were used by the rows which this transaction removes.
+    /// Blob references from the rows that this transaction removes.
     freed: Vec<BlobRef>,
     /// The last blob that the transaction wrote.
     last: Option<BlobRef>,

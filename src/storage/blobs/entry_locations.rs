@@ -59,8 +59,8 @@ impl LogEntryBlobOffsets {
     /// Stops tracking the log entries up to and including index `applied`. They are no longer needed, because the
     /// writes that they produced are in the store.
     ///
-    /// If the total size of all tracked entries exceeds `TRACKED_BYTES_MAX`, this function stops tracking every entry,
-    /// applied or not.
+    /// If the total size of all tracked entries exceeds `TRACKED_BYTES_MAX`, this function forgets all entries, even
+    /// the unapplied ones, to limit the memory in use.
     pub(super) fn release_applied(&mut self, applied: u64) {
         let too_many = self.bytes > TRACKED_BYTES_MAX;
         self.entries

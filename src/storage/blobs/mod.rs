@@ -31,8 +31,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 /// build, so that the short values of simulated clients also exercise the blob file.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Size threshold in bytes for keeping the data of large log entries out of the write-ahead log (journal). It is
-/// compared with the total size of all large entries in one journal record.
+/// Minimum size in bytes at which the write-ahead log (journal) stores references to log entries instead of their data.
+/// It is compared with the total size of all large entries in one journal record.
 ///
 /// At or above this size, the entries' data is written only to the blob file, and the record holds references to it.
 /// This costs an extra sync of the blob file, but for so much data that is cheaper than writing the data to both files.
@@ -98,8 +98,8 @@ struct BlobFileState {
     /// dropped.
     ///
     /// Each sync of the store adds one element at the back of the queue. The `Vec` holds the blobs whose removal that
-    /// sync made durable. The strong count of the `Weak` is the number of live readers that were created between the
-    /// previous sync and that sync.
+    /// sync made durable. The `Weak` tracks the readers that were created between the previous sync and that sync: its
+    /// strong count says how many of them still exist.
     retired: VecDeque<(Weak<()>, Vec<BlobRef>)>,
 }
 
@@ -205,8 +205,8 @@ impl BlobFile {
         }
     }
 
-    /// Returns whether the store should be synced because so much data has been written to the blob file since the
-    /// store's last sync.
+    /// Returns whether the store should be synced now. That is the case once the data written to the blob file since
+    /// the store's last sync has reached a size limit.
     pub(super) fn is_sync_due(&self) -> bool {
         self.state().written >= WRITTEN_BYTES_SOFT_MAX
     }
@@ -218,7 +218,8 @@ impl BlobFile {
         state.space.gap_bytes()
     }
 
-    /// Returns whether the free space between blobs exceeds both an eighth of the file size and `GROWTH_BYTES`.
+    /// Returns whether the gaps between blobs take up more than an eighth of the file. They must also exceed
+    /// `GROWTH_BYTES`, the step by which the file grows, so that a small file does not count as fragmented.
     pub(super) fn has_large_gaps(&self) -> bool {
         self.gap_bytes() > GROWTH_BYTES.max(self.size_bytes() / 8)
     }

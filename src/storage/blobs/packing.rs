@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 /// Shrinks the blob file during defragmentation. It moves blobs from the end of the file into free gaps nearer the
 /// start, and updates the table rows that refer to the moved blobs.
 pub(in crate::storage) struct BlobDefragmenter {
-    /// Reads the blobs to move. It also prevents the reuse of any space that is freed during the defragmentation, so
-    /// the offsets in `moved` stay valid.
+    /// Reader for the blobs that are being moved. It also prevents the reuse of any space that is freed during the
+    /// defragmentation, so the offsets in `moved` stay valid.
     reader: BlobReader,
     /// Offset to which defragmentation tries to shrink the blob file. Each blob that extends beyond this offset is
     /// moved.
@@ -68,8 +68,9 @@ impl BlobDefragmenter {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Writes a small blob into a gap if the witness blob keeps the file long. The next sync of the store then chooses
-    /// a new witness blob. The small blob holds the transaction number `number`, which no older copy of the file has.
+    /// Replaces the witness blob (explained below) if it lies in the part of the blob file that is to be cut off.
+    /// Writes a small blob into a free gap, so that the next sync of the store chooses a new witness blob. The small
+    /// blob holds the transaction number `number`, so its contents differ from those of any older copy of the file.
     ///
     /// The witness blob is the last blob that was written before the store was synced. If startup cannot read that
     /// blob, the blob file is an outdated copy.

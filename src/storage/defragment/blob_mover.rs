@@ -147,8 +147,8 @@ impl<K: BlobReferencingTableKey> UnexaminedRows<K> {
         Ok(UnexaminedRows { start, last })
     }
 
-    /// Examines the next batch of rows of `table`, and moves those of their large values that lie too near the end of
-    /// the blob file. Returns the number of examined rows, and the size of the moved values in bytes.
+    /// Examines the next batch of rows of `table`, and moves their large values out of the part of the blob file that
+    /// is to be cut off. Returns the number of examined rows, and the size of the moved values in bytes.
     fn move_next(
         &mut self,
         storage: &Storage,

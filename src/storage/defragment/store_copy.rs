@@ -43,7 +43,8 @@ enum StoreCopyStage {
         table: usize,
         cursor: Option<Vec<u8>>,
     },
-    /// The rows that changed during the scan, or during the previous round of catching up, are being copied again.
+    /// The stage after the initial copy of all tables. It runs in rounds, and each round copies the rows that have
+    /// changed in the meantime.
     CatchingUp { rounds: u32, keys: KeysToCopy },
 }
 

@@ -23,8 +23,8 @@ const STEP_ROWS: usize = if cfg!(simulated) { 32 } else { 20_000 };
 /// keeps each sync of that file short, so that it does not hold up the syncs of the write-ahead log for long.
 const STEP_BYTES: usize = 2 << 20;
 
-/// One step of copying the store: a read transaction on the store, a write transaction on the new file, and the amount
-/// of data that has been copied between them.
+/// The state of one step in which a defragmentation copies rows to a new database file. It holds a read transaction on
+/// the store, a write transaction on the new file, and the amount of data copied so far.
 pub(super) struct CopyStep {
     pub(super) from: ReadTransaction,
     pub(super) to: PanicGuard<WriteTransaction>,

@@ -22,8 +22,9 @@ pub(super) const MARK_BYTES: usize = 32;
 /// that one torn write cannot damage two markers.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// Lowest offset in the journal file at which a `JournalSyncMarker` is written. The journal writes records from offset
-/// 0, and this distance normally keeps the first new record from overwriting the marker.
+/// Minimum offset of a `JournalSyncMarker` in the journal file. After a marker has been written, the journal restarts
+/// and writes its next record at offset 0. That record is normally shorter than this minimum, so it does not overwrite
+/// the marker.
 const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
 /// A marker that is written to the journal (the write-ahead log) before each sync of the store. It holds the store's id
@@ -32,9 +33,8 @@ const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct JournalSyncMarker {
     pub(super) store_id: u64,
-    /// Number of the store transaction that this marker announces. The marker is written just before that transaction
-    /// syncs the store. The journal records that follow the sync are called a generation, and this number identifies
-    /// them.
+    /// Sequence number of the transaction that was about to sync the store when this marker was written. The number
+    /// also identifies a generation: the journal records between that sync and the next one.
     pub(super) generation: u64,
     /// Offset of the marker in the journal file.
     pub(super) at: u64,
@@ -83,9 +83,10 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
 
 /// Returns whether the journal is newer than the store, which means that the store file is an outdated copy.
 ///
-/// A marker is written to the journal before each sync of the store. The journal is newer if one of its `marks`
-/// announces a sync that the store lacks, and the journal also has a record written after that sync. The marker alone
-/// is not enough, because the power may have failed after the marker was written but before the store was synced.
+/// A marker is written to the journal before each sync of the store. `marks` holds these markers. The journal is newer
+/// if two conditions hold. First, a marker belongs to a sync that the store lacks. Second, the journal has a record
+/// from after that sync. The marker alone is not enough, because the power may have failed after the marker was written
+/// but before the store was synced.
 pub(super) fn is_newer_than_store(
     marks: &[JournalSyncMarker],
     store: StoreCommitProgress,

@@ -35,7 +35,8 @@ use std::io;
 /// spends replaying the journal, and the memory that the store uses for unsynced changes.
 const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 3 << 20;
 
-/// Number of bytes after which releases before 0.5 restarted the journal. Their journals must remain readable.
+/// Limit on the bytes that the journal collected between two syncs of the store in Gatehouse releases before 0.5. It is
+/// higher than today's limit, and journal files of that size must remain readable.
 const EARLIER_BYTES_BETWEEN_STORE_SYNCS: u64 = 16 << 20;
 
 /// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
@@ -47,8 +48,8 @@ const RECORDS_BETWEEN_STORE_SYNCS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 <
 /// need not update file system metadata.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Maximum number of bytes that startup checksums while it searches the journal for valid records after a damaged
-/// record.
+/// Limit on the search for valid journal records that follow a damaged record. During this search at startup, the
+/// member computes checksums over at most this many bytes.
 ///
 /// The journal contains values written by clients, and such a value could imitate the headers of many long records.
 /// Without this limit, checking all of them could keep the member from starting.
@@ -73,15 +74,15 @@ pub(super) struct Journal {
     /// Number of records written since the journal last restarted at offset 0, which it does after each sync of the
     /// store.
     records: u64,
-    /// Transaction number of the journal's newest record. If the journal has no record yet, this is the number of the
-    /// transaction that last synced the store.
+    /// Sequence number of the store transaction in the journal's newest record. If the journal has no record yet, this
+    /// is the number of the transaction that last synced the store.
     newest: u64,
     /// Offset of the latest sync marker in the journal file. Such a marker is written before each sync of the store
-    /// (see `mark.rs`). Until the first record after the sync is written, the marker is the only evidence that the
-    /// journal belongs to the store.
+    /// (see `mark.rs`). Right after a sync, the journal has no valid records. The marker is then the only evidence that
+    /// the journal belongs to the store.
     marked_at: Option<u64>,
-    /// Whether the journal had never been used when it was opened. The file then held only what was written when the
-    /// store was created.
+    /// Whether the journal was still unused at startup. An unused journal has no records, and at most the sync marker
+    /// from the creation of the store.
     is_blank: bool,
     /// Length of the journal file in bytes.
     len: u64,
@@ -273,8 +274,8 @@ impl Journal {
         false
     }
 
-    /// Returns whether the journal had never been used when it was opened. The file then held only what was written
-    /// when the store was created.
+    /// Returns whether the journal was still unused at startup. An unused journal has no records, and at most the sync
+    /// marker from the creation of the store.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
     }

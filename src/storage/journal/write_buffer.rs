@@ -13,14 +13,14 @@ use std::sync::Arc;
 /// Maximum number of log entries in the write buffer. The same limit applies separately to the number of buffered
 /// writes from applied entries.
 ///
-/// The module `node::log` caches more than this number of recent entries in memory. It therefore never has to read an
-/// entry from the write buffer.
+/// The raft log (`node::log`) has its own cache of recent entries, which is larger than this limit. Every buffered
+/// entry is therefore also in that cache, and the log never has to read from the write buffer.
 const BUFFERED_MAX: usize = 512;
 /// Maximum total size in bytes of the buffered entries, keys and values.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
-/// In-memory buffer whose contents the next store transaction writes to the store. It holds new log entries, and the
-/// writes that applying entries has produced.
+/// In-memory buffer of changes that are waiting for the next store transaction. It holds new raft log entries, and the
+/// state machine's writes from applied entries.
 #[derive(Default)]
 pub(in crate::storage) struct WriteBuffer {
     /// Buffered log entries. They directly follow the last entry in the store's `log` table.
@@ -30,7 +30,7 @@ pub(in crate::storage) struct WriteBuffer {
     pub(in crate::storage) held_blobs: Vec<BlobRef>,
     /// The latest raft hard state (term, vote and commit index) that is waiting to be written to the store.
     pub(in crate::storage) hard_state: Option<HardState>,
-    /// The writes that applying log entries has produced, in order.
+    /// The state machine's writes from applied log entries, in order.
     pub(in crate::storage) writes: Vec<StoreWrite>,
     /// The state machine's metadata, such as the applied index, after all the buffered writes have been applied.
     pub(in crate::storage) state: Option<StateMeta>,
@@ -39,8 +39,8 @@ pub(in crate::storage) struct WriteBuffer {
     pub(in crate::storage) versions: OrdMap<KvRevision, KvRecord>,
     /// Total size in bytes of the buffered entries, keys and values.
     pub(in crate::storage) bytes: usize,
-    /// Total size in bytes of the keys and values in this buffer. The total that
-    /// [`Storage::kv_bytes`](crate::storage::Storage::kv_bytes) returns already includes these bytes.
+    /// Total size in bytes of the keys and values in this buffer. The store-wide total from
+    /// [`Storage::kv_bytes`](crate::storage::Storage::kv_bytes) already includes these bytes.
     pub(in crate::storage) kv_bytes: u64,
     /// Whether any buffered write removes a key version. If so, the buffer must be flushed, because the amount of freed
     /// space is known only once a store transaction has removed the row.
@@ -65,7 +65,7 @@ impl WriteBuffer {
         self.hard_state = Some(hard_state.clone());
     }
 
-    /// Adds the writes that an applied log entry has produced to the buffer. Returns the total size in bytes of the
+    /// Adds `writes`, the changes from one applied log entry, to the buffer. Returns the total size in bytes of the
     /// keys and values in those writes.
     pub(in crate::storage) fn add_writes(&mut self, writes: &[StoreWrite]) -> u64 {
         let before = self.kv_bytes;

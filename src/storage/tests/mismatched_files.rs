@@ -119,8 +119,8 @@ fn blob_file_older_than_the_store_is_rejected() {
 }
 
 /// The journal file contains a marker that shows which store the journal belongs to. This test writes a first record
-/// that is long enough to reach the marker's offset, and then damages the record as a torn write would. The marker must
-/// have been moved out of the way, because startup needs it to accept the journal.
+/// that is long enough to reach the marker's offset, and then damages the record as a torn write would. Startup needs
+/// the marker to accept the journal, so the journal must move the marker before it writes such a record.
 #[test]
 fn store_opens_after_a_torn_write_of_a_long_first_journal_record() {
     let files = InMemoryMemberFiles::default();

@@ -74,7 +74,7 @@ impl Storage {
         Ok((encoded, blobs.into_held_refs()))
     }
 
-    /// Adds the writes that an applied log entry has produced to the in-memory write buffer. Readers that are created
+    /// Adds `writes`, the changes from one applied log entry, to the in-memory write buffer. Readers that are created
     /// afterwards see these writes immediately. The next store transaction writes them to the store. Call
     /// [`Storage::buffer_applied_state`] before that transaction begins.
     pub(crate) fn buffer_writes(&self, writes: &[StoreWrite]) {

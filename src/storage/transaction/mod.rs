@@ -74,8 +74,8 @@ pub(super) struct SharedTransactionState {
     pub(super) kv_bytes: Arc<AtomicU64>,
     /// The write-ahead log, called the journal. The store has only one writer, and no other code takes this lock.
     pub(super) journal: Arc<Mutex<Journal>>,
-    /// In-memory buffer whose contents the next transaction writes to the store. It holds new log entries, and the
-    /// writes that applying entries has produced.
+    /// In-memory buffer of changes that are waiting for the next transaction. It holds new raft log entries, and the
+    /// state machine's writes from applied entries.
     pub(super) write_buffer: Arc<Mutex<WriteBuffer>>,
     /// The blob file, which holds large values.
     pub(super) blobs: BlobFile,
@@ -236,7 +236,8 @@ pub(crate) struct TransactionTables<'t> {
     pub(super) kv_bytes: &'t Cell<u64>,
     pub(super) blobs: &'t RefCell<BlobChangeSet>,
     applied: &'t Cell<Option<u64>>,
-    /// Must be told of every changed row, because a running defragmentation would otherwise lose the change.
+    /// Recorder for the keys of changed rows. Every change must be recorded, because a running defragmentation would
+    /// otherwise leave the change out of its copy of the database.
     pub(super) row_changes: &'t TransactionRowRecorder,
     pub(super) health: &'t StoreHealth,
     pub(super) meta: Option<PanicGuardedTable<'t, &'static str>>,
@@ -368,7 +369,8 @@ impl<'t> TransactionTables<'t> {
             .try_for_each(|meta| self.put_state(meta))
     }
 
-    /// Writes the changes that applied log entries have produced to the store's tables, in the given order.
+    /// Stores `writes` in the tables, in the given order. They are the state machine's changes from applied log
+    /// entries.
     pub(crate) fn put_writes(&mut self, writes: &[StoreWrite]) -> Result<(), StorageError> {
         self.put_versions(writes)?;
         for write in writes {

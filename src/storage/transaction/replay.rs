@@ -11,8 +11,9 @@ use std::sync::atomic::Ordering;
 impl Storage {
     /// Applies the journal's `records` to the store in one transaction, and syncs the store.
     ///
-    /// The transaction is committed even if `records` is empty. Every startup therefore restarts the journal, so that
-    /// the journal no longer matches an earlier copy of the store.
+    /// The transaction is committed even if `records` is empty. Its sync restarts the journal with a new checksum seed.
+    /// If the store file is later replaced by a copy from before this startup, the journal does not match that copy,
+    /// and the member detects the replacement.
     ///
     /// `has_witness` is true if the store has a valid reference to its witness blob. That is the last blob written
     /// before a sync of the store, and startup reads it to detect an outdated blob file. If `has_witness` is false, the

@@ -12,8 +12,9 @@ use std::time::Duration;
 /// the two copies are in different pages, and in different sectors on any disk.
 const SECOND_COPY_OFFSET: u64 = 4096;
 
-/// Pause between two syncs of the file that holds the commit counter. Client requests do not wait for these syncs, but
-/// they do wait for other syncs on the same disk. The pause ensures that those other syncs are rarely delayed.
+/// Pause between two syncs of the file that counts the store's database commits. Client requests do not wait for this
+/// file. However, syncing it can delay a sync of the write-ahead log on the same disk, and clients do wait for that.
+/// The pause makes such delays rare.
 #[cfg(not(simulated))]
 const SYNC_INTERVAL: Duration = Duration::from_millis(100);
 

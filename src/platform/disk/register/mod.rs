@@ -32,8 +32,8 @@ pub(super) enum RealOrSimulatedCommitCounterFile {
 }
 
 impl CommitRegister {
-    /// Reads the commit counter's file, and returns both copies of the value that it stores. Returns `None` if the file
-    /// has never been created. If the file is too short, the missing bytes are read as zeros.
+    /// Reads the file that counts the store's database commits, and returns both copies of the count. Returns `None` if
+    /// the file has never been created. If the file is too short, the missing bytes are read as zeros.
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -47,9 +47,9 @@ impl CommitRegister {
         }
     }
 
-    /// Replaces the commit counter's file with one in which both copies of the value are `content`. The replacement is
-    /// atomic and durable. Call this once each time the member starts, before the first call of
-    /// [`CommitRegister::set`].
+    /// Replaces the file that counts the store's database commits. The file holds two copies of the count, and both are
+    /// set to `content`. The replacement is atomic and durable. Call this once each time the member starts, before the
+    /// first call of [`CommitRegister::set`].
     ///
     /// # Errors
     /// Returns an I/O error that names the file.
@@ -63,7 +63,7 @@ impl CommitRegister {
         }
     }
 
-    /// Writes `content` to the commit counter's file, and syncs the file in the background.
+    /// Writes `content` to the file that counts the store's database commits, and syncs the file in the background.
     ///
     /// If an earlier sync is still in progress, `content` is queued and written later. The queue holds only one value.
     /// If a value is already queued, `content` replaces it, and the replaced value is never written.

@@ -11,8 +11,8 @@ use tokio::sync::{Semaphore, oneshot};
 /// Semaphore that limits the number of concurrent DNS lookups. Each lookup blocks a thread of its own.
 static LOOKUPS: Semaphore = Semaphore::const_new(8);
 
-/// The IP address from which a peer connects, in the case that the peer's certificate does not list that address. The
-/// address can still be accepted if DNS shows that it belongs to one of the certificate's host names.
+/// A peer's IP address that is not listed in the peer's certificate. The address can still be accepted if DNS shows
+/// that it belongs to one of the certificate's host names.
 pub(super) struct PeerAddressNotInCertificate {
     address: IpAddr,
     addresses: Vec<IpAddr>,
@@ -21,8 +21,8 @@ pub(super) struct PeerAddressNotInCertificate {
 
 impl PeerAddressNotInCertificate {
     /// Checks a peer's IP `address` against its `certificate`, without using DNS. Returns `None` if the certificate
-    /// lists the address, or if it lists no addresses and no host names at all. Otherwise returns the address as
-    /// unlisted.
+    /// lists the address, or if it lists no addresses and no host names at all. Otherwise returns `Some`, which
+    /// describes the mismatch.
     pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<PeerAddressNotInCertificate> {
         let address = address.to_canonical();
         let fields = CertificateFields::parse(certificate);

@@ -28,13 +28,14 @@ pub(super) struct LeafCertificate<'a> {
     /// The certificate to pass to webpki. If the original has X.509 version 1 or is marked `CA:TRUE`, which webpki
     /// rejects, this is a copy that says version 3 and `CA:FALSE`. Otherwise it is the original.
     pub(super) der: CertificateDer<'a>,
-    /// Whether the certificate is marked `CA:TRUE` as it was presented, before any modification for webpki.
+    /// Whether the original certificate is marked `CA:TRUE`. The copy that is passed to webpki always has this mark
+    /// removed.
     pub(super) is_ca: bool,
     signed: Option<TbsCertificatePair>,
 }
 
-/// The signed part (`tbsCertificate`) of a certificate in two forms: as in the copy that was modified so that webpki
-/// accepts it, and as in the original that the issuer signed.
+/// Two versions of a certificate's signed part (`tbsCertificate`). One is the original, which the issuer signed. The
+/// other has been modified so that webpki accepts the certificate.
 #[derive(Debug)]
 struct TbsCertificatePair {
     copy: Vec<u8>,

@@ -143,7 +143,7 @@ fn check_format(own: &InMemoryBoltBucket) -> Result<(), BackupError> {
 }
 
 /// etcd's `key` bucket, which holds every version of every key. It consists of the rows in the database file, followed
-/// by the rows that replaying etcd's write-ahead log has added in memory.
+/// by in-memory rows from the replay of etcd's write-ahead log.
 pub(in crate::storage::snapshot::backup) struct KeyBucket {
     stored: BucketLocation,
     pub(in crate::storage::snapshot::backup) appended: Vec<BoltRow>,

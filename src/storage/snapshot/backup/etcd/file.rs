@@ -22,8 +22,8 @@ pub(in crate::storage::snapshot::backup) struct EtcdSnapshotFile<F> {
     pub(in crate::storage::snapshot::backup) database: BoltDatabase<F>,
     /// Whether the file ends with a checksum.
     pub(in crate::storage::snapshot::backup) has_checksum: bool,
-    /// The file's buckets after etcd's write-ahead log has been applied to them in memory. If this is `Some`, the
-    /// restore uses these buckets instead of reading them from the file.
+    /// An in-memory copy of the file's buckets that includes the changes from etcd's write-ahead log. If this is
+    /// `Some`, the restore uses these buckets instead of reading them from the file.
     pub(in crate::storage::snapshot::backup) replayed: Option<EtcdBuckets>,
     /// Amount that the restore adds to the key-value revision (`--bump-revision`), or 0 to keep the revision.
     pub(in crate::storage::snapshot::backup) revision_bump: u64,

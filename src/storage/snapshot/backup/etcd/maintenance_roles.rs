@@ -20,9 +20,10 @@ pub(super) fn row(meta: &StateMeta) -> Option<(Vec<u8>, Vec<u8>)> {
     (!meta.maintenance_roles.is_empty()).then(|| (ROW.into(), value))
 }
 
-/// Reads which maintenance roles (built-in roles such as `gatehouse:backup`) a backup file records as active. `own` is
-/// the bbolt bucket that Gatehouse adds to its backups, and `auth_revision` is the file's auth revision. Returns an
-/// empty set if the record was written at a different auth revision.
+/// Reads the set of active maintenance roles from a backup file. These are built-in roles, such as `gatehouse:backup`,
+/// that allow maintenance calls. `own` is the bbolt bucket that Gatehouse adds to its backups, and `auth_revision` is
+/// the file's auth revision. Returns an empty set if the auth revision has changed since the set was stored, because
+/// etcd may then have granted the roles to more users.
 pub(super) fn active(own: &InMemoryBoltBucket, auth_revision: u64) -> MaintenanceRoleSet {
     let bits = own
         .get(ROW)
@@ -31,9 +32,9 @@ pub(super) fn active(own: &InMemoryBoltBucket, auth_revision: u64) -> Maintenanc
     MaintenanceRoleSet::from_bits(bits.map_or(0, |bits| u32::from_be_bytes(*bits)))
 }
 
-/// Returns a warning for each role in etcd's bucket `roles` that is named like a built-in maintenance role, such as
-/// `gatehouse:backup`, but is not in the set `active`. Such a role is restored as an ordinary role, and allows no
-/// maintenance calls.
+/// Returns warnings about ordinary roles that have the name of a built-in maintenance role, such as `gatehouse:backup`.
+/// `roles` is etcd's bucket of roles. A role is ordinary unless it is in the set `active`. An ordinary role is
+/// restored, but it allows no maintenance calls.
 pub(super) fn warnings(
     roles: &InMemoryBoltBucket,
     active: MaintenanceRoleSet,

@@ -211,7 +211,7 @@ impl<F: Read + Seek> EtcdMemberData<F> {
 }
 
 /// Returns the entries of `wal` that etcd's database does not contain yet, namely those after index `applied`. Fails if
-/// the first of them are missing from `wal`.
+/// `wal` has a gap directly after index `applied`.
 fn pending_entries(wal: &Wal, applied: u64) -> Result<&[Entry], EtcdDirError> {
     let pending = &wal.entries[wal.entries.partition_point(|entry| entry.index <= applied)..];
     let last_missing = pending
@@ -219,14 +219,15 @@ fn pending_entries(wal: &Wal, applied: u64) -> Result<&[Entry], EtcdDirError> {
         .map_or(wal.last_index, |entry| entry.index - 1);
     if last_missing > applied {
         return Err(EtcdDirError::Incomplete(format!(
-            "the database ends at entry {applied}, and the log lacks the later entries up to entry {last_missing}"
+            "the database's applied index is {applied}, but entries {} to {last_missing} are missing from the log",
+            applied + 1
         )));
     }
     Ok(pending)
 }
 
-/// Finds the newest raft snapshot for which the list of cluster members is available, either from its `.snap` file or
-/// from its record in `wal`. Returns the snapshot's index and contents.
+/// Finds the newest raft snapshot with a known list of cluster members. The list comes either from the snapshot's
+/// `.snap` file or from the snapshot's record in `wal`. Returns the snapshot's index and contents.
 fn newest_snapshot<F: Read>(
     wal: &Wal,
     snap_dir: &Path,

@@ -133,8 +133,8 @@ impl<'a, F: Read> SegmentReader<'a, F> {
         Ok(expected == record.crc)
     }
 
-    /// Returns whether `body`, the current record, has only zeros in one of the disk sectors that it occupies. That is
-    /// a sign of a torn write, because etcd preallocates the file with zeros.
+    /// Returns whether `body`, the current record, occupies a disk sector in which all its bytes are zero. That is a
+    /// sign of a torn write, because etcd preallocates the file with zeros.
     fn has_blank_sector(&self, body: &[u8]) -> bool {
         let to_boundary = (self.offset + FRAME_BYTES).wrapping_neg() % SECTOR_BYTES as u64;
         let to_boundary =
@@ -172,8 +172,8 @@ fn is_zero(bytes: &[u8]) -> bool {
         .all(|chunk| *chunk == ZEROS[..chunk.len()])
 }
 
-/// Returns whether a record's length field, `length`, agrees with the length that the protobuf fields at the start of
-/// `body` imply. Also returns true if too little of `body` was written to tell.
+/// Cross-checks a record's length field, `length`. The protobuf fields at the start of the record's `body` also give
+/// its length. Returns true if the two lengths agree, or if `body` is too incomplete for a comparison.
 ///
 /// Without this check, a corrupt length field that points past the end of the log would be mistaken for a torn write.
 fn confirms_length(body: &[u8], length: u64) -> bool {

@@ -300,7 +300,7 @@ fn snapshot_received_from_the_leader_is_restored_even_if_etcd_stopped_before_ins
     directory.put("a");
     directory.commit();
     assert!(directory.error().contains(
-        "the database ends at entry 0, and the log lacks the later entries up to entry 50"
+        "the database's applied index is 0, but entries 1 to 50 are missing from the log"
     ));
     directory
         .files
@@ -445,7 +445,7 @@ fn missing_or_shortened_segment_is_rejected() {
     assert!(
         intact
             .error()
-            .contains("the log lacks the later entries up to entry 1")
+            .contains("entries 1 to 1 are missing from the log")
     );
 }
 

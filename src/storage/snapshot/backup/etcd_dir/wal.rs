@@ -16,17 +16,17 @@ use std::path::{Path, PathBuf};
 pub(super) struct Wal {
     pub(super) owner: WalOwnerIds,
     pub(super) hard_state: HardState,
-    /// Index of the last entry or snapshot.
+    /// Raft index at which the write-ahead log ends: the index of its last entry, or of a newer snapshot.
     pub(super) last_index: u64,
-    /// Term of the last entry or snapshot.
+    /// Raft term at which the write-ahead log ends: the term of its last entry, or of a newer snapshot.
     pub(super) last_term: u64,
     /// The log entries that etcd's database does not contain yet. If the log has a gap, only the entries after the last
     /// gap are kept.
     pub(super) entries: Vec<Entry>,
     /// All membership changes with their indexes.
     pub(super) conf_changes: Vec<(u64, ConfChange)>,
-    /// The raft snapshots that the log records, oldest first. Snapshots beyond the commit index are left out. If the
-    /// log starts at entry 1, the list begins with an empty snapshot at index 0.
+    /// The raft snapshots that are listed in the write-ahead log, oldest first. Snapshots beyond the commit index are
+    /// left out. If the log starts at entry 1, the list begins with an empty snapshot at index 0.
     pub(super) snapshots: Vec<WalSnapshotRecord>,
     /// Index of the last log entry that writes a key, user or role of the v2 API. It is 0 if there is no such entry.
     pub(super) last_v2_write: u64,
@@ -60,7 +60,7 @@ impl Wal {
                     }
                     WalSegmentItem::Torn if number < segments.len() => {
                         return Err(
-                            reader.damaged("a record is incomplete, but another segment follows")
+                            reader.damaged("the segment ends in an incomplete record, although another segment follows")
                         );
                     }
                     WalSegmentItem::Torn => {
@@ -144,9 +144,9 @@ impl Wal {
         }
     }
 
-    /// Reconciles the log with the raft snapshots that it records. Discards the snapshots beyond the commit index,
-    /// because etcd did not finish installing them. If the newest remaining snapshot is ahead of the log's last entry,
-    /// it replaces the log, and the entries are discarded.
+    /// Makes the log entries consistent with the raft snapshots that are listed in the write-ahead log. Discards the
+    /// snapshots beyond the commit index, because etcd did not finish installing them. If the newest remaining snapshot
+    /// is ahead of the log's last entry, it replaces the log, and the entries are discarded.
     fn apply_snapshots(&mut self) {
         let commit = self.hard_state.commit;
         self.snapshots.retain(|snapshot| snapshot.index <= commit);

@@ -80,12 +80,11 @@ pub(super) struct KeySpace {
     live: BTreeMap<Bytes, CurrentKeyVersion>,
     by_lease: BTreeMap<i64, BTreeSet<Bytes>>,
     revision: i64,
-    /// Number of key changes that the request being replayed has made so far. It is the sub-revision of the next
-    /// change.
+    /// Number of key changes so far in the current request. It is the sub-revision of the next change.
     changes: i64,
     /// Revision of the latest compaction, or -1 if there has been none.
     pub(super) compacted: i64,
-    /// The new rows for etcd's `key` bucket: one for each key change that replaying the write-ahead log has made.
+    /// The new rows for etcd's `key` bucket: one for each key change in the replayed write-ahead log.
     pub(super) rows: Vec<BoltRow>,
 }
 
