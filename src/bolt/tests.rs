@@ -133,7 +133,7 @@ fn bbolt_reader_uses_the_newer_meta_page_if_both_are_valid() {
 }
 
 #[test]
-fn error_says_whether_file_is_truncated_or_not_a_bbolt_database() {
+fn truncated_file_and_non_bbolt_file_give_different_errors() {
     let file = write_file(&sample(), 1024);
     let error_text = |file: &[u8]| read(file).unwrap_err().to_string();
     for other in [&b""[..], b"SQLite format 3\0", &[0; 40000], &file[..70]] {

@@ -62,7 +62,7 @@ mod tests {
     use super::address_in;
 
     #[test]
-    fn url_is_accepted_only_if_it_has_host_and_port_or_names_a_unix_socket() {
+    fn url_must_name_a_tcp_address_or_a_unix_socket() {
         for (url, address) in [
             ("http://10.0.0.1:2380", Some("10.0.0.1:2380")),
             ("https://m1.example:1", Some("m1.example:1")),

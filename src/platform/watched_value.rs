@@ -113,7 +113,7 @@ mod tests {
     use std::time::Duration;
 
     #[madsim::test]
-    async fn wait_for_returns_the_matching_value_unless_the_setter_is_dropped() {
+    async fn waiter_receives_the_value_once_the_predicate_holds() {
         let (setter, value) = watched(1);
         assert_eq!(value.wait_for(|value| *value == 1).await, Some(1));
         let waiting = tokio::spawn({

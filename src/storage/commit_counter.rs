@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_counter_uses_the_higher_of_its_two_valid_records() {
+    fn higher_of_two_stored_counts_of_database_commits_is_used() {
         let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
         for slots in [[old, new], [new, old], [new, new]] {
             assert_eq!(
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_invalidates_a_commit_counter_record() {
+    fn any_bit_flip_invalidates_a_stored_count_of_database_commits() {
         let (old, new) = (counter_record(4).encode(), counter_record(5).encode());
         for bit in 0..(CHECKSUM_OFFSET + 8) * 8 {
             let mut corrupt = new;
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_counter_with_a_newer_format_is_not_reported_as_damaged() {
+    fn counter_file_in_a_newer_format_is_not_reported_as_damaged() {
         let mut slot = counter_record(5).encode();
         slot[8..12].copy_from_slice(&(FORMAT + 1).to_be_bytes());
         let checksum = xxh3_64(&slot[..CHECKSUM_OFFSET]);

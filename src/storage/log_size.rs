@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn log_size_estimate_is_updated_by_appends_truncations_and_overwrites() {
+    fn log_size_estimate_follows_changes_to_the_raft_log() {
         let mut size = RaftLogSizeTracker::default();
         (1..=100).for_each(|index| size.add(index, 500_000));
         assert_eq!(size.bytes(), 50_000_000);

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn panic_guard_catches_a_panic_while_dropping_its_value() {
+    fn panic_in_the_destructor_of_a_guarded_value_is_caught() {
         struct ValueThatPanicsOnDrop;
         impl Drop for ValueThatPanicsOnDrop {
             fn drop(&mut self) {

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn crash_during_commit_counter_write_leaves_the_other_copy_intact() {
+    fn crash_during_a_write_damages_at_most_one_slot_of_the_counter_file() {
         let mut outcomes = BTreeSet::new();
         for seed in 0..100 {
             let mut register = SimCommitCounterFile::new(seed);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn unsynced_commit_counter_write_survives_process_kill() {
+    fn unsynced_count_of_database_commits_survives_a_process_kill() {
         let mut register = SimCommitCounterFile::new(1);
         assert_eq!(register.read(), None);
         register.replace([1; REGISTER_BYTES]);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn synced_commit_counter_write_survives_crash() {
+    fn synced_count_of_database_commits_survives_a_power_cut() {
         let mut register = SimCommitCounterFile::new(1);
         register.replace([1; REGISTER_BYTES]);
         let synced = later();

@@ -57,7 +57,7 @@ fn clock_offset_shifts_only_the_wall_clock_of_one_member() {
 }
 
 #[test]
-fn restart_resets_the_monotonic_clock_but_not_its_drift_rate() {
+fn member_restart_resets_monotonic_time_but_keeps_the_clock_drift() {
     simulate(1, 0.0, || async {
         let handle = SimClock::new();
         let first = Clock::simulated(handle.clone());

@@ -103,7 +103,7 @@ fn deadline_covers_entire_streaming_call() {
 }
 
 #[test]
-fn timed_out_call_counts_as_unsent_only_if_no_connection_was_made() {
+fn timeout_error_says_whether_the_request_may_have_been_sent() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         let mut client = client(None);

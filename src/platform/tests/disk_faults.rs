@@ -26,7 +26,7 @@ fn content(backend: &DiskFile) -> Vec<u8> {
 }
 
 #[test]
-fn injected_write_error_fails_the_given_number_of_writes_without_changing_data() {
+fn injected_write_errors_leave_the_file_unchanged() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = open_file_with_one_block(&sim).await;
@@ -50,7 +50,7 @@ fn injected_write_error_fails_the_given_number_of_writes_without_changing_data()
 }
 
 #[test]
-fn sectors_lost_by_a_failed_sync_are_not_written_by_later_syncs() {
+fn later_syncs_do_not_recover_data_lost_in_a_failed_sync() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..60 {
         kept.insert(simulate(seed, 0.0, move || async move {
@@ -143,7 +143,7 @@ fn bit_rot_permanently_corrupts_only_blocks_that_were_written() {
 }
 
 #[test]
-fn scheduled_power_cut_wakes_tasks_that_wait_for_it() {
+fn task_waiting_for_a_power_cut_is_woken_by_a_scheduled_power_cut() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (_disk, backend) = open_file_with_one_block(&sim).await;

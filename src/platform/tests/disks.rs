@@ -37,7 +37,7 @@ fn put(backend: &DiskFile, block: u64, value: u8) {
 }
 
 #[test]
-fn database_file_is_emptied_only_if_its_creation_was_interrupted() {
+fn opening_a_database_file_empties_only_a_partly_created_file() {
     for (content, expected) in [
         (vec![], 0),
         (vec![0; 5], 0),
@@ -57,7 +57,7 @@ fn database_file_is_emptied_only_if_its_creation_was_interrupted() {
 }
 
 #[test]
-fn crash_keeps_completed_syncs_and_loses_the_newest_pending_syncs_first() {
+fn crash_loses_only_a_suffix_of_the_pending_syncs() {
     let mut outcomes = std::collections::BTreeSet::new();
     for seed in 0..200 {
         outcomes.insert(simulate(seed, 0.0, move || async move {
@@ -101,7 +101,7 @@ fn crash_keeps_completed_syncs_and_loses_the_newest_pending_syncs_first() {
 }
 
 #[test]
-fn durability_wait_blocks_until_pending_syncs_finish_or_power_is_cut() {
+fn disk_barrier_waits_until_pending_syncs_are_durable() {
     simulate(1, 0.0, || async {
         let sim = SimDisk::new(1);
         let (disk, backend) = open_file_with_four_blocks(&sim).await;

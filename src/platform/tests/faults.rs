@@ -141,7 +141,7 @@ fn server_cancels_calls_when_keepalive_finds_the_client_unreachable() {
 }
 
 #[test]
-fn cancelling_a_call_stops_its_handler_without_closing_the_connection() {
+fn cancelling_a_call_stops_the_server_handler_but_keeps_the_connection_open() {
     simulate(1, 0.0, || async {
         let server = TestServer::new(None).await;
         let mut client = client(None);
@@ -192,7 +192,7 @@ fn concurrent_calls_share_one_failed_connection_attempt() {
 }
 
 #[test]
-fn invalid_address_returns_invalid_argument() {
+fn call_to_a_malformed_address_fails_with_invalid_argument() {
     simulate(1, 0.0, || async {
         let channel = crate::platform::Channel::new("no such host", Default::default());
         let status = ProbeClient::new(channel)

@@ -69,7 +69,7 @@ async fn unary_and_streaming_calls_work_over_a_real_loopback_connection() {
 }
 
 #[tokio::test]
-async fn bind_error_names_the_address_in_use() {
+async fn error_for_an_occupied_port_contains_the_listen_address() {
     let listener = bind(any_port()).await.unwrap();
     let address = listener.local_addr();
     let error = bind(address).await.unwrap_err();
@@ -81,7 +81,7 @@ async fn bind_error_names_the_address_in_use() {
 }
 
 #[tokio::test]
-async fn database_file_is_locked_while_open_and_keeps_committed_data() {
+async fn database_file_can_be_reopened_only_after_being_closed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("member/store.redb");
     let disk = Disk::file(path.clone());
@@ -150,7 +150,7 @@ fn database_file_and_directory_are_private_to_the_owner() {
 }
 
 #[test]
-fn error_opening_the_database_names_its_path() {
+fn error_message_contains_the_path_when_the_database_cannot_be_opened() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().join("store.redb");
     let error = Disk::file(path.clone()).backend().unwrap_err();

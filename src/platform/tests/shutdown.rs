@@ -59,7 +59,7 @@ fn unfinished_call_is_aborted_after_the_grace_period() {
 }
 
 #[test]
-fn server_never_executes_a_call_that_failed_as_unsent_during_shutdown() {
+fn calls_reported_as_not_sent_are_never_executed_during_server_shutdown() {
     // Start calls at many points around the stop. Each one succeeds, is reported as unsent, or has an unknown outcome.
     // The server must have started all successful calls, and none of the unsent ones.
     let mut retried_or_refused = 0;

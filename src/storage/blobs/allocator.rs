@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn blob_allocator_reuses_no_space_until_it_knows_which_blocks_are_used() {
+    fn blob_allocator_only_appends_while_block_usage_is_unknown() {
         let mut space = BlobAllocator::append_only(BLOCK * 3 + 1);
         assert_eq!(space.allocate(10), BLOCK * 3 + 1);
         space.maybe_reuse_gaps();

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blob_offset_lookup_finds_only_bytes_inside_an_unapplied_log_entry() {
+    fn file_offset_is_known_only_for_data_of_unapplied_log_entries() {
         let mut sources = LogEntryBlobOffsets::default();
         let entry = Bytes::from(vec![1; 100]);
         let blob = BlobRef::new(1_000, &entry).unwrap();

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn blob_reference_round_trips_through_a_row() {
+    fn blob_reference_round_trips_through_the_table_row_encoding() {
         let blob = BlobRef::new(77, b"value").unwrap();
         let row = join(blob, b"rest");
         assert_eq!(split(&row).unwrap(), (Some(blob), &b"rest"[..]));

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn journal_sync_marker_round_trips_and_is_invalid_after_any_bit_flip() {
+    fn any_bit_flip_invalidates_a_sync_marker_in_the_journal() {
         let (first, second) = (
             next_offset(0, None),
             next_offset(0, Some(next_offset(0, None))),

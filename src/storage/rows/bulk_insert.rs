@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn bulk_insert_packs_redb_pages_densely_and_can_overwrite_existing_keys() {
+    fn bulk_insert_of_sorted_rows_fills_database_pages_densely() {
         let memory = redb::backends::InMemoryBackend::new();
         let database = Database::builder().create_with_backend(memory).unwrap();
         let store = database.begin_write().unwrap();

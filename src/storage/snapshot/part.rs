@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_checksum_depends_on_rows_their_order_and_earlier_parts() {
+    fn snapshot_checksum_depends_on_the_whole_sequence_of_rows() {
         let (a, b) = (
             row(SnapshotRowTable::Users, "a", "1"),
             row(SnapshotRowTable::Users, "b", "2"),

@@ -76,7 +76,7 @@ fn history() -> Vec<Op> {
 }
 
 #[test]
-fn restored_backup_contains_all_state_except_tokens_and_members_and_v2_data() {
+fn v3_data_survives_backup_and_restore() {
     let (storage, image) = new_store();
     let before = apply(&storage, image, history()).image();
     let mut backup = BackupStream::new(storage.snapshot().unwrap()).unwrap();
@@ -225,7 +225,7 @@ fn restore_skips_key_versions_that_etcd_has_compacted() {
 }
 
 #[test]
-fn backup_is_rejected_if_it_skips_a_revision_or_has_a_newer_format() {
+fn invalid_or_unsupported_backup_is_rejected_with_the_reason() {
     let put = Some(true);
     for (versions, format, reason) in [
         (

@@ -87,7 +87,7 @@ fn used(files: &InMemoryMemberFiles) -> usize {
 }
 
 #[test]
-fn applied_value_reuses_the_blob_of_its_log_entry() {
+fn applying_a_large_put_does_not_write_the_value_a_second_time() {
     for stored_between in [false, true] {
         let files = InMemoryMemberFiles::default();
         let (storage, _) = files.open();
@@ -108,7 +108,7 @@ fn applied_value_reuses_the_blob_of_its_log_entry() {
 }
 
 #[test]
-fn space_of_a_removed_blob_is_not_reused_while_a_reader_needs_it() {
+fn open_reader_prevents_reuse_of_the_space_of_a_removed_blob() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let mut early = None;
@@ -154,7 +154,7 @@ fn space_of_a_removed_blob_is_not_reused_while_a_reader_needs_it() {
 }
 
 #[test]
-fn rolled_back_transaction_frees_the_blobs_that_it_wrote() {
+fn transaction_rollback_frees_newly_written_blobs() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for _ in 0..500 {
@@ -248,7 +248,7 @@ fn defragmentation_shrinks_the_blob_file() {
 /// log entry. In this test, defragmentation moves that blob before the entry is applied, so the value must point to the
 /// blob's new location.
 #[test]
-fn large_value_stays_intact_when_defragmentation_moves_its_unapplied_log_entry() {
+fn large_put_survives_a_defragmentation_between_append_and_apply() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let mut writes = Vec::new();

@@ -122,7 +122,7 @@ fn journaled_entries_are_replayed_in_order_after_a_crash() {
 }
 
 #[test]
-fn entries_only_in_the_journal_are_replayed_after_a_clean_shutdown() {
+fn journaled_log_entries_survive_a_clean_shutdown() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     append(&storage, &entries(1..=2, 1), 0, 0);
@@ -160,7 +160,7 @@ fn journal_replay_stops_at_the_first_damaged_or_outdated_record() {
 }
 
 #[test]
-fn journal_append_is_declined_when_entries_do_not_fit_in_write_buffer() {
+fn journal_accepts_no_entries_beyond_the_capacity_of_the_write_buffer() {
     let (storage, _) = InMemoryMemberFiles::default().open();
     let many = entries(1..=513, 1);
     assert_eq!(
@@ -180,7 +180,7 @@ fn journal_append_is_declined_when_entries_do_not_fit_in_write_buffer() {
 }
 
 #[test]
-fn recovered_transaction_number_excludes_the_transaction_made_at_startup() {
+fn startup_transaction_is_not_counted_as_recovered_from_disk() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let newest = journaled(&storage, &entries(1..=1, 1), 1);
@@ -195,7 +195,7 @@ fn recovered_transaction_number_excludes_the_transaction_made_at_startup() {
 }
 
 #[test]
-fn damaged_journal_record_followed_by_valid_ones_is_reported_as_corrupt() {
+fn damage_before_the_last_journal_record_is_reported_as_corruption() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     for index in 1..=4 {

@@ -122,7 +122,7 @@ fn blob_file_older_than_the_store_is_rejected() {
 /// that is long enough to reach the marker's offset, and then damages the record as a torn write would. Startup needs
 /// the marker to accept the journal, so the journal must move the marker before it writes such a record.
 #[test]
-fn store_opens_after_a_torn_write_of_a_long_first_journal_record() {
+fn store_opens_when_a_long_record_at_the_start_of_the_journal_is_torn() {
     let files = InMemoryMemberFiles::default();
     let (storage, _) = files.open();
     let transaction = storage.begin(CommitDurability::Journaled).unwrap();

@@ -145,7 +145,7 @@ fn store_of_another_member_is_rejected() {
 }
 
 #[test]
-fn member_may_reopen_its_store_if_its_name_or_peer_url_is_unchanged() {
+fn store_recognises_a_reconfigured_member_by_name_or_peer_url() {
     let member = |name: &str, url: &str| MemberRecord {
         name: name.to_owned(),
         peer_urls: vec![url.to_owned()],
@@ -176,7 +176,7 @@ fn member_may_reopen_its_store_if_its_name_or_peer_url_is_unchanged() {
 }
 
 #[test]
-fn too_new_store_format_error_takes_priority_over_cluster_id_mismatch() {
+fn unsupported_store_format_is_reported_before_a_wrong_cluster_id() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     let transaction = storage.begin(CommitDurability::Synced).unwrap();
@@ -281,7 +281,7 @@ fn term_of_last_truncated_log_entry_survives_reopening_the_store() {
 }
 
 #[test]
-fn store_with_gap_between_applied_index_and_log_start_is_reported_corrupt() {
+fn gap_between_applied_index_and_first_log_index_is_reported_as_corruption() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=6, 1), 0, 6);
@@ -296,7 +296,7 @@ fn store_with_gap_between_applied_index_and_log_start_is_reported_corrupt() {
 }
 
 #[test]
-fn store_with_commit_index_beyond_its_last_log_entry_is_reported_corrupt() {
+fn commit_index_above_the_last_log_index_is_reported_as_corruption() {
     let dir = TempStore::new();
     let (storage, _) = dir.open();
     append(&storage, &entries(1..=3, 1), 0, 4);
@@ -480,7 +480,7 @@ fn opening_a_damaged_store_never_panics() {
 }
 
 #[test]
-fn store_whose_creation_was_interrupted_is_created_again() {
+fn partly_created_store_is_created_again() {
     let dir = TempStore::new();
     // Recreate the state between redb's two syncs: a header without the magic number, and no pages. The file gets its
     // final name only once the creation is complete.
@@ -562,7 +562,7 @@ impl redb::StorageBackend for SharedMemoryBackend {
 }
 
 #[test]
-fn read_of_a_row_corrupted_at_runtime_fails_and_reports_the_corruption() {
+fn reading_a_corrupt_row_from_an_open_store_fails() {
     let (memory, blobs) = (
         SharedMemoryBackend::default(),
         SharedMemoryBackend::default(),

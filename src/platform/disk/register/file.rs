@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn two_copies_of_the_commit_counter_are_written_alternately() {
+    fn writes_alternate_between_the_two_slots_of_the_counter_file() {
         let directory = tempfile::tempdir().unwrap();
         let register = CommitCounterFile::new(directory.path().join("register"));
         assert_eq!(register.read().unwrap(), None);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_commit_counter_value_is_written_after_a_running_sync() {
+    fn counter_updates_during_a_file_sync_are_coalesced_into_one_write() {
         let directory = tempfile::tempdir().unwrap();
         let register = CommitCounterFile::new(directory.path().join("register"));
         register.replace([1; REGISTER_BYTES]).unwrap();
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn too_short_commit_counter_file_is_read_as_padded_with_zeros() {
+    fn missing_bytes_of_a_truncated_counter_file_are_read_as_zeros() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("register");
         std::fs::write(&path, [7; 10]).unwrap();

@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn authority_url_scheme_is_rewritten_however_the_input_is_split() {
+    fn url_scheme_in_authority_header_is_rewritten_for_any_input_chunk_size() {
         for (url, host) in [
             ("http://127.0.0.1:2379", "http-@127.0.0.1:2379"),
             ("https://127.0.0.1:2379", "https-@127.0.0.1:2379"),
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn socket_path_in_authority_header_is_overwritten_when_the_header_name_is_an_hpack_literal() {
+    fn authority_header_with_a_literal_hpack_name_gets_a_placeholder_value() {
         let mut block = *b"\x83\x40\x0a:authority\x05a%2Fb\x86";
         overwrite_authority(&mut block);
         assert_eq!(&block, b"\x83\x40\x0a:authority\x05xxxxx\x86");
@@ -377,7 +377,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(20_000))]
 
         #[test]
-        fn authority_rewriter_changes_only_url_schemes_even_in_corrupt_frames(
+        fn authority_header_rewriter_changes_at_most_a_few_bytes_of_corrupt_input(
             corruptions in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..8),
             part in 1_usize..400,
         ) {

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rate_limiter_suppresses_repeated_or_too_many_warnings_and_reports_their_number_later() {
+    fn rate_limiter_suppresses_and_counts_excess_warnings() {
         let (limit, start) = (WarningRateLimiter::default(), Instant::now());
         let admit = |key: usize, after| limit.admit(key.to_string(), start + after);
         assert_eq!(admit(0, Duration::ZERO), Some(0));

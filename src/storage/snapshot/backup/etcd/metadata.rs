@@ -216,7 +216,7 @@ mod tests {
     use crate::state::RawRange;
 
     #[test]
-    fn read_and_write_permissions_for_the_same_range_are_merged_into_read_write() {
+    fn permissions_for_the_same_key_range_are_merged() {
         use PermissionKind::{Read, ReadWrite, Write};
         let listed = [(Read, "a"), (Write, "b"), (Read, "b")].map(|(kind, key)| Permission {
             kind,

@@ -232,7 +232,7 @@ impl EtcdTestDirectory {
 }
 
 #[test]
-fn uncommitted_entries_are_applied_on_a_sole_voter_but_cause_a_warning_in_a_larger_cluster() {
+fn wal_replay_by_default_applies_uncommitted_entries_only_in_a_single_voter_cluster() {
     for (size, expected) in [(1, "a b c"), (3, "a")] {
         let mut directory = EtcdTestDirectory::new(size);
         directory.put("a");
@@ -251,7 +251,7 @@ fn uncommitted_entries_are_applied_on_a_sole_voter_but_cause_a_warning_in_a_larg
 }
 
 #[test]
-fn entries_that_a_new_leader_overwrote_are_not_applied() {
+fn wal_replay_skips_entries_overwritten_by_a_new_leader() {
     let mut directory = EtcdTestDirectory::new(3);
     for key in ["a", "lost", "lost too"] {
         directory.put(key);
@@ -281,7 +281,7 @@ fn wal_entries_already_in_the_database_are_not_applied_again() {
 }
 
 #[test]
-fn snapshot_received_from_the_leader_is_restored_even_if_etcd_stopped_before_installing_it() {
+fn restore_uses_a_received_but_not_yet_installed_raft_snapshot() {
     let mut directory = EtcdTestDirectory::new(3);
     directory.put("replaced");
     let conf_state = Some(ConfState {
@@ -309,7 +309,7 @@ fn snapshot_received_from_the_leader_is_restored_even_if_etcd_stopped_before_ins
 }
 
 #[test]
-fn cluster_counts_as_single_member_only_if_committed_changes_leave_no_other_member() {
+fn single_member_cluster_is_recognised_from_membership_changes_in_the_wal() {
     let (add, remove, add_learner) = (0, ConfChange::REMOVE, ConfChange::ADD_LEARNER);
     let (single, replicated) = (EtcdClusterKind::Single, EtcdClusterKind::Replicated);
     for (size, changes, expected) in [
@@ -379,7 +379,7 @@ fn torn_last_wal_record_is_ignored_with_a_warning() {
 /// The log in this test holds values that consist of zeros. A damaged record with such a value looks like a torn write,
 /// and etcd itself would silently drop that record and all later ones.
 #[test]
-fn bit_flip_before_the_last_wal_record_is_either_harmless_or_reported_as_damage() {
+fn bit_flip_in_the_middle_of_the_wal_never_loses_data_silently() {
     let mut intact = log_with_large_values(0);
     intact.tail().resize(5000, 0);
     let mut rejected = 0;
@@ -420,7 +420,7 @@ fn zeroed_sector_in_the_middle_of_the_wal_is_reported_as_damage() {
 }
 
 #[test]
-fn missing_or_shortened_segment_is_rejected() {
+fn wal_with_a_missing_or_truncated_segment_file_is_rejected() {
     let mut intact = EtcdTestDirectory::new(1);
     for key in ["a", "b", "c"] {
         intact.start_segment();
@@ -467,7 +467,7 @@ fn wal_replay_skips_a_transaction_that_reads_a_future_revision() {
 }
 
 #[test]
-fn wal_replay_skips_unauthorised_writes_and_warns_if_etcd_releases_disagree_about_one() {
+fn wal_replay_skips_unauthorised_writes() {
     let mut directory = EtcdTestDirectory::new(1);
     let perm = Some(authpb::Permission {
         perm_type: 1,
@@ -522,7 +522,7 @@ fn wal_replay_skips_unauthorised_writes_and_warns_if_etcd_releases_disagree_abou
 }
 
 #[test]
-fn v2_key_writes_count_as_v2_data_but_internal_cluster_metadata_does_not() {
+fn v2_api_usage_is_detected_from_key_writes_but_not_from_member_metadata() {
     let mut directory = EtcdTestDirectory::new(1);
     for (path, expected) in [("/0/members/1/attributes", false), ("/1/key", true)] {
         let request = PartlyDecodedRequest {
