@@ -108,9 +108,13 @@ pub(crate) struct Reproduction {
 }
 
 impl Reproduction {
-    /// Returns the number of calls in the shrunk plan, or `None` if the plan has not been shrunk.
+    /// Returns the number of calls in the shrunk plan, or `None` if the plan has not been shrunk. A shrunk plan that
+    /// failed in none of its measuring runs is useless, so it counts as having the maximum number of calls.
     fn calls(&self) -> Option<u64> {
-        self.shrunk_plan.map(|figures| figures.calls)
+        self.shrunk_plan.map(|figures| match figures.failures {
+            0 => u64::MAX,
+            _ => figures.calls,
+        })
     }
 }
 
@@ -261,6 +265,7 @@ mod tests {
                 table.count(&failure, ("live", 1), 0);
                 let shrunk_plan = Some(ShrunkPlanFigures {
                     calls,
+                    failures: 1,
                     ..ShrunkPlanFigures::default()
                 });
                 let reproduction = Reproduction {

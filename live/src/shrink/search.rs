@@ -13,6 +13,10 @@ use std::time::{Duration, Instant};
 /// Number of runs that measure how often the shrunk plan fails.
 const MEASURING_RUNS: u32 = 10;
 
+/// Number of runs in a row in which a plan must fail after a fault has been removed from it. A race that a fault makes
+/// certain often also happens without the fault, but less reliably.
+const RUNS_WITHOUT_FAULT: u32 = 6;
+
 /// Maximum number of runs of each smaller plan, for each phase of the search. The phases are used only for a finding
 /// that no plan shows twice in a row.
 const ATTEMPTS_PER_PHASE: [u32; 3] = [2, 5, 12];
@@ -51,8 +55,9 @@ pub(crate) struct ShrunkPlan {
 /// The condition on which the shrinker accepts a smaller variant of a plan as the new smallest failing plan.
 #[derive(Clone, Copy)]
 enum AcceptanceRule {
-    /// The variant fails twice in a row. This keeps a reliable plan from being replaced by one that failed by chance.
-    FailsTwice,
+    /// The variant fails in this many runs in a row. This keeps a reliable plan from being replaced by one that failed
+    /// by chance.
+    FailsInARow(u32),
     /// The variant fails once within this many runs.
     FailsWithin(u32),
 }
@@ -78,7 +83,7 @@ pub(crate) async fn shrink(
         faults: Vec::new(),
         ..plan.clone()
     };
-    let reliable = AcceptanceRule::FailsTwice;
+    let reliable = AcceptanceRule::FailsInARow(2);
     if search.adopt_sequential_variant(reliable).await?
         || search.adopt(without_faults, reliable).await?
         || search.test(plan, reliable).await?.is_some()
@@ -205,9 +210,14 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
             return Ok(false);
         }
         let acceptance = match acceptance {
-            // A sequential plan on one member does not depend on timing, so a second run would be wasted.
-            AcceptanceRule::FailsTwice if is_on_one_member(&self.plan) => {
-                AcceptanceRule::FailsWithin(1)
+            AcceptanceRule::FailsInARow(_) if is_on_one_member(&self.plan) => {
+                // A sequential plan on one member does not depend on timing, so a second run would be wasted.
+                AcceptanceRule::FailsInARow(1)
+            }
+            AcceptanceRule::FailsInARow(_)
+                if variant.faults.len() < self.plan.faults.len() && !is_on_one_member(&variant) =>
+            {
+                AcceptanceRule::FailsInARow(RUNS_WITHOUT_FAULT)
             }
             acceptance => acceptance,
         };
@@ -226,7 +236,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         acceptance: AcceptanceRule,
     ) -> Result<Option<FailedRun>, LiveError> {
         let (runs_max, mut failures_needed) = match acceptance {
-            AcceptanceRule::FailsTwice => (2, 2),
+            AcceptanceRule::FailsInARow(runs) => (runs, runs),
             AcceptanceRule::FailsWithin(attempts) => (attempts, 1),
         };
         for runs_left in (1..=runs_max).rev() {
@@ -246,7 +256,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     /// Tests whether `etcdctl` could show the finding, and measures how often the plan fails.
     async fn measure(mut self) -> Result<ShrunkPlan, LiveError> {
         let scripted = as_etcdctl_would_run(&self.plan, &self.run.history);
-        let etcdctl_run = self.test(&scripted, AcceptanceRule::FailsTwice).await?;
+        let etcdctl_run = self.test(&scripted, AcceptanceRule::FailsInARow(2)).await?;
         let (mut runs, mut failures) = (0, 0);
         while runs < MEASURING_RUNS && !self.must_stop() {
             // Use consecutive seeds, as the command that repeats the plan does.

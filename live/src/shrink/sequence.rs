@@ -94,7 +94,7 @@ pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
 /// `blamed` holds the numbers of the calls that show the failure.
 ///
 /// The variants repeat the blamed calls alone, then also the earlier writes, and then all earlier calls. Each selection
-/// is sent to a single member, to the original members, and to the original members while one of them lags.
+/// is sent to a single member, to the original members while one of them lags, and to those members without a fault.
 pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]) -> Vec<Plan> {
     let calls = recorded_calls(history);
     let last = blamed.iter().copied().max().unwrap_or(u64::MAX);
@@ -121,11 +121,11 @@ pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]
         let on_one = on_one_member(&spread);
         variants.push(on_one.clone());
         variants.extend(after_root_login(on_one));
-        variants.push(spread.clone());
         variants.extend(lag.clone().map(|lag| Plan {
             faults: vec![lag],
-            ..spread
+            ..spread.clone()
         }));
+        variants.push(spread);
     }
     variants.dedup();
     variants

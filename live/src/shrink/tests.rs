@@ -6,6 +6,7 @@ use gatehouse_clients::fuzz::live_plan;
 use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::record::{Event, Header, History, Op, What};
 use gatehouse_judge::verdict::Verdict;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 const BUDGET: Duration = Duration::from_secs(600);
@@ -97,6 +98,19 @@ async fn failure_that_needs_a_lagging_member_gets_a_delay_fault() {
     let needs_lag = |plan: &Plan| plan.clients.len() > 1 || !plan.faults.is_empty();
     let small = shrunk(needs_lag, 1, BUDGET).await;
     assert_eq!((small.plan.faults.len(), small.plan.calls()), (1, 2));
+}
+
+#[tokio::test]
+async fn fault_is_kept_if_the_plan_fails_only_sometimes_without_it() {
+    static RUNS_WITHOUT_FAULT: AtomicU32 = AtomicU32::new(0);
+    // Without a fault, three runs in a row fail, and then three pass. Plans on one member never fail.
+    let is_exposed = |plan: &Plan| {
+        let is_on_one_member = sequence::is_on_one_member(plan);
+        let is_unlucky = || RUNS_WITHOUT_FAULT.fetch_add(1, Ordering::Relaxed) % 6 < 3;
+        !is_on_one_member && (plan.clients.len() > 1 || !plan.faults.is_empty() || is_unlucky())
+    };
+    let small = shrunk(is_exposed, 1, BUDGET).await;
+    assert_eq!((small.plan.faults.len(), small.failures), (1, 10));
 }
 
 #[tokio::test]
