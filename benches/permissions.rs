@@ -3,8 +3,8 @@
 
 use criterion::{BenchmarkId, Criterion};
 use gatehouse::state::{
-    Caller, CallerIdentity, Credential, Permission, PermissionKind, Range, RawRange, State,
-    StateImage, StateMeta, UserRecord,
+    Caller, CallerIdentity, Credential, Permission, PermissionKind, PersistedStateRecords, Range,
+    RawRange, State, StateMeta, UserRecord,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
@@ -50,14 +50,14 @@ impl PermissionFixture {
             roles: BTreeSet::from(["tenants".into()]),
             ..UserRecord::default()
         };
-        let image = StateImage {
+        let image = PersistedStateRecords {
             meta: StateMeta {
                 auth_enabled: true,
                 ..StateMeta::default()
             },
             users: BTreeMap::from([("alice".into(), user)]),
             roles: BTreeMap::from([("tenants".into(), (0..ranges).map(grant).collect())]),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         };
         // The stride is coprime with the number of ranges, so the requests visit the ranges in a scattered order.
         let request = |at: usize| Range {

@@ -246,7 +246,7 @@ pub struct Config {
 /// default value and modify it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ExtraConfig {
+pub struct OptionalMemberConfig {
     /// Settings for client connections.
     pub clients: ClientRules,
     /// Amount of key history that automatic compaction keeps while this member is the leader. The value may differ
@@ -272,7 +272,7 @@ pub struct ExtraConfig {
     pub yields_to_defragment: bool,
     /// Version settings for rolling upgrades: the version that the member advertises, and whether its peers may run
     /// another one.
-    pub age: VersionConfig,
+    pub age: RollingUpgradeConfig,
     /// Whether the member keeps its data but becomes the only member of a new cluster (`--force-new-cluster`). The
     /// setting is ignored if it was also set at the previous start.
     pub force_new_cluster: bool,
@@ -315,7 +315,7 @@ pub enum AuditLevel {
 
 /// Version settings of a member, for rolling upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct VersionConfig {
+pub struct RollingUpgradeConfig {
     /// Server version that this member advertises to its peers. The cluster version, which is the newest version that
     /// all members support, cannot be higher than this.
     pub version: Version,
@@ -326,16 +326,16 @@ pub struct VersionConfig {
     pub beside_others: bool,
 }
 
-impl Default for VersionConfig {
-    fn default() -> VersionConfig {
-        VersionConfig {
+impl Default for RollingUpgradeConfig {
+    fn default() -> RollingUpgradeConfig {
+        RollingUpgradeConfig {
             version: Version::CURRENT,
             beside_others: !cfg!(simulated),
         }
     }
 }
 
-impl VersionConfig {
+impl RollingUpgradeConfig {
     /// Returns the initial cluster version for a new cluster that has `members` members.
     ///
     /// If the other members may run a different server version, the result is the oldest supported version. Otherwise

@@ -28,10 +28,10 @@ pub(crate) mod bolt {
 pub(crate) mod config {
     #[deprecated(note = "renamed to `CorruptionCheckConfig`")]
     pub type Comparisons = crate::config::CorruptionCheckConfig;
-    #[deprecated(note = "renamed to `ExtraConfig`")]
-    pub type Extras = crate::config::ExtraConfig;
-    #[deprecated(note = "renamed to `VersionConfig`")]
-    pub type Age = crate::config::VersionConfig;
+    #[deprecated(note = "renamed to `OptionalMemberConfig`")]
+    pub type Extras = crate::config::OptionalMemberConfig;
+    #[deprecated(note = "renamed to `RollingUpgradeConfig`")]
+    pub type Age = crate::config::RollingUpgradeConfig;
 }
 
 #[cfg(feature = "manual")]
@@ -46,8 +46,8 @@ pub(crate) mod message_hooks {
     #[cfg(simulated)]
     #[deprecated(note = "renamed to `MessageDeliveryFn`")]
     pub type Fates = crate::message_hooks::MessageDeliveryFn;
-    #[deprecated(note = "renamed to `MessageInfo`")]
-    pub type Letter = crate::message_hooks::MessageInfo;
+    #[deprecated(note = "renamed to `RaftMessageSummary`")]
+    pub type Letter = crate::message_hooks::RaftMessageSummary;
     #[deprecated(note = "renamed to `MessageObserver`")]
     pub use crate::message_hooks::MessageObserver as Onlooker;
 }
@@ -109,10 +109,10 @@ pub(crate) mod platform {
     #[cfg(not(simulated))]
     #[deprecated(note = "renamed to `ProcessUsage`")]
     pub type ProcessUse = crate::platform::ProcessUsage;
-    #[deprecated(note = "renamed to `WatchedValueSetter`")]
-    pub type Setter<T> = crate::platform::WatchedValueSetter<T>;
-    #[deprecated(note = "renamed to `WatchedValue`")]
-    pub type Watched<T> = crate::platform::WatchedValue<T>;
+    #[deprecated(note = "renamed to `WatchChannelSender`")]
+    pub type Setter<T> = crate::platform::WatchChannelSender<T>;
+    #[deprecated(note = "renamed to `WatchChannelReceiver`")]
+    pub type Watched<T> = crate::platform::WatchChannelReceiver<T>;
     #[deprecated(note = "renamed to `BackgroundPool`")]
     pub type Background = crate::platform::BackgroundPool;
     #[cfg(simulated)]
@@ -128,10 +128,10 @@ pub(crate) mod platform {
     pub type Backend = crate::platform::DiskFile;
     #[deprecated(note = "renamed to `CommitRegisterSlot`")]
     pub type Slot = crate::platform::CommitRegisterSlot;
-    #[deprecated(note = "renamed to `CommitRegister`")]
-    pub type Register = crate::platform::CommitRegister;
-    #[deprecated(note = "renamed to `FlushFilterStream`")]
-    pub type Io<S> = crate::platform::FlushFilterStream<S>;
+    #[deprecated(note = "renamed to `CommitCounterFileHandle`")]
+    pub type Register = crate::platform::CommitCounterFileHandle;
+    #[deprecated(note = "renamed to `RedundantFlushSkippingStream`")]
+    pub type Io<S> = crate::platform::RedundantFlushSkippingStream<S>;
     #[deprecated(note = "renamed to `HyperExecutor`")]
     pub use crate::platform::HyperExecutor as Executor;
     #[deprecated(note = "renamed to `HyperTimer`")]
@@ -179,8 +179,8 @@ pub(crate) mod state {
 
     #[deprecated(note = "renamed to `AuthRequirement`")]
     pub use crate::state::AuthRequirement as Gate;
-    #[deprecated(note = "renamed to `CallerClass`")]
-    pub use crate::state::CallerClass as Who;
+    #[deprecated(note = "renamed to `CallerPrivilegeLevel`")]
+    pub use crate::state::CallerPrivilegeLevel as Who;
     #[deprecated(note = "renamed to `AppliedEntry`")]
     pub type Applied = crate::state::AppliedEntry;
     #[deprecated(note = "renamed to `DeleteResult`")]
@@ -195,18 +195,18 @@ pub(crate) mod state {
     pub use crate::state::CompareOperand as Operand;
     #[deprecated(note = "renamed to `CompareOperator`")]
     pub use crate::state::CompareOperator as Relation;
+    #[deprecated(note = "renamed to `KeyOrAuthChangeEvent`")]
+    pub use crate::state::KeyOrAuthChangeEvent as Event;
     #[deprecated(note = "renamed to `ParseVersionError`")]
     pub use crate::state::ParseVersionError as NotAVersion;
-    #[deprecated(note = "renamed to `StateEvent`")]
-    pub use crate::state::StateEvent as Event;
     #[deprecated(note = "renamed to `StoreWrite`")]
     pub use crate::state::StoreWrite as Write;
     #[deprecated(note = "renamed to `StateMeta`")]
     pub type Meta = crate::state::StateMeta;
-    #[deprecated(note = "renamed to `StateImage`")]
-    pub type Image = crate::state::StateImage;
-    #[deprecated(note = "renamed to `ValueSource`")]
-    pub use crate::state::ValueSource as Values;
+    #[deprecated(note = "renamed to `PersistedStateRecords`")]
+    pub type Image = crate::state::PersistedStateRecords;
+    #[deprecated(note = "renamed to `KvValueSource`")]
+    pub use crate::state::KvValueSource as Values;
 
     impl State {
         #[deprecated(note = "renamed to `revalidate_caller`")]
@@ -232,21 +232,21 @@ pub(crate) mod state {
 
 pub(crate) mod state_v2 {
     use crate::state::v2::{
-        Caller, CallerRoles, V2EventAction, V2KeyEvent, V2KeyScope, V2Rejection, V2State,
+        Caller, V2CallerRoleNames, V2EventAction, V2KeyEvent, V2KeyScope, V2Rejection, V2State,
     };
 
-    #[deprecated(note = "renamed to `CallerRoles`")]
-    pub use crate::state::v2::CallerRoles as Standing;
+    #[deprecated(note = "renamed to `V2CallerRoleNames`")]
+    pub use crate::state::v2::V2CallerRoleNames as Standing;
     #[deprecated(note = "renamed to `V2Response`")]
     pub use crate::state::v2::V2Response as Done;
     #[deprecated(note = "renamed to `AuthChangePlan`")]
     pub type Plan = crate::state::v2::AuthChangePlan;
     #[deprecated(note = "renamed to `AuthChangeResponse`")]
     pub use crate::state::v2::AuthChangeResponse as AuthAnswer;
-    #[deprecated(note = "renamed to `RecordChange`")]
-    pub use crate::state::v2::RecordChange as Put;
-    #[deprecated(note = "renamed to `NodeListing`")]
-    pub type Shown = crate::state::v2::NodeListing;
+    #[deprecated(note = "renamed to `UserOrRoleChange`")]
+    pub use crate::state::v2::UserOrRoleChange as Put;
+    #[deprecated(note = "renamed to `V2KeyOrDirectoryListing`")]
+    pub type Shown = crate::state::v2::V2KeyOrDirectoryListing;
     #[deprecated(note = "renamed to `KeyErrorKind`")]
     pub use crate::state::v2::KeyErrorKind as Fault;
     #[deprecated(note = "renamed to `V2Rejection`")]
@@ -271,8 +271,8 @@ pub(crate) mod state_v2 {
     pub type Meta = crate::state::v2::V2StateMeta;
     #[deprecated(note = "renamed to `V2Row`")]
     pub use crate::state::v2::V2Row as Row;
-    #[deprecated(note = "renamed to `V2StateImage`")]
-    pub type Image = crate::state::v2::V2StateImage;
+    #[deprecated(note = "renamed to `PersistedV2StateRecords`")]
+    pub type Image = crate::state::v2::PersistedV2StateRecords;
 
     impl V2State {
         #[deprecated(note = "renamed to `next_expiry`")]
@@ -281,7 +281,7 @@ pub(crate) mod state_v2 {
         }
 
         #[deprecated(note = "renamed to `caller_roles`")]
-        pub fn standing(&self, caller: &Caller) -> Result<CallerRoles, V2Rejection> {
+        pub fn standing(&self, caller: &Caller) -> Result<V2CallerRoleNames, V2Rejection> {
             self.caller_roles(caller)
         }
 
@@ -305,8 +305,8 @@ pub(crate) mod state_v2 {
 }
 
 pub(crate) mod window {
-    #[deprecated(note = "renamed to `DelayWindow`")]
-    pub use crate::window::DelayWindow as Window;
+    #[deprecated(note = "renamed to `ServerDelayPoint`")]
+    pub use crate::window::ServerDelayPoint as Window;
     #[cfg(simulated)]
     #[deprecated(note = "renamed to `WindowDelayFn`")]
     pub type Stretch = crate::window::WindowDelayFn;

@@ -5,7 +5,7 @@
 /// A delay window: a point between two steps of the server where the simulator can add a delay. Each variant is named
 /// after the step before the point and the step after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DelayWindow {
+pub enum ServerDelayPoint {
     /// In a login, after the password is verified and before the `Authenticate` log entry is proposed.
     PasswordCheckedToProposed,
     /// In a request, after the auth token is resolved to a user and before the log entry is proposed.
@@ -21,26 +21,26 @@ pub enum DelayWindow {
     SnapshotPartToNext,
 }
 
-impl DelayWindow {
+impl ServerDelayPoint {
     /// All delay windows, in the order in which coverage reports list them.
-    pub const ALL: [DelayWindow; 6] = [
-        DelayWindow::PasswordCheckedToProposed,
-        DelayWindow::TokenResolvedToProposed,
-        DelayWindow::ReadIndexToCheck,
-        DelayWindow::CheckToRead,
-        DelayWindow::CommitToPublish,
-        DelayWindow::SnapshotPartToNext,
+    pub const ALL: [ServerDelayPoint; 6] = [
+        ServerDelayPoint::PasswordCheckedToProposed,
+        ServerDelayPoint::TokenResolvedToProposed,
+        ServerDelayPoint::ReadIndexToCheck,
+        ServerDelayPoint::CheckToRead,
+        ServerDelayPoint::CommitToPublish,
+        ServerDelayPoint::SnapshotPartToNext,
     ];
 
     /// Returns the name of this delay window, as used in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
-            DelayWindow::PasswordCheckedToProposed => "password-checked-to-proposed",
-            DelayWindow::TokenResolvedToProposed => "token-resolved-to-proposed",
-            DelayWindow::ReadIndexToCheck => "read-index-to-check",
-            DelayWindow::CheckToRead => "check-to-read",
-            DelayWindow::CommitToPublish => "commit-to-publish",
-            DelayWindow::SnapshotPartToNext => "snapshot-part-to-next",
+            ServerDelayPoint::PasswordCheckedToProposed => "password-checked-to-proposed",
+            ServerDelayPoint::TokenResolvedToProposed => "token-resolved-to-proposed",
+            ServerDelayPoint::ReadIndexToCheck => "read-index-to-check",
+            ServerDelayPoint::CheckToRead => "check-to-read",
+            ServerDelayPoint::CommitToPublish => "commit-to-publish",
+            ServerDelayPoint::SnapshotPartToNext => "snapshot-part-to-next",
         }
     }
 }
@@ -49,7 +49,7 @@ impl DelayWindow {
 /// delay. Waits for that delay, if there is one. In a real build, this function returns immediately.
 #[cfg(not(simulated))]
 #[inline(always)]
-pub(crate) async fn pass(_window: DelayWindow, _member_id: u64) {}
+pub(crate) async fn pass(_window: ServerDelayPoint, _member_id: u64) {}
 
 #[cfg(simulated)]
 pub(crate) use simulated::pass;
@@ -60,14 +60,14 @@ pub use crate::deprecated::window::*;
 
 #[cfg(simulated)]
 mod simulated {
-    use super::DelayWindow;
+    use super::ServerDelayPoint;
     use std::cell::RefCell;
     use std::time::Duration;
 
     /// Callback that decides how long a member waits at a delay window (a point in the server where a delay can be
     /// added). Its arguments are the delay window and the member's id. It is called on the simulation's thread each
     /// time a member reaches a delay window.
-    pub type WindowDelayFn = Box<dyn FnMut(DelayWindow, u64) -> Duration>;
+    pub type WindowDelayFn = Box<dyn FnMut(ServerDelayPoint, u64) -> Duration>;
 
     thread_local! {
         static WINDOW_DELAY: RefCell<Option<WindowDelayFn>> = const { RefCell::new(None) };
@@ -79,7 +79,7 @@ mod simulated {
         WINDOW_DELAY.set(decide);
     }
 
-    pub(crate) async fn pass(window: DelayWindow, member_id: u64) {
+    pub(crate) async fn pass(window: ServerDelayPoint, member_id: u64) {
         let delay = WINDOW_DELAY.with_borrow_mut(|decide| match decide {
             Some(decide) => decide(window, member_id),
             None => Duration::ZERO,

@@ -1,8 +1,8 @@
 //! Command-line arguments of `gatehouse-live`.
 
-use crate::cluster::ClusterChoice;
+use crate::cluster::ClusterUnderTestSpec;
 use crate::error::LiveError;
-use crate::faults::{FAULT_KINDS, FaultCommands, LocalFaultKind};
+use crate::faults::{FAULT_KINDS, FaultCommands, LocalClusterFaultKind};
 use crate::local::{RESERVED_FLAGS, ServerConfig};
 use crate::members::{AdminClient, MemberEndpoint};
 use crate::namespace::ROOT;
@@ -71,7 +71,7 @@ pub(crate) struct Args {
         conflicts_with = "endpoints",
         value_delimiter = ','
     )]
-    faults: Vec<LocalFaultKind>,
+    faults: Vec<LocalClusterFaultKind>,
     /// Time that --server may spend on shrinking one failing plan. It does not count towards --minutes. 0
     /// turns shrinking off [default: 30 for generated plans, 0 for scenarios]
     #[arg(long, value_name = "S", conflicts_with = "endpoints")]
@@ -177,11 +177,11 @@ impl Args {
     ///
     /// # Errors
     /// Returns [`LiveError::Usage`] if `--user`, `--endpoints` or the TLS flags are invalid.
-    pub(crate) fn cluster(&self) -> Result<ClusterChoice, LiveError> {
+    pub(crate) fn cluster(&self) -> Result<ClusterUnderTestSpec, LiveError> {
         let Some(program) = &self.server else {
             let commands = FaultCommands(self.on.iter().cloned().collect());
             let members = Arc::new(self.admin_client()?);
-            return Ok(ClusterChoice::Endpoints(members, commands));
+            return Ok(ClusterUnderTestSpec::Endpoints(members, commands));
         };
         let config = ServerConfig {
             program: program.clone(),
@@ -189,10 +189,10 @@ impl Args {
             extra_flags: self.server_flag.clone(),
         };
         let kinds = match self.faults.as_slice() {
-            [] => LocalFaultKind::value_variants(),
+            [] => LocalClusterFaultKind::value_variants(),
             kinds => kinds,
         };
-        Ok(ClusterChoice::Server(config, kinds.to_vec()))
+        Ok(ClusterUnderTestSpec::Server(config, kinds.to_vec()))
     }
 
     /// Returns the time for shrinking one failing plan, or `None` if plans are not to be shrunk.

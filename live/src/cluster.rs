@@ -2,7 +2,7 @@
 //! replaced by a fresh one whenever a plan leaves it damaged.
 
 use crate::error::LiveError;
-use crate::faults::{FaultCommands, FaultInjector, LocalFaultKind};
+use crate::faults::{FaultCommands, FaultInjector, LocalClusterFaultKind};
 use crate::interrupt::InterruptFlag;
 use crate::local::{LocalCluster, MemberExit, ServerConfig};
 use crate::members::AdminClient;
@@ -10,7 +10,7 @@ use crate::namespace::{PlanNamespace, RUN_PREFIX};
 use crate::runner::{PlanResult, PlanRunner};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::random_u64;
-use gatehouse_clients::fuzz::ClusterUse;
+use gatehouse_clients::fuzz::SharedOrDisposableCluster;
 use gatehouse_clients::plan::Plan;
 use gatehouse_judge::live::RuleSet;
 use gatehouse_judge::record::{Header, History};
@@ -34,19 +34,19 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The cluster to test, as selected by `--endpoints` or `--server`.
 #[derive(Clone)]
-pub(crate) enum ClusterChoice {
+pub(crate) enum ClusterUnderTestSpec {
     /// A running cluster, with the shell commands that inject faults into it.
     Endpoints(Arc<AdminClient>, FaultCommands),
     /// A server program to run, with the kinds of faults that generated plans may contain.
-    Server(ServerConfig, Vec<LocalFaultKind>),
+    Server(ServerConfig, Vec<LocalClusterFaultKind>),
 }
 
-impl ClusterChoice {
+impl ClusterUnderTestSpec {
     /// Returns whether plans may treat the cluster as disposable, which is true only for a local one.
-    pub(crate) fn cluster_use(&self) -> ClusterUse {
+    pub(crate) fn cluster_use(&self) -> SharedOrDisposableCluster {
         match self {
-            ClusterChoice::Endpoints(..) => ClusterUse::Shared,
-            ClusterChoice::Server(..) => ClusterUse::Disposable,
+            ClusterUnderTestSpec::Endpoints(..) => SharedOrDisposableCluster::Shared,
+            ClusterUnderTestSpec::Server(..) => SharedOrDisposableCluster::Disposable,
         }
     }
 }
@@ -60,7 +60,7 @@ pub(crate) struct PlanRun {
 
 /// The cluster under test, on which plans run one after another.
 pub(crate) struct TestCluster {
-    choice: ClusterChoice,
+    choice: ClusterUnderTestSpec,
     pub(crate) runner: PlanRunner,
     /// Tasks that track the leader and watch the server processes. They end when this value is dropped.
     background: JoinSet<()>,
@@ -75,16 +75,16 @@ pub(crate) struct TestCluster {
 impl TestCluster {
     /// Connects to the cluster, after starting it if it is a local one. If `rules` is `None`, detects the rule set.
     pub(crate) async fn open(
-        choice: ClusterChoice,
+        choice: ClusterUnderTestSpec,
         rules: Option<RuleSet>,
         interrupt: InterruptFlag,
     ) -> Result<TestCluster, LiveError> {
         let (members, faults, mut background) = match &choice {
-            ClusterChoice::Endpoints(members, commands) => {
+            ClusterUnderTestSpec::Endpoints(members, commands) => {
                 let faults = FaultInjector::Commands(commands.clone());
                 (Arc::clone(members), faults, JoinSet::new())
             }
-            ClusterChoice::Server(config, kinds) => {
+            ClusterUnderTestSpec::Server(config, kinds) => {
                 let (local, members, background) = start_local(config).await?;
                 let faults = FaultInjector::Local(local, kinds.clone());
                 (members, faults, background)

@@ -1,7 +1,7 @@
 //! Groups the failures of all plans by cause, ranks the groups, and formats them as a table.
 
 use crate::cluster::PlanRun;
-use gatehouse_judge::live::Impact;
+use gatehouse_judge::live::ViolationImpact;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ const SHRUNK_PLANS_MAX: u64 = 3;
 #[serde(untagged)]
 pub(crate) enum Severity {
     /// The checker found a safety violation with this impact.
-    Violation(Impact),
+    Violation(ViolationImpact),
     /// The cluster stopped making progress.
     #[serde(serialize_with = "serialize_no_progress")]
     NoProgress,
@@ -78,7 +78,7 @@ impl PlanFailure {
 
 /// Size and failure rate of a shrunk plan.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct ShrunkPlanFigures {
+pub(crate) struct ShrunkPlanStats {
     /// Number of calls that the clients make after the set-up.
     pub(crate) calls: u64,
     pub(crate) setup_calls: usize,
@@ -100,7 +100,7 @@ pub(crate) struct Reproduction {
     pub(crate) repeat: String,
     /// Shell command that writes the HTML page of the history.
     pub(crate) page: String,
-    pub(crate) shrunk_plan: Option<ShrunkPlanFigures>,
+    pub(crate) shrunk_plan: Option<ShrunkPlanStats>,
     /// The file with the `etcdctl` script of the shrunk plan.
     pub(crate) script: Option<PathBuf>,
     /// The reason why the shrunk plan has no `etcdctl` script.
@@ -236,7 +236,7 @@ impl FindingRow {
     }
 }
 
-impl fmt::Display for ShrunkPlanFigures {
+impl fmt::Display for ShrunkPlanStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = |is_one| if is_one { "" } else { "s" };
         write!(f, "{} call{}", self.calls, plural(self.calls == 1))?;
@@ -263,10 +263,10 @@ mod tests {
             let mut table = FindingTable::default();
             for &calls in sizes {
                 table.count(&failure, ("live", 1), 0);
-                let shrunk_plan = Some(ShrunkPlanFigures {
+                let shrunk_plan = Some(ShrunkPlanStats {
                     calls,
                     failures: 1,
-                    ..ShrunkPlanFigures::default()
+                    ..ShrunkPlanStats::default()
                 });
                 let reproduction = Reproduction {
                     shrunk_plan,
@@ -287,10 +287,10 @@ mod tests {
         let violation = Severity::Violation;
         let failures = [
             ("member/crash", Severity::NoProgress),
-            ("token/rejected", violation(Impact::WrongRefusal)),
-            ("txn/nested", violation(Impact::UnauthorisedWrite)),
-            ("txn/nested", violation(Impact::DataDisclosed)),
-            ("txn/nested", violation(Impact::UnauthorisedWrite)),
+            ("token/rejected", violation(ViolationImpact::WrongRefusal)),
+            ("txn/nested", violation(ViolationImpact::UnauthorisedWrite)),
+            ("txn/nested", violation(ViolationImpact::DataDisclosed)),
+            ("txn/nested", violation(ViolationImpact::UnauthorisedWrite)),
         ];
         let mut table = FindingTable::default();
         let mut is_first = Vec::new();

@@ -4,8 +4,8 @@ use crate::args::Args;
 use crate::cluster::TestCluster;
 use crate::error::LiveError;
 use crate::etcdctl::{script, shell_quoted};
-use crate::findings::{PlanFailure, Reproduction, ShrunkPlanFigures};
-use crate::results::{SessionResults, write_file};
+use crate::findings::{PlanFailure, Reproduction, ShrunkPlanStats};
+use crate::results::{AccumulatedPlanResults, write_file};
 use crate::shrink::{FailedRun, PlanTester, ShrunkPlan, make_loadable, shrink};
 use gatehouse_clients::plan::{self, Plan};
 use gatehouse_judge::history_file::save_history;
@@ -26,12 +26,12 @@ pub(crate) struct FailedPlan<'f> {
 }
 
 /// Runs the shrinker's plans on the cluster under test, and looks for one signature in their results.
-struct SignatureTester<'t> {
+struct FindingReproducer<'t> {
     cluster: &'t mut TestCluster,
     signature: &'t str,
 }
 
-impl PlanTester for SignatureTester<'_> {
+impl PlanTester for FindingReproducer<'_> {
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError> {
         let run = self.cluster.run_plan(&Arc::new(plan.clone()), seed).await?;
         let mut failures = PlanFailure::all_of(&run).into_iter();
@@ -52,7 +52,7 @@ pub(crate) async fn prepare(
     failed: &FailedPlan<'_>,
     cluster: &mut TestCluster,
     args: &Args,
-    results: &SessionResults,
+    results: &AccumulatedPlanResults,
 ) -> Result<Reproduction, LiveError> {
     let (header, signature) = (&failed.history.header, &failed.failure.signature);
     let slug = signature.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
@@ -76,7 +76,7 @@ pub(crate) async fn prepare(
             history: failed.history.clone(),
             verdict: failed.failure.verdict.clone(),
         };
-        let mut tester = SignatureTester { cluster, signature };
+        let mut tester = FindingReproducer { cluster, signature };
         let shrunk = shrink(&mut tester, failed.plan, run, budget).await?;
         reproduction = save_shrunk_plan(shrunk, failed.failure, &file, results)?;
     }
@@ -97,9 +97,9 @@ fn save_shrunk_plan(
     mut shrunk: ShrunkPlan,
     failure: &PlanFailure,
     file: &impl Fn(&str) -> PathBuf,
-    results: &SessionResults,
+    results: &AccumulatedPlanResults,
 ) -> Result<Reproduction, LiveError> {
-    let figures = ShrunkPlanFigures {
+    let figures = ShrunkPlanStats {
         calls: shrunk.plan.calls(),
         setup_calls: shrunk.plan.setup.len(),
         faults: shrunk.plan.faults.len(),

@@ -5,9 +5,9 @@ use crate::error::LiveError;
 use crate::findings::{FindingRow, FindingTable, PlanFailure, Reproduction};
 use crate::runner::PlanResult;
 use gatehouse_judge::history_file::{HistoryError, save_history};
-use gatehouse_judge::live::{RuleSet, Tolerance};
+use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour};
 use gatehouse_judge::record::{Header, History};
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
@@ -26,7 +26,7 @@ const FINDINGS_FILE: &str = "findings.json";
 
 /// Result of one plan in the JSON output.
 #[derive(Serialize)]
-struct JsonResult<'a> {
+struct PlanResultJson<'a> {
     scenario: &'a str,
     seed: u64,
     verdict: VerdictKind,
@@ -39,7 +39,7 @@ struct JsonResult<'a> {
     history: Option<String>,
     /// Signatures of the plan's findings.
     findings: Vec<&'a str>,
-    tolerated: &'a BTreeMap<Tolerance, u64>,
+    tolerated: &'a BTreeMap<ToleratedServerBehaviour, u64>,
 }
 
 /// Contents of [`FINDINGS_FILE`].
@@ -51,12 +51,12 @@ struct JsonSummary<'a> {
     /// Time spent on running plans, without the time for shrinking.
     wall_ms: u128,
     undecided: u64,
-    tolerated: &'a BTreeMap<Tolerance, u64>,
+    tolerated: &'a BTreeMap<ToleratedServerBehaviour, u64>,
     findings: Vec<&'a FindingRow>,
 }
 
 /// Accumulated results of the plans that have run so far.
-pub(crate) struct SessionResults {
+pub(crate) struct AccumulatedPlanResults {
     format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
@@ -70,13 +70,16 @@ pub(crate) struct SessionResults {
     /// The rule set by which the plans were checked, or `None` before the first plan.
     rules: Option<RuleSet>,
     /// Number of calls that showed each behaviour which the rule set tolerates.
-    tolerated: BTreeMap<Tolerance, u64>,
+    tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     findings: FindingTable,
 }
 
-impl SessionResults {
+impl AccumulatedPlanResults {
     /// Creates empty results. Creates `directory` immediately, so that a bad path fails before any plan runs.
-    pub(crate) fn new(format: OutputFormat, directory: &Path) -> Result<SessionResults, LiveError> {
+    pub(crate) fn new(
+        format: OutputFormat,
+        directory: &Path,
+    ) -> Result<AccumulatedPlanResults, LiveError> {
         let failed = |cause| HistoryError::Io {
             file: directory.to_owned(),
             cause,
@@ -87,7 +90,7 @@ impl SessionResults {
             ProgressStyle::with_template("{spinner} {msg}").expect("the template is valid"),
         );
         progress.enable_steady_tick(PROGRESS_REFRESH_INTERVAL);
-        Ok(SessionResults {
+        Ok(AccumulatedPlanResults {
             format,
             directory: directory.to_owned(),
             progress,
@@ -117,7 +120,7 @@ impl SessionResults {
         self.progress.set_message(message);
     }
 
-    /// Returns the file in which [`SessionResults::add`] saves the history with this header.
+    /// Returns the file in which [`AccumulatedPlanResults::add`] saves the history with this header.
     pub(crate) fn history_file(&self, header: &Header) -> PathBuf {
         let name = format!("{}-{}.jsonl", header.scenario, header.seed);
         self.directory.join(name)
@@ -141,7 +144,7 @@ impl SessionResults {
             save_history(&file, &result.history)?;
         }
         if self.format == OutputFormat::Json {
-            let line = JsonResult {
+            let line = PlanResultJson {
                 scenario: &header.scenario,
                 seed: header.seed,
                 verdict: verdict.kind,
@@ -250,7 +253,7 @@ impl SessionResults {
         verdict: &Verdict,
         history: &History,
     ) -> Result<(), LiveError> {
-        let (header, summary) = (&history.header, Summary::new(verdict, history));
+        let (header, summary) = (&history.header, VerdictSummary::new(verdict, history));
         let mut text = format!("{label}{} {}: {summary}\n", header.scenario, header.seed);
         let file = format!("history: {}", self.history_file(header).display());
         let details = verdict.explanation.iter().chain([&file]);

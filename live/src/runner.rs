@@ -8,12 +8,12 @@ use crate::members::{AdminClient, RETRY_TIMEOUT};
 use crate::namespace::PlanNamespace;
 use crate::restarts;
 use crate::revisions::ClusterToPlanRevisionMap;
-use crate::site::{LiveClusterEnvironment, PlanStart};
+use crate::site::{ClusterStateBeforePlan, LiveClusterEnvironment};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::fuzz::ClusterUse;
+use gatehouse_clients::fuzz::SharedOrDisposableCluster;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::live::{self, Finding, Report, RuleSet, Tolerance};
+use gatehouse_judge::live::{self, Finding, Report, RuleSet, ToleratedServerBehaviour};
 use gatehouse_judge::record::{Event, Header, History, Op};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ pub(crate) struct PlanResult {
     /// The violations, one for each cause, with the most severe first.
     pub(crate) findings: Vec<Finding>,
     /// Number of calls that showed each behaviour which the rule set tolerates.
-    pub(crate) tolerated: BTreeMap<Tolerance, u64>,
+    pub(crate) tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     pub(crate) calls: u64,
     pub(crate) elapsed: Duration,
     pub(crate) history: History,
@@ -60,7 +60,7 @@ pub(crate) struct PlanRunner {
     pub(crate) faults: FaultInjector,
     pub(crate) interrupt: InterruptFlag,
     pub(crate) rules: RuleSet,
-    pub(crate) cluster_use: ClusterUse,
+    pub(crate) cluster_use: SharedOrDisposableCluster,
 }
 
 impl PlanRunner {
@@ -73,7 +73,7 @@ impl PlanRunner {
         names: PlanNamespace,
     ) -> Result<PlanResult, LiveError> {
         let start = Instant::now();
-        let is_disposable = self.cluster_use == ClusterUse::Disposable;
+        let is_disposable = self.cluster_use == SharedOrDisposableCluster::Disposable;
         let names = if is_disposable {
             names.with_open_ranges()
         } else {
@@ -159,14 +159,18 @@ impl PlanRunner {
     /// Prepares the cluster for a test plan, and returns the cluster's state. Disables authentication,
     /// unless the cluster has users other than root, and waits until every member is up to date. If that fails,
     /// restores the original authentication setting.
-    async fn prepare(&self, plan: &Plan, names: &PlanNamespace) -> Result<PlanStart, LiveError> {
+    async fn prepare(
+        &self,
+        plan: &Plan,
+        names: &PlanNamespace,
+    ) -> Result<ClusterStateBeforePlan, LiveError> {
         let prepared = async {
             self.members
                 .disable_auth_unless_shared(&self.initial)
                 .await?;
             self.members.catch_up().await?;
             let adds_member = operations(plan).any(|op| matches!(op, Op::MemberAdd { .. }));
-            Ok(PlanStart {
+            Ok(ClusterStateBeforePlan {
                 revision: self.members.revision().await?,
                 has_root: self.initial.has_root,
                 taken_peer_url: match adds_member {
@@ -197,7 +201,7 @@ impl PlanRunner {
             Ok(())
         };
         let cleaned = cleaned.await;
-        if cleaned.is_err() && self.cluster_use == ClusterUse::Shared {
+        if cleaned.is_err() && self.cluster_use == SharedOrDisposableCluster::Shared {
             let initial_state = if self.initial.is_auth_enabled {
                 "on"
             } else {

@@ -9,9 +9,9 @@ use crate::findings::PlanFailure;
 use crate::interrupt::InterruptFlag;
 use crate::namespace::{PlanNamespace, ROOT, RUN_PREFIX};
 use crate::reproduction::{self, FailedPlan};
-use crate::results::SessionResults;
+use crate::results::AccumulatedPlanResults;
 use crate::runner::PlanRunner;
-use gatehouse_clients::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
+use gatehouse_clients::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
 use gatehouse_clients::plan::scenarios::{self, Scenario};
 use gatehouse_clients::plan::{Plan, PlanStep};
 use gatehouse_judge::record::Op;
@@ -21,11 +21,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// Runs the plans that the command line selects, and returns their results.
-pub(crate) async fn run(args: &Args) -> Result<SessionResults, LiveError> {
+pub(crate) async fn run(args: &Args) -> Result<AccumulatedPlanResults, LiveError> {
     let choice = args.cluster()?;
     let scenarios = load_scenarios(&args.scenarios, choice.cluster_use())?;
     let interrupt = InterruptFlag::listen();
-    let mut results = SessionResults::new(args.format, &args.report)?;
+    let mut results = AccumulatedPlanResults::new(args.format, &args.report)?;
     let mut cluster = tokio::select! {
         biased;
         () = interrupt.wait() => {
@@ -57,7 +57,7 @@ async fn run_plans(
     args: &Args,
     scenarios: &[Scenario],
     cluster: &mut TestCluster,
-    results: &mut SessionResults,
+    results: &mut AccumulatedPlanResults,
 ) -> Result<(), LiveError> {
     let runs_once = args.minutes.is_none() && !scenarios.is_empty();
     let plans_max = args.plans.or(runs_once.then_some(scenarios.len() as u64));
@@ -120,7 +120,10 @@ fn next_plan(
 }
 
 /// Loads the scenarios in `files` and adapts them to a real cluster.
-fn load_scenarios(files: &[PathBuf], cluster_use: ClusterUse) -> Result<Vec<Scenario>, LiveError> {
+fn load_scenarios(
+    files: &[PathBuf],
+    cluster_use: SharedOrDisposableCluster,
+) -> Result<Vec<Scenario>, LiveError> {
     let mut loaded = scenarios::from_files(files)?;
     for scenario in &mut loaded {
         let steps = adapt(Arc::make_mut(&mut scenario.plan), cluster_use)?;
@@ -229,7 +232,7 @@ fn is_auth_disable(op: &Op) -> bool {
 
 /// Adapts a scenario to a real cluster, where only client responses can be observed. Returns the number of steps
 /// removed.
-fn adapt(plan: &mut Plan, cluster_use: ClusterUse) -> Result<usize, LiveError> {
+fn adapt(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> Result<usize, LiveError> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
     let unsupported = |reason: &str| Err(LiveError::Usage(format!("{}: {reason}", plan.name)));
     if plan.cluster.tls || plan.cluster.signed_tokens.is_some() {

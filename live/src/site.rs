@@ -5,7 +5,7 @@ use crate::namespace::{PlanNamespace, ROOT};
 use crate::revisions;
 use gatehouse::platform::{Channel, random_bytes};
 use gatehouse_clients::environment::ClientEnvironment;
-use gatehouse_clients::labels::StepLabels;
+use gatehouse_clients::labels::LabelledStepProgressTable;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
 use gatehouse_clients::rng::Rng;
 use gatehouse_judge::record::{AuthStatus, Event, Op, Reply, Signed, What};
@@ -21,7 +21,7 @@ use tonic::metadata::AsciiMetadataValue;
 const NON_MEMBER_ID: u64 = 1;
 
 /// The state of the cluster before a plan's first step.
-pub(crate) struct PlanStart {
+pub(crate) struct ClusterStateBeforePlan {
     pub(crate) revision: i64,
     /// Whether the user `root` exists.
     pub(crate) has_root: bool,
@@ -42,10 +42,10 @@ pub(crate) struct RecordedEvents {
 pub(crate) struct LiveClusterEnvironment {
     plan: Arc<Plan>,
     seed: u64,
-    labels: StepLabels,
+    labels: LabelledStepProgressTable,
     members: Arc<AdminClient>,
     names: PlanNamespace,
-    before: PlanStart,
+    before: ClusterStateBeforePlan,
     /// Whether the plan's setup has finished.
     is_setup_done: AtomicBool,
     passwords: Mutex<BTreeMap<String, String>>,
@@ -58,7 +58,7 @@ impl LiveClusterEnvironment {
         (plan, seed): (Arc<Plan>, u64),
         members: Arc<AdminClient>,
         names: PlanNamespace,
-        before: PlanStart,
+        before: ClusterStateBeforePlan,
     ) -> LiveClusterEnvironment {
         let root_password_id = plan.setup.iter().find_map(|step| match &step.op {
             Op::UserAdd { user, password } if user == ROOT => Some(password.to_string()),
@@ -66,7 +66,7 @@ impl LiveClusterEnvironment {
         });
         let passwords = root_password_id.map(|id| (id, members.password().to_owned()));
         LiveClusterEnvironment {
-            labels: StepLabels::new(&plan),
+            labels: LabelledStepProgressTable::new(&plan),
             plan,
             seed,
             members,
@@ -133,7 +133,7 @@ impl ClientEnvironment for LiveClusterEnvironment {
         self.seed
     }
 
-    fn labels(&self) -> &StepLabels {
+    fn labels(&self) -> &LabelledStepProgressTable {
         &self.labels
     }
 

@@ -7,7 +7,7 @@ use gatehouse::planted::Bug;
 use gatehouse_judge::live::{Report, RuleSet, check};
 use gatehouse_judge::record::What;
 use gatehouse_judge::verdict::VerdictKind;
-use gatehouse_sim::fuzz::{ClusterUse, adapt_to_cluster, generate_live_plan};
+use gatehouse_sim::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
 use gatehouse_sim::plan::{Plan, scenarios};
 use gatehouse_sim::run::{RunOptions, run};
 use std::collections::BTreeSet;
@@ -46,7 +46,11 @@ fn signatures(report: &Report) -> Vec<&str> {
 #[test]
 fn generated_plans_pass_on_a_correct_server() {
     for seed in 1..=10 {
-        let report = run_and_check(generate_live_plan(seed, ClusterUse::Disposable), seed, None);
+        let report = run_and_check(
+            generate_live_plan(seed, SharedOrDisposableCluster::Disposable),
+            seed,
+            None,
+        );
         assert_eq!(report.verdict.kind, VerdictKind::Ok, "{seed}: {report:#?}");
     }
 }
@@ -74,7 +78,7 @@ fn generated_plans_expose_each_planted_bug_with_the_expected_violations() {
         // `first_seed` currently exposes the bug. The later seeds keep the test valid when the server's timing changes.
         let mut reports = (first_seed..first_seed + 200).map(|seed| {
             run_and_check(
-                generate_live_plan(seed, ClusterUse::Disposable),
+                generate_live_plan(seed, SharedOrDisposableCluster::Disposable),
                 seed,
                 Some(bug),
             )
@@ -104,7 +108,7 @@ fn planted_bugs_are_still_detected_after_adapting_scenarios_to_a_real_cluster() 
         ("values-before", "prev-kv-unguarded/b", &["kv/prev-kv"]),
     ] {
         let mut plan = Plan::clone(&scenarios::named(name).unwrap().plan);
-        adapt_to_cluster(&mut plan, ClusterUse::Disposable);
+        adapt_to_cluster(&mut plan, SharedOrDisposableCluster::Disposable);
         let report = run_and_check(plan, 1, Some(bug));
         assert_eq!(signatures(&report), expected, "{bug}");
     }

@@ -10,7 +10,7 @@ mod tests;
 
 use crate::audit::AuditLog;
 use crate::node::Node;
-use crate::platform::{TrafficCounters, WatchedValue};
+use crate::platform::{TrafficCounters, WatchChannelReceiver};
 use crate::state::v2::V2Auth;
 use axum::Router;
 pub(crate) use http::BrowserAccessRules;
@@ -35,7 +35,7 @@ pub(crate) struct ApiOptions {
     /// API.
     pub(crate) v2: Option<V2Auth>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
-    pub(crate) closing: WatchedValue<bool>,
+    pub(crate) closing: WatchChannelReceiver<bool>,
     pub(crate) audit: AuditLog,
 }
 

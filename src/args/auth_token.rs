@@ -2,7 +2,7 @@
 //! identity providers (`docs/jwt.md`).
 
 use super::duration::duration;
-use gatehouse::credential::jwt::{ClaimRules, Jwt, JwtSettings, KeyFileReader};
+use gatehouse::credential::jwt::{Jwt, JwtClaimRequirements, JwtSettings, KeyFileReader};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -100,7 +100,7 @@ fn check_combination(options: &JwtSettings) -> Result<(), &'static str> {
             "sign-method applies to priv-key and pub-key only; remove sign-method, because JWKS keys do not need it",
         );
     }
-    if options.jwks.is_none() && *claims != ClaimRules::default() {
+    if options.jwks.is_none() && *claims != JwtClaimRequirements::default() {
         return Err(
             "iss, aud, user-claim, user-prefix and require-revision apply to the keys of jwks=FILE, which is missing",
         );

@@ -35,8 +35,8 @@ use corruption_check::CorruptionCheckArgs;
 use duration::duration;
 use error::ArgsError;
 use gatehouse::config::{
-    Config, ExtraConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
-    TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchRules,
+    Config, OptionalMemberConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
+    TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchRules,
 };
 use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsRules};
 use gatehouse::state::{ParseVersionError, Version};
@@ -264,7 +264,7 @@ enum WatchAuthMode {
 pub(crate) struct ServerSettings {
     /// Configuration of the member.
     pub(crate) config: Config,
-    pub(crate) extras: ExtraConfig,
+    pub(crate) extras: OptionalMemberConfig,
     /// Kind of auth token that a login returns: a simple token or a JWT.
     pub(crate) auth_token: AuthTokenFlagValue,
     /// Sources of the TLS certificates. The first item is for client connections, and the second is for peer
@@ -388,8 +388,8 @@ impl Args {
     /// Builds the member's optional settings, which are not part of [`Config`]. They cover the limits for client
     /// connections, automatic compaction, monitoring and the emulated version. The listen addresses and the HTTP
     /// options keep their defaults, and the caller sets them afterwards.
-    fn extra_config(&self) -> Result<ExtraConfig, ArgsError> {
-        let mut extras = ExtraConfig::default();
+    fn extra_config(&self) -> Result<OptionalMemberConfig, ArgsError> {
+        let mut extras = OptionalMemberConfig::default();
         extras.clients = self.clients.rules();
         extras.skips_reconfig_check = !self.strict_reconfig_check;
         extras.lease_checkpoints = self.experimental_enable_lease_checkpoint;

@@ -23,7 +23,7 @@ pub(crate) enum CallProtocol {
 
 /// The client address and the protocol of a call, for its audit record.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct CallOrigin {
+pub(crate) struct ClientAddressAndProtocol {
     /// Address of the client. It is known only while the audit log is on.
     pub(crate) client: Option<ClientAddress>,
     pub(crate) protocol: CallProtocol,
@@ -102,7 +102,7 @@ pub(crate) struct CallAuditRecorder(Option<Arc<Mutex<AuditedCallDetails>>>);
 struct AuditedCallDetails {
     queue: Arc<AuditRecordQueue>,
     log_level: AuditLevel,
-    origin: CallOrigin,
+    origin: ClientAddressAndProtocol,
     call: &'static str,
     user: Option<UserName>,
     /// Kind of the caller's credential, or `None` if the call ended before the credential was examined.
@@ -125,7 +125,7 @@ impl CallAuditRecorder {
         queue: &Arc<AuditRecordQueue>,
         level: AuditLevel,
         call: &'static str,
-        origin: CallOrigin,
+        origin: ClientAddressAndProtocol,
     ) -> CallAuditRecorder {
         CallAuditRecorder(Some(Arc::new(Mutex::new(AuditedCallDetails {
             queue: Arc::clone(queue),

@@ -19,14 +19,16 @@ mod queue;
 mod subject;
 mod writer;
 
-pub(crate) use call::{CallAuditRecorder, CallOrigin, CallOutcome, CallProtocol, CredentialKind};
-pub(crate) use queue::AuditCounts;
+pub(crate) use call::{
+    CallAuditRecorder, CallOutcome, CallProtocol, ClientAddressAndProtocol, CredentialKind,
+};
+pub(crate) use queue::AuditLogStats;
 pub(crate) use subject::{RequestTargets, v2_call_name};
 
 use crate::config::{AuditConfig, AuditLevel};
 use crate::observer::Observer;
 use crate::planted::{Bug, planted};
-use crate::platform::{Clock, Disk, HangupSignal, WatchedValue, watched};
+use crate::platform::{Clock, Disk, HangupSignal, WatchChannelReceiver, watched};
 use crate::state::{AppliedEntry, ApplyResponse, Command, Op, StateMeta};
 use queue::AuditRecordQueue;
 use std::io;
@@ -49,7 +51,7 @@ struct EnabledAuditLog {
     queue: Arc<AuditRecordQueue>,
     /// Serial number of the latest sync request that the audit log's writer task has handled. A request counts as
     /// handled even if the sync failed. Sync requests are numbered from 1.
-    answered: WatchedValue<u64>,
+    answered: WatchChannelReceiver<u64>,
     observer: Arc<dyn Observer>,
 }
 
@@ -96,13 +98,17 @@ impl AuditLog {
     }
 
     /// Returns the audit log's counts of records and errors, for `/metrics`.
-    pub(crate) fn counts(&self) -> AuditCounts {
+    pub(crate) fn counts(&self) -> AuditLogStats {
         let counts = self.0.as_ref().map(|log| log.queue.counts());
         counts.unwrap_or_default()
     }
 
     /// Starts to collect the audit record of a client call. `call` is the name of the RPC.
-    pub(crate) fn begin_call(&self, call: &'static str, origin: CallOrigin) -> CallAuditRecorder {
+    pub(crate) fn begin_call(
+        &self,
+        call: &'static str,
+        origin: ClientAddressAndProtocol,
+    ) -> CallAuditRecorder {
         match &self.0 {
             Some(log) => CallAuditRecorder::begin(&log.queue, log.level, call, origin),
             None => CallAuditRecorder::default(),

@@ -26,7 +26,7 @@ const BATCH_BYTES: usize = 1 << 20;
 
 /// Counts of the audit log's records and errors since the member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AuditCounts {
+pub(crate) struct AuditLogStats {
     /// Number of records that were accepted for writing.
     pub(crate) records: u64,
     /// Number of records that were dropped because the queue was full.
@@ -58,7 +58,7 @@ struct AuditQueueState {
     /// Total size, in bytes, of the audit records that are not durable yet. It includes the queued records in `lines`,
     /// and the records that the writer task has taken from the queue but not yet synced.
     pending_bytes: usize,
-    counts: AuditCounts,
+    counts: AuditLogStats,
     /// Number of lost audit records that have not been reported yet. Records are lost when the queue is full, and a
     /// later record of the kind `dropped` reports the loss.
     unreported: u64,
@@ -215,7 +215,7 @@ impl AuditRecordQueue {
         self.state().counts.errors += 1;
     }
 
-    pub(super) fn counts(&self) -> AuditCounts {
+    pub(super) fn counts(&self) -> AuditLogStats {
         self.state().counts
     }
 

@@ -2,7 +2,7 @@
 //! audit log, so this file is responsible for keeping values and password hashes out of the log.
 
 use super::line::AuditLineBuilder;
-use crate::state::v2::{self, AuthChange, AuthWrite, RecordChange, V2KeyScope, V2WriteMethod};
+use crate::state::v2::{self, AuthChange, AuthWrite, UserOrRoleChange, V2KeyScope, V2WriteMethod};
 use crate::state::{
     DeleteRange, MemberOp, Op, PermissionKind, Put, RawRange, RoleName, Txn, TxnOp, UserName,
 };
@@ -27,16 +27,16 @@ pub(crate) struct RequestTargets {
     /// Whether a v2 request sets a password.
     sets_password: bool,
     /// Roles or key patterns that a v2 request grants.
-    granted: Vec<V2Grant>,
+    granted: Vec<V2RoleOrKeyPermission>,
     /// Roles or key patterns that a v2 request revokes.
-    revoked: Vec<V2Grant>,
+    revoked: Vec<V2RoleOrKeyPermission>,
     /// The complete new list of a v2 user's roles, or of a v2 role's key patterns. It is set only with
     /// `--v2-auth=receiver`. In that mode, a log entry replaces the whole user or role instead of granting and revoking
     /// single items.
-    holds: Vec<V2Grant>,
+    holds: Vec<V2RoleOrKeyPermission>,
 }
 
-enum V2Grant {
+enum V2RoleOrKeyPermission {
     Role(RoleName),
     Pattern(PermissionKind, String),
 }
@@ -208,13 +208,13 @@ impl RequestTargets {
             AuthWrite::Enabled(_) => {}
             AuthWrite::User(name, change) => {
                 self.user = Some(name.clone());
-                if let RecordChange::Create(user) | RecordChange::Update(user) = change {
+                if let UserOrRoleChange::Create(user) | UserOrRoleChange::Update(user) = change {
                     self.holds = v2_roles(user.roles.iter().flatten());
                 }
             }
             AuthWrite::Role(name, change) => {
                 self.role = Some(name.clone());
-                if let RecordChange::Create(role) | RecordChange::Update(role) = change {
+                if let UserOrRoleChange::Create(role) | UserOrRoleChange::Update(role) = change {
                     self.holds = v2_patterns([role]);
                 }
             }
@@ -243,17 +243,17 @@ impl RequestTargets {
         if self.sets_password {
             line.flag("sets_password");
         }
-        line.list("granted", &self.granted, V2Grant::write_to);
-        line.list("revoked", &self.revoked, V2Grant::write_to);
-        line.list("holds", &self.holds, V2Grant::write_to);
+        line.list("granted", &self.granted, V2RoleOrKeyPermission::write_to);
+        line.list("revoked", &self.revoked, V2RoleOrKeyPermission::write_to);
+        line.list("holds", &self.holds, V2RoleOrKeyPermission::write_to);
     }
 }
 
-impl V2Grant {
+impl V2RoleOrKeyPermission {
     fn write_to(&self, line: &mut AuditLineBuilder) {
         match self {
-            V2Grant::Role(role) => line.bytes("role", role.as_str().as_bytes()),
-            V2Grant::Pattern(kind, pattern) => {
+            V2RoleOrKeyPermission::Role(role) => line.bytes("role", role.as_str().as_bytes()),
+            V2RoleOrKeyPermission::Pattern(kind, pattern) => {
                 line.text("access", access_name(*kind));
                 line.bytes("key", pattern.as_bytes());
             }
@@ -271,11 +271,15 @@ fn member_of(op: &MemberOp) -> u64 {
     }
 }
 
-fn v2_roles<'a>(roles: impl IntoIterator<Item = &'a RoleName>) -> Vec<V2Grant> {
-    roles.into_iter().cloned().map(V2Grant::Role).collect()
+fn v2_roles<'a>(roles: impl IntoIterator<Item = &'a RoleName>) -> Vec<V2RoleOrKeyPermission> {
+    roles
+        .into_iter()
+        .cloned()
+        .map(V2RoleOrKeyPermission::Role)
+        .collect()
 }
 
-fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2Grant> {
+fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2RoleOrKeyPermission> {
     let mut grants = Vec::new();
     for role in roles {
         for (kind, patterns) in [
@@ -283,7 +287,7 @@ fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2Grant
             (PermissionKind::Write, &role.write),
         ] {
             let patterns = patterns.iter().flatten().cloned();
-            grants.extend(patterns.map(|pattern| V2Grant::Pattern(kind, pattern)));
+            grants.extend(patterns.map(|pattern| V2RoleOrKeyPermission::Pattern(kind, pattern)));
         }
     }
     grants
@@ -356,9 +360,9 @@ pub(crate) fn v2_call_name(op: &v2::Op) -> &'static str {
         // Enabling auth may also create the role `guest`.
         v2::Op::Store(writes) if writes.contains(&AuthWrite::Enabled(true)) => "V2AuthEnable",
         v2::Op::Store(writes) => match writes.first() {
-            Some(AuthWrite::User(_, RecordChange::Delete)) => "V2UserDelete",
+            Some(AuthWrite::User(_, UserOrRoleChange::Delete)) => "V2UserDelete",
             Some(AuthWrite::User(..)) => "V2UserPut",
-            Some(AuthWrite::Role(_, RecordChange::Delete)) => "V2RoleDelete",
+            Some(AuthWrite::Role(_, UserOrRoleChange::Delete)) => "V2RoleDelete",
             Some(AuthWrite::Role(..)) => "V2RolePut",
             Some(AuthWrite::Enabled(_)) | None => "V2AuthDisable",
         },

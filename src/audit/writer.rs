@@ -2,7 +2,7 @@
 //! it durable. A failed write or sync therefore loses nothing, and is retried.
 
 use super::queue::AuditRecordQueue;
-use crate::platform::{AppendFile, HangupSignal, WatchedValueSetter};
+use crate::platform::{AppendFile, HangupSignal, WatchChannelSender};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) struct AuditWriter {
     queue: Arc<AuditRecordQueue>,
     /// Channel on which this writer announces that it has handled a request to sync the audit log. The value is the
     /// serial number of that request. The requesting task waits for this number.
-    answer: WatchedValueSetter<u64>,
+    answer: WatchChannelSender<u64>,
     last_request: u64,
     /// Audit records, as complete JSON lines, that the writer has taken from the queue but has not synced yet.
     unsynced: Vec<u8>,
@@ -52,7 +52,7 @@ impl AuditWriter {
         file: AppendFile,
         path: PathBuf,
         queue: Arc<AuditRecordQueue>,
-        answer: WatchedValueSetter<u64>,
+        answer: WatchChannelSender<u64>,
     ) -> AuditWriter {
         AuditWriter {
             file,

@@ -17,7 +17,7 @@ const PROVIDER_CLOCK_SKEW_S: u64 = 60;
 #[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct ClaimRules {
+pub struct JwtClaimRequirements {
     /// Accepted values of `iss`. If the list is empty, the claim is not checked.
     pub issuers: Vec<String>,
     /// Accepted values of a JWT's `aud` (audience) claim. A token must contain at least one of them. If the list is
@@ -41,7 +41,7 @@ pub(crate) struct JwtClaims {
     pub(crate) revision: Option<u64>,
 }
 
-impl ClaimRules {
+impl JwtClaimRequirements {
     /// Checks the `claims` of a JWT against these rules at the Unix time `now`. Returns the token's user and auth
     /// revision.
     ///
@@ -99,7 +99,7 @@ impl ClaimRules {
     fn user(&self, claims: &Map<String, Value>) -> Result<UserName, &'static str> {
         let claim = self.user_claim.as_deref().unwrap_or("username");
         let name = claims.get(claim).and_then(Value::as_str);
-        let name = name.filter(|name| !name.is_empty() || *self == ClaimRules::default());
+        let name = name.filter(|name| !name.is_empty() || *self == JwtClaimRequirements::default());
         let name = name.ok_or("the claim that holds the user is missing or is not a name")?;
         let is_unverified = |verified: &Value| *verified != true;
         if claim == "email" && claims.get("email_verified").is_some_and(is_unverified) {

@@ -3,7 +3,7 @@
 //! The `state` module decides whether a JWT is still valid for its user.
 
 #[doc(hidden)]
-pub use super::claims::ClaimRules;
+pub use super::claims::JwtClaimRequirements;
 #[doc(hidden)]
 pub use super::jwt_crypto::install_crypto_provider;
 pub use super::jwt_keys::JwtError;
@@ -14,7 +14,7 @@ pub(crate) use super::claims::JwtClaims;
 
 use super::key_reload::{CurrentJwtKeys, KeyReloader, POLL_INTERVAL, log_keys};
 use super::key_set::{JwtKeySet, KeyFile, KeyFileContents, TrustedKey};
-use crate::platform::{WatchedValue, blocking, watched};
+use crate::platform::{WatchChannelReceiver, blocking, watched};
 use crate::state::UserName;
 use serde_json::json;
 use std::fmt;
@@ -27,7 +27,7 @@ const DEFAULT_TTL: Duration = Duration::from_secs(300);
 /// Signs and verifies JWTs. It holds the member's keys, the signing method and the lifetime of new tokens. Its `Debug`
 /// output does not contain the keys.
 pub struct Jwt {
-    current: WatchedValue<CurrentJwtKeys>,
+    current: WatchChannelReceiver<CurrentJwtKeys>,
     /// Reloads the keys when their files change. It is `None` if the keys did not come from files.
     reloader: Option<Arc<Mutex<KeyReloader>>>,
     ttl: Duration,
@@ -48,14 +48,17 @@ pub(crate) struct JwtKeyStatus {
 /// Tells a long-running call when the member stops trusting the key that signed the call's JWT. The default value
 /// stands for a call without such a key, and never reports a removal.
 #[derive(Clone, Default)]
-pub(crate) struct JwtKeyRemovalSignal(Option<(WatchedValue<CurrentJwtKeys>, Arc<TrustedKey>)>);
+pub(crate) struct JwtKeyRemovalSignal(
+    Option<(WatchChannelReceiver<CurrentJwtKeys>, Arc<TrustedKey>)>,
+);
 
 impl JwtKeyRemovalSignal {
     /// Whether the member has stopped trusting the key that signed the call's JWT.
     pub(crate) fn has_happened(&self) -> bool {
-        let is_removed = |(current, key): &(WatchedValue<CurrentJwtKeys>, Arc<TrustedKey>)| {
-            !current.get().keys.trusts(key)
-        };
+        let is_removed =
+            |(current, key): &(WatchChannelReceiver<CurrentJwtKeys>, Arc<TrustedKey>)| {
+                !current.get().keys.trusts(key)
+            };
         self.0.as_ref().is_some_and(is_removed)
     }
 
@@ -98,7 +101,11 @@ impl Jwt {
             jwks: None,
         };
         let (_, current) = watched(CurrentJwtKeys {
-            keys: Arc::new(JwtKeySet::parse(method, &files, &ClaimRules::default())?),
+            keys: Arc::new(JwtKeySet::parse(
+                method,
+                &files,
+                &JwtClaimRequirements::default(),
+            )?),
             ..CurrentJwtKeys::default()
         });
         Ok(Jwt {

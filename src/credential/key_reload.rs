@@ -4,11 +4,11 @@
 //! elsewhere, which is how Kubernetes updates a mounted Secret. It also notices a new file that has the same size and
 //! modification time as the old one.
 
-use super::claims::ClaimRules;
+use super::claims::JwtClaimRequirements;
 use super::key_set::{JwtKeySet, KeyFile, KeyFileContents};
 use super::public_keys::JwtKeyType;
 use crate::planted::{Bug, planted};
-use crate::platform::{WatchedValue, WatchedValueSetter, watched};
+use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,7 +36,7 @@ pub struct JwtSettings {
     /// Set (JWKS) or a PEM file.
     pub jwks: Option<PathBuf>,
     /// Requirements on the claims of a JWT that was signed by one of the keys in the file `jwks`.
-    pub claims: ClaimRules,
+    pub claims: JwtClaimRequirements,
 }
 
 /// Source from which a member reads its JWT key files: the real file system, or a simulated one.
@@ -78,7 +78,7 @@ pub(super) struct KeyReloader {
     /// Result of reading the key files at the last load attempt: their contents, or the read error. A poll that gets
     /// the same result does nothing, so unchanged files are neither loaded again nor reported as invalid again.
     handled: KeyFilesReadResult,
-    current: WatchedValueSetter<CurrentJwtKeys>,
+    current: WatchChannelSender<CurrentJwtKeys>,
 }
 
 impl KeyReloader {
@@ -108,7 +108,7 @@ impl KeyReloader {
         })
     }
 
-    pub(super) fn keys(&self) -> WatchedValue<CurrentJwtKeys> {
+    pub(super) fn keys(&self) -> WatchChannelReceiver<CurrentJwtKeys> {
         self.current.watched()
     }
 

@@ -4,7 +4,7 @@
 //! tokens that members issue at login. Nor can a provider bypass its rules by signing a token that looks like a login
 //! token.
 
-use super::claims::{ClaimRules, JwtClaims};
+use super::claims::{JwtClaimRequirements, JwtClaims};
 use super::jwks::{self, JwksKey};
 use super::jwt_crypto::install_crypto_provider;
 use super::jwt_keys::{JwtError, SigningKey};
@@ -45,7 +45,7 @@ pub(super) struct KeyFileContents {
 /// A key that a member trusts to verify JWTs, together with the rules that the claims of those JWTs must meet.
 pub(super) struct TrustedKey {
     listed: JwksKey,
-    rules: ClaimRules,
+    rules: JwtClaimRequirements,
 }
 
 impl TrustedKey {
@@ -87,7 +87,7 @@ impl JwtKeySet {
     pub(super) fn parse(
         method: &str,
         files: &KeyFileContents,
-        rules: &ClaimRules,
+        rules: &JwtClaimRequirements,
     ) -> Result<JwtKeySet, JwtError> {
         install_crypto_provider();
         let mut set = JwtKeySet::default();
@@ -140,11 +140,11 @@ impl JwtKeySet {
             id: None,
             method: Some(method.to_owned()),
         });
-        self.trust(listed.collect(), &ClaimRules::default());
+        self.trust(listed.collect(), &JwtClaimRequirements::default());
         Ok(())
     }
 
-    fn trust(&mut self, mut keys: Vec<JwksKey>, rules: &ClaimRules) {
+    fn trust(&mut self, mut keys: Vec<JwksKey>, rules: &JwtClaimRequirements) {
         if planted(Bug::KeyRotationB) {
             keys.truncate(1);
         }
@@ -197,7 +197,7 @@ impl JwtKeySet {
                 continue;
             }
             // etcd ignores the header field `crit`, so it is enforced only for tokens that are not in etcd's format.
-            if header.contains_key("crit") && trusted.rules != ClaimRules::default() {
+            if header.contains_key("crit") && trusted.rules != JwtClaimRequirements::default() {
                 reason = "the token's header requires an extension (crit)";
                 continue;
             }

@@ -20,7 +20,7 @@ use crate::platform::Clock;
 use crate::state::{
     ApplyError, ApplyResponse, Authenticate, Caller, Command, LoginRecord, Op, TokenKind, UserName,
 };
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -139,7 +139,7 @@ impl PendingLogin<'_> {
             return Err(LoginError::VerifyOnly);
         }
         window::pass(
-            DelayWindow::PasswordCheckedToProposed,
+            ServerDelayPoint::PasswordCheckedToProposed,
             self.node.member_id(),
         )
         .await;

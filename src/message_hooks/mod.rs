@@ -9,7 +9,7 @@ mod observer;
 
 #[cfg(simulated)]
 pub use observer::watch;
-pub use observer::{MessageInfo, MessageObserver};
+pub use observer::{MessageObserver, RaftMessageSummary};
 pub(crate) use observer::{RaftMessageRpcId, TrackedRaftMessageId, TrackedRaftMessageStream, sent};
 
 use std::time::Duration;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// Summary of a raft message, which the simulator records in its trace of messages. The summary omits the contents of
 /// the log entries that the message carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MessageInfo {
+pub struct RaftMessageSummary {
     /// Raft id of the sender.
     pub from: u64,
     /// Raft id of the member that the message is sent to.
@@ -52,7 +52,7 @@ pub trait MessageObserver {
     /// Called when a member sends a raft message, before the message is written to a connection. `fate` says whether
     /// the simulator lets the message through, or drops, delays or duplicates it. Returns an id for the message, by
     /// which later calls refer to it.
-    fn sent(&mut self, info: MessageInfo, fate: MessageDeliveryDecision) -> u64;
+    fn sent(&mut self, info: RaftMessageSummary, fate: MessageDeliveryDecision) -> u64;
 
     /// Called when the raft message with the id `number` arrives at its receiver. If the message was duplicated, the
     /// method is called once for each copy.
@@ -115,7 +115,7 @@ pub(crate) struct TrackedRaftMessageId(Option<u64>);
 /// is sent normally, dropped, delayed or duplicated. Returns the id that the observer has assigned to the message.
 pub(crate) fn sent(
     fate: MessageDeliveryDecision,
-    info: impl FnOnce() -> MessageInfo,
+    info: impl FnOnce() -> RaftMessageSummary,
 ) -> TrackedRaftMessageId {
     TrackedRaftMessageId(with_tracker(|tracker| tracker.observer.sent(info(), fate)))
 }

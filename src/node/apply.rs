@@ -15,7 +15,8 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{Clock, Disk, blocking};
 use crate::state::{
-    Caller, Command, LeaseRecord, Op, State, StateEvent, StateImage, StoreWrite, Version,
+    Caller, Command, KeyOrAuthChangeEvent, LeaseRecord, Op, PersistedStateRecords, State,
+    StoreWrite, Version,
 };
 use crate::storage::{CommitCounter, CommitDurability, Storage, StorageError};
 use crate::wire::entry;
@@ -366,7 +367,11 @@ impl LogEntryApplier {
     }
 
     /// Replaces the in-memory state with `image`, the contents of the raft snapshot that has just been installed.
-    fn restore(&mut self, image: StateImage, observer: &dyn Observer) -> Result<(), MemberError> {
+    fn restore(
+        &mut self,
+        image: PersistedStateRecords,
+        observer: &dyn Observer,
+    ) -> Result<(), MemberError> {
         let installed = State::restore(image);
         let before = std::mem::replace(&mut self.state, installed);
         if planted(Bug::PermCacheStaleAfterSnapshotA) {
@@ -460,7 +465,7 @@ impl LogEntryApplier {
             applied: &applied,
             meta,
         });
-        let auth_changed = applied.events.contains(&StateEvent::AuthChanged);
+        let auth_changed = applied.events.contains(&KeyOrAuthChangeEvent::AuthChanged);
         results.effects.push(AppliedEntryEffects {
             writes: std::mem::take(&mut applied.writes),
             auth: auth_changed.then(|| self.state.clone()),

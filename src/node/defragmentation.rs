@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 
 /// The running defragmentation of a member's store, and the requests for the next one.
 #[derive(Default)]
-pub(super) struct Defragmentation {
+pub(super) struct DefragmentationState {
     /// Phase of the running defragmentation, or `None` if none is running.
     pub(super) phase: Option<DefragmentPhase>,
     /// Callers that wait for the running defragmentation. They receive whether it succeeded.
@@ -56,7 +56,7 @@ impl DefragmentPhase {
     }
 }
 
-impl Defragmentation {
+impl DefragmentationState {
     /// Requests a defragmentation. `caller` receives whether it succeeded.
     pub(super) fn request(&mut self, caller: oneshot::Sender<bool>) {
         self.queued.push(caller);

@@ -11,7 +11,7 @@ use super::{NodeStatus, OpenWatches, ReadView};
 use crate::config::{Config, REQUEST_BYTES_MAX};
 use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
-use crate::platform::{BackgroundPool, WatchedValue};
+use crate::platform::{BackgroundPool, WatchChannelReceiver};
 use crate::state::{
     Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, TokenKey, Version,
 };
@@ -41,7 +41,7 @@ struct NodeInner {
     config: Config,
     observer: Arc<dyn Observer>,
     events: mpsc::Sender<EventLoopInput>,
-    view: WatchedValue<Arc<ReadView>>,
+    view: WatchChannelReceiver<Arc<ReadView>>,
     status: watch::Receiver<NodeStatus>,
     common: SharedNodeState,
     startup: StartupCatchUpTracker,
@@ -96,7 +96,7 @@ impl Node {
         config: Config,
         observer: Arc<dyn Observer>,
         events: mpsc::Sender<EventLoopInput>,
-        view: WatchedValue<Arc<ReadView>>,
+        view: WatchChannelReceiver<Arc<ReadView>>,
         status: watch::Receiver<NodeStatus>,
         common: SharedNodeState,
         startup: StartupCatchUpTracker,
@@ -156,7 +156,7 @@ impl Node {
 
     /// Returns a boolean that is true while the store is being defragmented. Callers can wait for the boolean to
     /// change.
-    pub fn defragments(&self) -> &WatchedValue<bool> {
+    pub fn defragments(&self) -> &WatchChannelReceiver<bool> {
         &self.inner.common.is_defragmenting
     }
 

@@ -22,13 +22,13 @@ use super::token::TokenLifetimeManager;
 use super::versions::keeper::ClusterVersionUpgrader;
 use super::{Node, NodeStatus, PeerService, ReadView};
 use crate::audit::AuditLog;
-use crate::config::{Config, VersionConfig};
+use crate::config::{Config, RollingUpgradeConfig};
 use crate::observer::{ObservedEvent, Observer};
 use crate::planted::{Bug, planted};
 use crate::platform::{
     ClientTls, Clock, Disk, blocking, random_u64, release_memory, spawn_on_own_thread, watched,
 };
-use crate::state::{MaintenanceRole, MemberRecord, State, StateImage, Version};
+use crate::state::{MaintenanceRole, MemberRecord, PersistedStateRecords, State, Version};
 use crate::storage::{
     CommitCounter, CommitDurability, LoadedStore, Storage, StorageError, StoreUsageCounts,
 };
@@ -57,7 +57,7 @@ const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 #[non_exhaustive]
 pub struct StartOptions {
     /// The Gatehouse version that the member advertises to its peers. It may differ from the version of this build.
-    pub version_config: VersionConfig,
+    pub version_config: RollingUpgradeConfig,
     /// Whether the peers have confirmed that this member has never run before. If so, a missing store is created.
     pub is_unknown: bool,
     /// Whether lease checkpoints are enabled (`--experimental-enable-lease-checkpoint`). If they are, leases keep their
@@ -67,8 +67,8 @@ pub struct StartOptions {
     pub force_new_cluster: bool,
 }
 
-impl From<(VersionConfig, bool)> for StartOptions {
-    fn from((version_config, is_unknown): (VersionConfig, bool)) -> StartOptions {
+impl From<(RollingUpgradeConfig, bool)> for StartOptions {
+    fn from((version_config, is_unknown): (RollingUpgradeConfig, bool)) -> StartOptions {
         StartOptions {
             version_config,
             is_unknown,
@@ -265,7 +265,11 @@ fn first_view(state: &State, term: u64, storage: &Storage) -> Result<Arc<ReadVie
 
 /// Builds the member's in-memory state from `image`, which holds the records that were loaded from the store. Data that
 /// is not stored but derived from those records is rebuilt as well.
-fn restore(storage: &Storage, mut image: StateImage, created: bool) -> Result<State, MemberError> {
+fn restore(
+    storage: &Storage,
+    mut image: PersistedStateRecords,
+    created: bool,
+) -> Result<State, MemberError> {
     if planted(Bug::EnabledFlagLostOnBoot) {
         image.meta.auth_enabled = false;
     }
@@ -341,7 +345,7 @@ async fn prepare_store(
 /// its peers. `is_unknown` is true if the peers have confirmed that this member has never run before.
 async fn open_or_create_store(
     config: &mut Config,
-    version_config: VersionConfig,
+    version_config: RollingUpgradeConfig,
     peer_tls: Option<&ClientTls>,
     disk: &Disk,
     is_unknown: bool,

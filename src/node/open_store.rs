@@ -1,10 +1,10 @@
 //! Opens a member's store, and verifies that it belongs to this member and has lost no committed transactions.
 
 use super::failure::MemberError;
-use crate::config::{Config, Member as ConfigMember, VersionConfig};
+use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
 use crate::planted::{Bug, planted};
 use crate::platform::{Disk, blocking, unix_socket_path};
-use crate::state::{MemberRecord, State, StateImage, Version};
+use crate::state::{MemberRecord, PersistedStateRecords, State, Version};
 use crate::storage::{CommitCounter, ExpectedStoreIdentity, LoadedStore, Storage};
 
 /// Size of redb's cache, in bytes. It is small in simulations, which run many members with small stores in one process.
@@ -14,7 +14,7 @@ const CACHE_BYTES: usize = if cfg!(simulated) { 1 << 20 } else { 32 << 20 };
 /// connections to peers use TLS. If the store does not exist, it is created only if `may_create` is true.
 pub(super) async fn open(
     config: &Config,
-    version_config: VersionConfig,
+    version_config: RollingUpgradeConfig,
     uses_tls: bool,
     may_create: bool,
     disk: &Disk,
@@ -79,7 +79,7 @@ pub(super) async fn open_as(
 /// Implements a deliberately planted bug that loses revisions at startup. The bug acts only if a compaction was
 /// unfinished when the member stopped. It then sets the store's current revision to the revision of the newest key
 /// version that the compaction keeps.
-fn planted_derive_revision_from_live_versions(image: &mut StateImage) {
+fn planted_derive_revision_from_live_versions(image: &mut PersistedStateRecords) {
     let kept = State::restore(image.clone()).image().history;
     if kept.len() < image.history.len() {
         let compacted = image.meta.compact_revision;

@@ -7,7 +7,7 @@ use super::token::uses::RecentlyUsedTokens;
 use super::{OpenWatches, ReadView};
 use crate::config::Config;
 use crate::metrics::MemberMetrics;
-use crate::platform::{Clock, WatchedValue};
+use crate::platform::{Clock, WatchChannelReceiver};
 use crate::state::Version;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -25,7 +25,7 @@ pub(super) struct SharedNodeState {
     /// Gatehouse version of this member.
     pub(super) version: Version,
     /// Whether the store is being defragmented.
-    pub(super) is_defragmenting: WatchedValue<bool>,
+    pub(super) is_defragmenting: WatchChannelReceiver<bool>,
     /// Read index for a cluster that has only one member. Linearizable reads use it instead of making a ReadIndex
     /// request.
     ///
@@ -43,7 +43,7 @@ impl SharedNodeState {
         first: Arc<ReadView>,
         boot_nonce: u64,
         clock: &Clock,
-        defragments: WatchedValue<bool>,
+        defragments: WatchChannelReceiver<bool>,
     ) -> SharedNodeState {
         let state = &first.state;
         SharedNodeState {

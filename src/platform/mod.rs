@@ -55,14 +55,14 @@ pub use blocking::blocking;
 #[doc(hidden)]
 pub use dedicated_thread::spawn_on_own_thread;
 #[doc(hidden)]
-pub use disk::{CommitRegister, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
+pub use disk::{CommitCounterFileHandle, CommitRegisterSlot, DiskFile, REGISTER_BYTES, REPLACE};
 #[doc(hidden)]
 pub use net::{CertificatePolicy, ClientAddressCheck, TlsSide};
 #[doc(hidden)]
 pub use net::{
-    CommonName, FlushFilterStream, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
-    ResponseBody, SHUTDOWN_GRACE, ServeOptions, UNSENT, bind, deadline, grpc_timeout, is_unsent,
-    serve, serve_for_now, with_deadline,
+    CommonName, HyperExecutor, HyperTimer, Listener, MAX_CONCURRENT_STREAMS,
+    RedundantFlushSkippingStream, ResponseBody, SHUTDOWN_GRACE, ServeOptions, UNSENT, bind,
+    deadline, grpc_timeout, is_unsent, serve, serve_for_now, with_deadline,
 };
 #[cfg(not(simulated))]
 #[doc(hidden)]
@@ -76,7 +76,7 @@ pub use time::rfc3339;
 #[doc(hidden)]
 pub use traffic::TrafficCounters;
 #[doc(hidden)]
-pub use watched_value::{WatchedValue, WatchedValueSetter, watched};
+pub use watched_value::{WatchChannelReceiver, WatchChannelSender, watched};
 #[doc(hidden)]
 pub use workers::{BackgroundPool, WorkerPool, WorkerPoolError};
 

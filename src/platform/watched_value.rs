@@ -9,36 +9,36 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// The writing half of a `WatchedValue`, like tokio's `watch::Sender`. When it is dropped, pending
-/// [`WatchedValue::wait_for`] calls return `None`.
+/// The writing half of a `WatchChannelReceiver`, like tokio's `watch::Sender`. When it is dropped, pending
+/// [`WatchChannelReceiver::wait_for`] calls return `None`.
 #[derive(Debug)]
-pub struct WatchedValueSetter<T>(Arc<WatchedValueInner<T>>);
+pub struct WatchChannelSender<T>(Arc<WatchChannelState<T>>);
 
 /// A shared value whose changes can be awaited, like tokio's `watch::Receiver`. Clones observe the same value.
 #[derive(Debug)]
-pub struct WatchedValue<T>(Arc<WatchedValueInner<T>>);
+pub struct WatchChannelReceiver<T>(Arc<WatchChannelState<T>>);
 
 #[derive(Debug)]
-struct WatchedValueInner<T> {
+struct WatchChannelState<T> {
     value: Mutex<T>,
     closed: AtomicBool,
     changed: Notify,
 }
 
 /// Creates a watched value and returns its writing and reading halves.
-pub fn watched<T: Clone>(value: T) -> (WatchedValueSetter<T>, WatchedValue<T>) {
-    let shared = Arc::new(WatchedValueInner {
+pub fn watched<T: Clone>(value: T) -> (WatchChannelSender<T>, WatchChannelReceiver<T>) {
+    let shared = Arc::new(WatchChannelState {
         value: Mutex::new(value),
         closed: AtomicBool::new(false),
         changed: Notify::new(),
     });
     (
-        WatchedValueSetter(Arc::clone(&shared)),
-        WatchedValue(shared),
+        WatchChannelSender(Arc::clone(&shared)),
+        WatchChannelReceiver(shared),
     )
 }
 
-impl<T> WatchedValueSetter<T> {
+impl<T> WatchChannelSender<T> {
     /// Sets the value and wakes all waiters.
     pub fn set(&self, value: T) {
         // Drop the old value after releasing the lock, because the drop may be expensive.
@@ -48,34 +48,34 @@ impl<T> WatchedValueSetter<T> {
     }
 }
 
-impl<T: Clone> WatchedValueSetter<T> {
+impl<T: Clone> WatchChannelSender<T> {
     /// Returns a new reader of the value.
-    pub fn watched(&self) -> WatchedValue<T> {
-        WatchedValue(Arc::clone(&self.0))
+    pub fn watched(&self) -> WatchChannelReceiver<T> {
+        WatchChannelReceiver(Arc::clone(&self.0))
     }
 }
 
-impl<T> Drop for WatchedValueSetter<T> {
+impl<T> Drop for WatchChannelSender<T> {
     fn drop(&mut self) {
         self.0.closed.store(true, Ordering::Release);
         self.0.changed.notify_waiters();
     }
 }
 
-impl<T> WatchedValueInner<T> {
+impl<T> WatchChannelState<T> {
     fn value(&self) -> MutexGuard<'_, T> {
         // Only a caller's `clone` can panic while the lock is held, and that leaves the value intact.
         self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<T> Clone for WatchedValue<T> {
+impl<T> Clone for WatchChannelReceiver<T> {
     fn clone(&self) -> Self {
-        WatchedValue(Arc::clone(&self.0))
+        WatchChannelReceiver(Arc::clone(&self.0))
     }
 }
 
-impl<T: Clone> WatchedValue<T> {
+impl<T: Clone> WatchChannelReceiver<T> {
     /// Returns a clone of the current value.
     pub fn get(&self) -> T {
         self.0.value().clone()

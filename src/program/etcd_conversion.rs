@@ -11,7 +11,7 @@
 
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably};
 use super::error::ProgramError;
-use super::etcd_files::{EtcdFiles, MEMBER_DIR};
+use super::etcd_files::{LockedEtcdDataFiles, MEMBER_DIR};
 use super::restore::build_store;
 use crate::args::ServerSettings;
 use gatehouse::node;
@@ -91,7 +91,7 @@ fn convert(settings: &ServerSettings) -> Result<(), ProgramError> {
     let unusable = |error| ProgramError::data_dir(data_dir, error);
     let (member_dir, staging) = (data_dir.join(MEMBER_DIR), data_dir.join(STAGING_DIR));
     tracing::info!("the data directory holds the data of an etcd member; converting it");
-    let files = EtcdFiles::lock(
+    let files = LockedEtcdDataFiles::lock(
         &member_dir,
         settings.etcd_wal_dir.as_deref(),
         File::try_lock,

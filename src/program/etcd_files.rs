@@ -11,13 +11,13 @@ pub(super) const MEMBER_DIR: &str = "member";
 
 /// The database and write-ahead log files of a stopped etcd member. This value holds a lock on the database, so etcd
 /// cannot start on these files until it is dropped.
-pub(super) struct EtcdFiles {
+pub(super) struct LockedEtcdDataFiles {
     paths: EtcdMemberPaths,
     /// etcd's database file, which is kept open to hold a lock on it. etcd needs an exclusive lock on this file to run.
     _locked: File,
 }
 
-impl EtcdFiles {
+impl LockedEtcdDataFiles {
     /// Lists the files in `member_dir` and `wal_dir`, and locks the database with `try_lock`.
     ///
     /// # Errors
@@ -26,7 +26,7 @@ impl EtcdFiles {
         member_dir: &Path,
         wal_dir: Option<&Path>,
         try_lock: fn(&File) -> Result<(), TryLockError>,
-    ) -> Result<EtcdFiles, ProgramError> {
+    ) -> Result<LockedEtcdDataFiles, ProgramError> {
         let refuse = |reason: String| ProgramError::data_dir(member_dir, io::Error::other(reason));
         let snap_dir = member_dir.join("snap");
         let database = snap_dir.join("db");
@@ -50,7 +50,7 @@ impl EtcdFiles {
                 database.display()
             ))
         })?;
-        Ok(EtcdFiles {
+        Ok(LockedEtcdDataFiles {
             paths: EtcdMemberPaths {
                 snap_dir,
                 wal_files,

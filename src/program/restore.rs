@@ -3,7 +3,7 @@
 use super::background_sync::with_background_sync;
 use super::data_dir::{STORE_FILE, create_private, move_store_files, rename_durably, temp_path};
 use super::error::ProgramError;
-use super::etcd_files::{self, EtcdFiles};
+use super::etcd_files::{self, LockedEtcdDataFiles};
 use super::output::print_line;
 use super::runtime::run_to_completion;
 use crate::args::commands::backup::{RestoreArgs, RestoreSettings};
@@ -115,19 +115,19 @@ fn exists_empty(data_dir: &Path) -> io::Result<bool> {
 }
 
 /// Opens the source of a restore: a backup file, an etcd snapshot or etcd's data directory. For a data directory, the
-/// returned `EtcdFiles` keeps etcd's database locked until it is dropped.
+/// returned `LockedEtcdDataFiles` keeps etcd's database locked until it is dropped.
 fn open_source(
     restore: &RestoreSettings,
-) -> Result<(BackupFile<File>, Option<EtcdFiles>), ProgramError> {
+) -> Result<(BackupFile<File>, Option<LockedEtcdDataFiles>), ProgramError> {
     let source = &restore.file;
     let files = if source.is_dir() {
-        EtcdFiles::lock(
+        LockedEtcdDataFiles::lock(
             &etcd_files::member_dir_in(source),
             restore.wal_dir.as_deref(),
             File::try_lock_shared,
         )?
     } else if let Some(member_dir) = etcd_files::member_dir_of_database(source) {
-        EtcdFiles::lock(&member_dir, None, File::try_lock_shared)?
+        LockedEtcdDataFiles::lock(&member_dir, None, File::try_lock_shared)?
     } else {
         let backup = open_backup(source, !restore.skip_hash_check)?;
         if !backup.has_checksum() {

@@ -6,7 +6,7 @@ use super::binding::ListenerList;
 use super::listeners::{Listeners, peer_options};
 use super::parts::{ServerError, Tls, WaitCallback};
 use crate::api;
-use crate::config::{Config, VersionConfig};
+use crate::config::{Config, RollingUpgradeConfig};
 use crate::node::{confirm_first_start, first_start_peer_router};
 use crate::platform::{Listener, ServeOptions, serve_for_now, watched};
 use axum::Router;
@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 /// before.
 pub(super) async fn wait_for_peers(
     config: &Config,
-    version_config: VersionConfig,
+    version_config: RollingUpgradeConfig,
     tls: &Tls,
     (peers, listeners): (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,

@@ -3,10 +3,10 @@
 use super::binding::{ListenerList, listen, listen_mixed};
 use super::parts::ServerError;
 use crate::api::ApiRouters;
-use crate::config::{ClientRules, Config, ExtraConfig};
+use crate::config::{ClientRules, Config, OptionalMemberConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
-    Keepalive, Listener, ServeOptions, ServerTls, WatchedValue, deadline, serve,
+    Keepalive, Listener, ServeOptions, ServerTls, WatchChannelReceiver, deadline, serve,
 };
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -22,7 +22,7 @@ pub(super) struct Listeners {
 impl Listeners {
     pub(super) async fn open(
         config: &Config,
-        extras: &ExtraConfig,
+        extras: &OptionalMemberConfig,
     ) -> Result<Listeners, ServerError> {
         let (rules, unix) = (&extras.http, &extras.listen_unix);
         let plain = &extras.listen_client_plain;
@@ -40,7 +40,7 @@ impl Listeners {
         routers: &ApiRouters,
         tls: &Option<ServerTls>,
         ClientRules { calls_max, pings }: ClientRules,
-        verified: &WatchedValue<bool>,
+        verified: &WatchChannelReceiver<bool>,
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {
         let options = |secure: bool, http1: Option<&axum::Router>| ServeOptions {
@@ -111,7 +111,7 @@ pub(super) async fn serve_clients(
     listener: Listener,
     router: axum::Router,
     options: ServeOptions,
-    verified: WatchedValue<bool>,
+    verified: WatchChannelReceiver<bool>,
     mut stop: watch::Receiver<bool>,
 ) {
     let is_verified = tokio::select! {

@@ -10,12 +10,12 @@ pub use parts::{Parts, ServerError, Tls, WaitCallback};
 use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers};
 use crate::audit::AuditLog;
 use crate::config::{
-    Config, CorruptionCheckConfig, ExtraConfig, HttpRules, PasswordHash, Retention,
+    Config, CorruptionCheckConfig, HttpRules, OptionalMemberConfig, PasswordHash, Retention,
 };
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
 use crate::node::{MemberError, Node, NodeError, RunningMember, StartOptions, reset_root_password};
-use crate::platform::{WatchedValue, watched};
+use crate::platform::{WatchChannelReceiver, watched};
 use binding::{ListenerList, listen_mixed};
 use listeners::{Listeners, peer_options, serve_peers, spawn_all};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub async fn run(
     parts: Parts,
     stop: watch::Receiver<bool>,
 ) -> Result<(), ServerError> {
-    run_with(config, ExtraConfig::default(), parts, stop, None).await
+    run_with(config, OptionalMemberConfig::default(), parts, stop, None).await
 }
 
 /// Runs one member like [`run`], with additional configuration. Signals `ready` once clients can be served.
@@ -43,7 +43,7 @@ pub async fn run(
 /// Returns the errors of [`run`].
 pub async fn run_with(
     config: Config,
-    extras: ExtraConfig,
+    extras: OptionalMemberConfig,
     parts: Parts,
     stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
@@ -59,7 +59,7 @@ pub async fn run_with(
 /// Returns the errors of [`run`].
 pub async fn run_with_wait_callback(
     config: Config,
-    extras: ExtraConfig,
+    extras: OptionalMemberConfig,
     parts: Parts,
     stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
@@ -83,7 +83,7 @@ pub async fn run_with_wait_callback(
 
 async fn run_member(
     config: Config,
-    extras: ExtraConfig,
+    extras: OptionalMemberConfig,
     mut parts: Parts,
     mut stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
@@ -173,7 +173,7 @@ async fn run_member(
 /// A member that has no data first waits until its peers confirm that it is really new. Otherwise it could be a former
 /// member that has lost its data. Returns `None` if `stop` is signalled during that wait.
 async fn start_member(
-    (extras, on_wait, audit): (&ExtraConfig, WaitCallback<'_>, &AuditLog),
+    (extras, on_wait, audit): (&OptionalMemberConfig, WaitCallback<'_>, &AuditLog),
     config: Config,
     parts: &Parts,
     stop_member: watch::Receiver<bool>,
@@ -211,7 +211,11 @@ async fn start_member(
     }
 }
 
-fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>, audit: &AuditLog) -> ApiOptions {
+fn api_rules(
+    extras: &OptionalMemberConfig,
+    closing: WatchChannelReceiver<bool>,
+    audit: &AuditLog,
+) -> ApiOptions {
     let HttpRules {
         gateway,
         origins,
@@ -236,7 +240,7 @@ fn api_rules(extras: &ExtraConfig, closing: WatchedValue<bool>, audit: &AuditLog
 async fn announce_ready(
     node: Node,
     root_password: Option<PasswordHash>,
-    verified: WatchedValue<bool>,
+    verified: WatchChannelReceiver<bool>,
     ready: Option<oneshot::Sender<()>>,
 ) {
     if verified.wait_for(|verified| *verified).await.is_none() {

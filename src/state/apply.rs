@@ -6,7 +6,7 @@ use super::auth_requirement::AuthRequirement;
 use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
 use super::effects::ApplyEffects;
 use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
-use super::{ReadError, State, ValueError, ValueSource, digest, kv, v2};
+use super::{KvValueSource, ReadError, State, ValueError, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
@@ -22,7 +22,7 @@ impl State {
         index: u64,
         term: u64,
         command: Option<Command>,
-        values: &dyn ValueSource,
+        values: &dyn KvValueSource,
     ) -> Result<AppliedEntry, ValueError> {
         assert_eq!(
             index,
@@ -67,7 +67,7 @@ impl State {
         &mut self,
         index: u64,
         command: Command,
-        values: &dyn ValueSource,
+        values: &dyn KvValueSource,
         effects: &mut ApplyEffects,
     ) -> Result<ApplyResponse, ReadError> {
         let Command {
@@ -267,7 +267,7 @@ mod tests {
     }
 
     fn digest_after(entries: Vec<Option<Command>>) -> u64 {
-        let mut state = State::restore(StateImage::default());
+        let mut state = State::restore(PersistedStateRecords::default());
         for (index, entry) in (1..).zip(entries) {
             state
                 .apply(index, 1, entry, &MemoryStore::default())
@@ -308,7 +308,7 @@ mod tests {
 
     #[test]
     fn empty_raft_entry_advances_applied_index_and_term() {
-        let mut state = State::restore(StateImage::default());
+        let mut state = State::restore(PersistedStateRecords::default());
         let applied = state.apply(1, 3, None, &MemoryStore::default()).unwrap();
         assert_eq!(
             (applied.index, applied.result),
@@ -323,7 +323,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "entries must be applied exactly once and in order")]
     fn applying_the_same_index_twice_panics() {
-        let mut state = State::restore(StateImage::default());
+        let mut state = State::restore(PersistedStateRecords::default());
         for _ in 0..2 {
             let _ = state.apply(1, 1, None, &MemoryStore::default());
         }

@@ -29,7 +29,7 @@ pub enum AuthRequirement {
 /// A class of callers, such as anonymous callers or admins. An [`AuthRequirement`] treats all callers of one class
 /// alike: it either allows them all or rejects them all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallerClass {
+pub enum CallerPrivilegeLevel {
     /// A caller without a token.
     Anonymous,
     /// A caller with an invalid token.
@@ -44,14 +44,14 @@ pub enum CallerClass {
     Admin,
 }
 
-impl CallerClass {
+impl CallerPrivilegeLevel {
     /// All classes of callers.
-    pub const ALL: [CallerClass; 5] = [
-        CallerClass::Anonymous,
-        CallerClass::BadToken,
-        CallerClass::Powerless,
-        CallerClass::Entitled,
-        CallerClass::Admin,
+    pub const ALL: [CallerPrivilegeLevel; 5] = [
+        CallerPrivilegeLevel::Anonymous,
+        CallerPrivilegeLevel::BadToken,
+        CallerPrivilegeLevel::Powerless,
+        CallerPrivilegeLevel::Entitled,
+        CallerPrivilegeLevel::Admin,
     ];
 }
 
@@ -155,15 +155,20 @@ impl AuthRequirement {
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`] or [`ApplyError::PermissionDenied`] if such
     /// a caller is rejected.
-    pub fn answer(self, caller: CallerClass) -> Result<(), ApplyError> {
+    pub fn answer(self, caller: CallerPrivilegeLevel) -> Result<(), ApplyError> {
         match (self, caller) {
-            (AuthRequirement::Open, _) | (_, CallerClass::Admin) => Ok(()),
-            (_, CallerClass::Anonymous) => Err(ApplyError::UserEmpty),
-            (_, CallerClass::BadToken) => Err(ApplyError::InvalidAuthToken),
-            (AuthRequirement::Known, CallerClass::Powerless | CallerClass::Entitled)
-            | (Keys | Own | Maintenance(_), CallerClass::Entitled) => Ok(()),
-            (Keys | Own | Admin | Maintenance(_), CallerClass::Powerless)
-            | (AuthRequirement::Admin, CallerClass::Entitled) => Err(ApplyError::PermissionDenied),
+            (AuthRequirement::Open, _) | (_, CallerPrivilegeLevel::Admin) => Ok(()),
+            (_, CallerPrivilegeLevel::Anonymous) => Err(ApplyError::UserEmpty),
+            (_, CallerPrivilegeLevel::BadToken) => Err(ApplyError::InvalidAuthToken),
+            (
+                AuthRequirement::Known,
+                CallerPrivilegeLevel::Powerless | CallerPrivilegeLevel::Entitled,
+            )
+            | (Keys | Own | Maintenance(_), CallerPrivilegeLevel::Entitled) => Ok(()),
+            (Keys | Own | Admin | Maintenance(_), CallerPrivilegeLevel::Powerless)
+            | (AuthRequirement::Admin, CallerPrivilegeLevel::Entitled) => {
+                Err(ApplyError::PermissionDenied)
+            }
         }
     }
 }

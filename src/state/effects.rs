@@ -1,6 +1,6 @@
 //! Side effects of a log entry, collected while it is applied.
 
-use super::outcome::{StateEvent, StoreWrite};
+use super::outcome::{KeyOrAuthChangeEvent, StoreWrite};
 
 /// The store writes and the watch events that applying one log entry produces. Each of the two lists is in order. Both
 /// are empty if the entry was rejected.
@@ -9,7 +9,7 @@ pub(super) struct ApplyEffects {
     /// Changes that the store must persist.
     pub(super) writes: Vec<StoreWrite>,
     /// Events for watchers.
-    pub(super) events: Vec<StateEvent>,
+    pub(super) events: Vec<KeyOrAuthChangeEvent>,
 }
 
 impl ApplyEffects {

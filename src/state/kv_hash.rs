@@ -2,7 +2,7 @@
 
 use super::fingerprint::StateHasher;
 use super::kv::ReadRevision;
-use super::{ApplyError, KvRecord, RawRange, ReadError, State, ValueSource, Version};
+use super::{ApplyError, KvRecord, KvValueSource, RawRange, ReadError, State, Version};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -21,7 +21,7 @@ impl State {
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
     /// [`ReadError::Value`] if the store fails.
-    pub fn kv_hash(&self, revision: i64, values: &dyn ValueSource) -> Result<u32, ReadError> {
+    pub fn kv_hash(&self, revision: i64, values: &dyn KvValueSource) -> Result<u32, ReadError> {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());
         }
@@ -41,7 +41,7 @@ impl State {
         Ok(u32::try_from(hash & u64::from(u32::MAX)).expect("the hash was masked to 32 bits"))
     }
 
-    fn hash_history(&self, last: i64, values: &dyn ValueSource) -> Result<u64, ReadError> {
+    fn hash_history(&self, last: i64, values: &dyn KvValueSource) -> Result<u64, ReadError> {
         let mut hasher = StateHasher::default();
         for (at, mut record) in self.kv.records() {
             if at.main > last {
@@ -55,7 +55,7 @@ impl State {
         Ok(hasher.finish())
     }
 
-    fn hash_live_keys(&self, revision: i64, values: &dyn ValueSource) -> Result<u64, ReadError> {
+    fn hash_live_keys(&self, revision: i64, values: &dyn KvValueSource) -> Result<u64, ReadError> {
         let all_keys = RawRange {
             key: Bytes::from_static(b"\0"),
             range_end: Bytes::from_static(b"\0"),

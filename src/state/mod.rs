@@ -40,7 +40,7 @@ mod version;
 mod tests;
 
 pub(crate) use auth::{merge_role_rows, role_row};
-pub use auth_requirement::{AuthRequirement, CALLS, CallerClass};
+pub use auth_requirement::{AuthRequirement, CALLS, CallerPrivilegeLevel};
 pub use command::*;
 pub(crate) use kv::CompactionSweep;
 pub use maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
@@ -48,7 +48,7 @@ pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
-pub use values::{ReadError, ValueError, ValueSource};
+pub use values::{KvValueSource, ReadError, ValueError};
 pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
@@ -92,8 +92,8 @@ pub struct LoginRecord {
 
 impl State {
     /// Builds the in-memory state, including all indexes and caches, from the stored records in `image`.
-    pub fn restore(image: StateImage) -> State {
-        let StateImage {
+    pub fn restore(image: PersistedStateRecords) -> State {
+        let PersistedStateRecords {
             meta,
             users,
             roles,
@@ -152,8 +152,8 @@ impl State {
 
     /// Returns the whole state in the form of the records that the store persists. Passing the result to `restore`
     /// gives a state that is equal to this one.
-    pub fn image(&self) -> StateImage {
-        StateImage {
+    pub fn image(&self) -> PersistedStateRecords {
+        PersistedStateRecords {
             meta: self.meta(),
             users: self.auth.users(),
             roles: self.auth.roles(),
@@ -190,7 +190,7 @@ impl State {
         &self,
         caller: &Caller,
         range: &Range,
-        values: &dyn ValueSource,
+        values: &dyn KvValueSource,
     ) -> Result<RangeResult, ReadError> {
         self.permit_range(caller, range)?;
         kv::read_range(&self.kv, range, values)
@@ -207,7 +207,7 @@ impl State {
         &self,
         caller: &Caller,
         txn: &Txn,
-        values: &dyn ValueSource,
+        values: &dyn KvValueSource,
     ) -> Result<TxnResponse, ReadError> {
         self.permit_txn(caller, txn)?;
         kv::read_txn(&self.kv, txn, values)

@@ -20,7 +20,7 @@ pub struct AppliedEntry {
     /// Changes that the store must persist, in order.
     pub writes: Vec<StoreWrite>,
     /// Events for watchers, in the order in which they happened. The list contains both key changes and auth changes.
-    pub events: Vec<StateEvent>,
+    pub events: Vec<KeyOrAuthChangeEvent>,
 }
 
 /// The response to a request that was applied successfully.
@@ -140,7 +140,7 @@ pub enum StoreWrite {
 
 /// A change that watchers may need to see.
 #[derive(Clone, Debug, PartialEq)]
-pub enum StateEvent {
+pub enum KeyOrAuthChangeEvent {
     /// A key was written.
     Put(KeyValue),
     /// A key was deleted. The fields are the key and the revision of the deletion.

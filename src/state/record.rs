@@ -220,7 +220,7 @@ impl Default for StateMeta {
 /// The whole replicated state, in the form of the records that the store persists. The values of the keys are not
 /// included. `State::restore` builds the in-memory state from these records.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct StateImage {
+pub struct PersistedStateRecords {
     /// Applied index, revisions and other metadata.
     pub meta: StateMeta,
     /// Users by name.
@@ -237,5 +237,5 @@ pub struct StateImage {
     /// All versions of all keys that compaction has not removed, by revision. The value in each record is left empty.
     pub history: BTreeMap<KvRevision, KvRecord>,
     /// State of the v2 API. Unlike the v3 keys, v2 keys are included with their values.
-    pub v2: v2::V2StateImage,
+    pub v2: v2::PersistedV2StateRecords,
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 /// Source from which the state machine reads the values of keys. It must also serve values written by log entries that
 /// are applied but not yet on disk.
-pub trait ValueSource {
+pub trait KvValueSource {
     /// Returns the value that was written at revision `at`.
     ///
     /// # Errors

@@ -46,8 +46,8 @@ impl RowChangeTracker {
     }
 
     /// Returns the recorder for one new write transaction.
-    pub(super) fn begin_transaction(&self) -> TransactionRowRecorder {
-        TransactionRowRecorder {
+    pub(super) fn begin_transaction(&self) -> ChangedRowKeyCollector {
+        ChangedRowKeyCollector {
             target: self.target().upgrade(),
             keys: RefCell::default(),
         }
@@ -59,12 +59,12 @@ impl RowChangeTracker {
 }
 
 /// Collects the keys of the rows that one write transaction changes, if a defragmentation is copying the store.
-pub(super) struct TransactionRowRecorder {
+pub(super) struct ChangedRowKeyCollector {
     target: Option<Arc<RowsChangedDuringCopy>>,
     keys: RefCell<RowKeysByTable>,
 }
 
-impl TransactionRowRecorder {
+impl ChangedRowKeyCollector {
     /// Records that the transaction inserts, updates or removes the row `key` of `table`.
     pub(super) fn record<K: PrintableTableKey>(
         &self,

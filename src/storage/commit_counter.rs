@@ -7,7 +7,7 @@
 //! transactions committed during the last two syncs of the counter file.
 
 use super::{LoadedStore, StorageError};
-use crate::platform::{CommitRegister, CommitRegisterSlot, REGISTER_BYTES};
+use crate::platform::{CommitCounterFileHandle, CommitRegisterSlot, REGISTER_BYTES};
 use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -25,7 +25,7 @@ const CHECKSUM_OFFSET: usize = 28;
 /// store, so that the server can detect a store that has rolled back to an older state.
 #[derive(Debug)]
 pub(crate) struct CommitCounter {
-    register: CommitRegister,
+    register: CommitCounterFileHandle,
     store_id: u64,
 }
 
@@ -62,7 +62,7 @@ impl CommitCounter {
     /// [`StorageError::ForeignCounter`] or [`StorageError::NewerFormat`] if the member must not serve from this store,
     /// and [`StorageError::Failed`] on a disk error.
     pub(crate) fn open(
-        register: CommitRegister,
+        register: CommitCounterFileHandle,
         loaded: &LoadedStore,
     ) -> Result<CommitCounter, StorageError> {
         let state = decode_slots(register.read().map_err(redb::Error::Io)?);

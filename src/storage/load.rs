@@ -13,7 +13,8 @@ use super::tables::{
 use super::version::{decode_version, size_of_version};
 use super::{RaftLogSizeTracker, StorageError, record};
 use crate::state::{
-    KvRecord, KvRevision, MemberRecord, RoleName, StateImage, StateMeta, UserName, Version, v2,
+    KvRecord, KvRevision, MemberRecord, PersistedStateRecords, RoleName, StateMeta, UserName,
+    Version, v2,
 };
 use crate::wire::row_from_bytes;
 use bytes::Bytes;
@@ -53,7 +54,7 @@ pub(crate) struct LoadedStore {
     /// Id of the member that owns the store.
     pub(crate) member_id: u64,
     /// The replicated state. The values of the keys are not included.
-    pub(crate) image: StateImage,
+    pub(crate) image: PersistedStateRecords,
     /// Term, vote and commit index.
     pub(crate) hard_state: HardState,
     /// The voters and learners.
@@ -379,7 +380,7 @@ pub(super) fn blobs_in<K: PrintableTableKey>(
 pub(super) fn stored_image(
     store: &ReadTransaction,
     used: &mut Vec<BlobRef>,
-) -> Result<(StateImage, u64), StorageError> {
+) -> Result<(PersistedStateRecords, u64), StorageError> {
     let state = MetaTable::open(store)?.row(STATE_KEY)?;
     load_image(store, record::decode_meta(&state)?, used)
 }
@@ -415,10 +416,10 @@ impl ReadableTransaction for WriteTransaction {
 pub(super) fn load_without_versions(
     store: &impl ReadableTransaction,
     meta: StateMeta,
-) -> Result<StateImage, StorageError> {
-    let mut image = StateImage {
+) -> Result<PersistedStateRecords, StorageError> {
+    let mut image = PersistedStateRecords {
         meta,
-        ..StateImage::default()
+        ..PersistedStateRecords::default()
     };
     each_row(store, USERS, |name, row| {
         let user = record::decode_user(row)?;
@@ -450,7 +451,7 @@ pub(super) fn load_image(
     store: &impl ReadableTransaction,
     meta: StateMeta,
     used: &mut Vec<BlobRef>,
-) -> Result<(StateImage, u64), StorageError> {
+) -> Result<(PersistedStateRecords, u64), StorageError> {
     let (mut kv_bytes, mut versions) = (0, Vec::new());
     let mut image = load_without_versions(store, meta)?;
     each_row(store, KV, |(main, sub), row| {
@@ -484,8 +485,8 @@ pub(super) fn members(
 }
 
 /// Reads the stored state of the v2 API. Returns an empty state if the store has no v2 table.
-fn v2_image(store: &impl ReadableTransaction) -> Result<v2::V2StateImage, StorageError> {
-    let mut image = v2::V2StateImage::default();
+fn v2_image(store: &impl ReadableTransaction) -> Result<v2::PersistedV2StateRecords, StorageError> {
+    let mut image = v2::PersistedV2StateRecords::default();
     if matches!(store.open(V2), Err(TableError::TableDoesNotExist(_))) {
         return Ok(image);
     }

@@ -48,7 +48,7 @@ pub(crate) use snapshot::{SnapshotCursor, StoreSnapshot, part};
 pub(crate) use space_usage::StoreUsageCounts;
 pub(crate) use transaction::{CommitDurability, StoreTransaction, TransactionTables};
 
-use crate::state::StateImage;
+use crate::state::PersistedStateRecords;
 use blobs::{BlobFile, BlobFileSyncGuard};
 use changed_rows::RowChangeTracker;
 use journal::Journal;
@@ -264,7 +264,7 @@ impl Storage {
     ///
     /// # Errors
     /// Returns a [`StorageError`] if the store cannot be read.
-    pub(crate) fn image(&self) -> Result<StateImage, StorageError> {
+    pub(crate) fn image(&self) -> Result<PersistedStateRecords, StorageError> {
         let read = || {
             let store = self.store_file().database.begin_read()?;
             Ok(load::stored_image(&store, &mut Vec::new())?.0)

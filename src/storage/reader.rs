@@ -6,7 +6,7 @@ use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
 use super::{StorageError, StoreFile};
-use crate::state::{KvRecord, KvRevision, ValueError, ValueSource};
+use crate::state::{KvRecord, KvRevision, KvValueSource, ValueError};
 use bytes::Bytes;
 use imbl::OrdMap;
 use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
@@ -80,7 +80,7 @@ impl KvValueReader {
     /// is the first revision that was not read. Pass it as `from` to continue.
     ///
     /// # Errors
-    /// Fails in the same cases as [`ValueSource::value`].
+    /// Fails in the same cases as [`KvValueSource::value`].
     pub fn changes(
         &self,
         from: i64,
@@ -181,7 +181,7 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
     }
 }
 
-impl ValueSource for KvValueReader {
+impl KvValueSource for KvValueReader {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if let Some(record) = self.buffered.get(&at) {
             return Ok(record.value.clone());

@@ -1,12 +1,12 @@
 //! Detects missing revisions in a stored key history.
 
 use super::StorageError;
-use crate::state::{KvRevision, StateImage};
+use crate::state::{KvRevision, PersistedStateRecords};
 
 /// Checks that the stored key history has no gaps. Every revision above the compacted revision and up to the current
 /// revision must have at least one change. The changes within a revision must have the sub-revisions 0, 1, 2 and so on.
 /// No change may be newer than the current revision.
-pub(super) fn check_history(image: &StateImage) -> Result<(), StorageError> {
+pub(super) fn check_history(image: &PersistedStateRecords) -> Result<(), StorageError> {
     let mut revisions = RevisionGapChecker::after(image.meta.compact_revision);
     let revision_keys = image.history.keys();
     for at in revision_keys.filter(|at| at.main > image.meta.compact_revision.max(1)) {

@@ -5,7 +5,7 @@ use crate::client::{GrpcTestClient, block_on};
 use crate::harness::GatehouseCluster;
 use gatehouse::pb::authpb;
 use gatehouse::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
-use gatehouse::state::{CALLS, CallerClass, MaintenanceRole};
+use gatehouse::state::{CALLS, CallerPrivilegeLevel, MaintenanceRole};
 use std::collections::BTreeMap;
 use tonic::{Code, Status};
 
@@ -31,7 +31,7 @@ fn every_rpc_enforces_its_access_rule_for_every_kind_of_caller() {
         set_up(&anonymous).await;
         let mut mismatches = BTreeMap::new();
         for (call, gate) in CALLS {
-            for caller in CallerClass::ALL {
+            for caller in CallerPrivilegeLevel::ALL {
                 reset_state(&anonymous).await;
                 let response = send_call(&client_for(&anonymous, caller).await, call, &peer).await;
                 let expected = gate.answer(caller).err();
@@ -118,13 +118,13 @@ async fn reset_state(anonymous: &GrpcTestClient) {
     root.put(put).await.unwrap();
 }
 
-async fn client_for(anonymous: &GrpcTestClient, caller: CallerClass) -> GrpcTestClient {
+async fn client_for(anonymous: &GrpcTestClient, caller: CallerPrivilegeLevel) -> GrpcTestClient {
     match caller {
-        CallerClass::Anonymous => anonymous.clone(),
-        CallerClass::BadToken => anonymous.with_token("token", "aaaaaaaaaaaaaaaa.1"),
-        CallerClass::Powerless => anonymous.logged_in("bob", "bobpw").await,
-        CallerClass::Entitled => anonymous.logged_in("alice", "alicepw").await,
-        CallerClass::Admin => anonymous.logged_in("root", "rootpw").await,
+        CallerPrivilegeLevel::Anonymous => anonymous.clone(),
+        CallerPrivilegeLevel::BadToken => anonymous.with_token("token", "aaaaaaaaaaaaaaaa.1"),
+        CallerPrivilegeLevel::Powerless => anonymous.logged_in("bob", "bobpw").await,
+        CallerPrivilegeLevel::Entitled => anonymous.logged_in("alice", "alicepw").await,
+        CallerPrivilegeLevel::Admin => anonymous.logged_in("root", "rootpw").await,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Translates one call into the arguments and the input of an `etcdctl` command. It uses only what `etcdctl` 3.4 has,
 //! except for `auth status`.
 
-use super::words::{CommandWord, as_input_line, go_quoted, shell_quoted};
+use super::words::{EtcdctlArgument, as_input_line, go_quoted, shell_quoted};
 use gatehouse_judge::record::{Compare, GrantKind, Op, Operand, PutOptions, Relation};
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ const OPEN_END: &str = "\0";
 /// An `etcdctl` command without its endpoint and credentials.
 #[derive(Default)]
 pub(super) struct EtcdctlCommand {
-    pub(super) words: Vec<CommandWord>,
+    pub(super) words: Vec<EtcdctlArgument>,
     /// The lines of the command's input, each as one quoted shell word.
     pub(super) input: Vec<String>,
     /// Whether the input must stay open for a while, because the command ends when its input does.
@@ -65,32 +65,32 @@ pub(super) fn command(op: &Op, leases: &GrantedLeases) -> Result<EtcdctlCommand,
     Ok(command)
 }
 
-fn fixed(words: &str) -> Vec<CommandWord> {
+fn fixed(words: &str) -> Vec<EtcdctlArgument> {
     let words = words.split_whitespace();
     words
-        .map(|word| CommandWord::Fixed(word.to_owned()))
+        .map(|word| EtcdctlArgument::Fixed(word.to_owned()))
         .collect()
 }
 
 /// Returns the fixed `words`, followed by `texts` as positional arguments.
-fn with_texts(words: &str, texts: &[&str]) -> Vec<CommandWord> {
+fn with_texts(words: &str, texts: &[&str]) -> Vec<EtcdctlArgument> {
     append_texts(fixed(words), texts)
 }
 
-fn append_texts(mut words: Vec<CommandWord>, texts: &[&str]) -> Vec<CommandWord> {
+fn append_texts(mut words: Vec<EtcdctlArgument>, texts: &[&str]) -> Vec<EtcdctlArgument> {
     if texts.iter().any(|text| text.starts_with('-')) {
         words.extend(fixed("--"));
     }
     words.extend(
         texts
             .iter()
-            .map(|text| CommandWord::Text((*text).to_owned())),
+            .map(|text| EtcdctlArgument::Text((*text).to_owned())),
     );
     words
 }
 
 /// Returns the fixed `words`, followed by the positional arguments `texts` and a key range.
-fn with_range(words: &str, texts: &[&str], key: &str, range_end: &str) -> Vec<CommandWord> {
+fn with_range(words: &str, texts: &[&str], key: &str, range_end: &str) -> Vec<EtcdctlArgument> {
     let (flag, range) = match (key, range_end) {
         (key, "") => ("", vec![key]),
         ("\0", OPEN_END) => ("--from-key", vec![""]),
@@ -109,15 +109,15 @@ fn number_flag(flag: &str, value: i64) -> String {
     flag_if(value != 0, &format!("{flag}={value}")).to_owned()
 }
 
-fn lease_id(prefix: &str, lease: i64, leases: &GrantedLeases) -> CommandWord {
+fn lease_id(prefix: &str, lease: i64, leases: &GrantedLeases) -> EtcdctlArgument {
     let lease = lease.cast_unsigned();
     match leases.contains(&lease) {
-        true => CommandWord::Variable(format!("{prefix}$lease{lease}")),
-        false => CommandWord::Fixed(format!("{prefix}{lease:x}")),
+        true => EtcdctlArgument::Variable(format!("{prefix}$lease{lease}")),
+        false => EtcdctlArgument::Fixed(format!("{prefix}{lease:x}")),
     }
 }
 
-fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<CommandWord>, UnsendableCall> {
+fn key_value(op: &Op, leases: &GrantedLeases) -> Result<Vec<EtcdctlArgument>, UnsendableCall> {
     let put = |texts: [&str; 2], prev_kv, lease, options: PutOptions| {
         let flags = [
             flag_if(prev_kv, "--prev-kv"),
@@ -200,7 +200,7 @@ fn comparison(compare: &Compare) -> Result<String, UnsendableCall> {
     Ok(format!("{field}({key}) {relation} {value}"))
 }
 
-fn watch(op: &Op) -> Result<Vec<CommandWord>, UnsendableCall> {
+fn watch(op: &Op) -> Result<Vec<EtcdctlArgument>, UnsendableCall> {
     let (key, range_end, start_revision, prev_kv) = match op {
         Op::Watch {
             key,
@@ -232,14 +232,14 @@ fn watch(op: &Op) -> Result<Vec<CommandWord>, UnsendableCall> {
     ))
 }
 
-fn auth(op: &Op) -> Option<Vec<CommandWord>> {
+fn auth(op: &Op) -> Option<Vec<EtcdctlArgument>> {
     Some(match op {
         Op::AuthEnable {} => fixed("auth enable"),
         Op::AuthDisable {} => fixed("auth disable"),
         Op::AuthStatus {} => fixed("auth status"),
         Op::UserAdd { user, password } if !password.is_empty() => {
             let mut words = fixed("user add --new-user-password");
-            words.push(CommandWord::Text(password.to_string()));
+            words.push(EtcdctlArgument::Text(password.to_string()));
             append_texts(words, &[user])
         }
         Op::UserDelete { user } => with_texts("user delete", &[user]),
@@ -274,7 +274,7 @@ fn auth(op: &Op) -> Option<Vec<CommandWord>> {
     })
 }
 
-fn lease_or_maintenance(op: &Op, leases: &GrantedLeases) -> Option<Vec<CommandWord>> {
+fn lease_or_maintenance(op: &Op, leases: &GrantedLeases) -> Option<Vec<EtcdctlArgument>> {
     let with_lease =
         |words: &str, lease: &i64| [fixed(words), vec![lease_id("", *lease, leases)]].concat();
     Some(match op {

@@ -1,7 +1,7 @@
 //! Assembles the `etcdctl` script of a history: one command for each call, with comments on the calls that went wrong.
 
 use super::command::{GrantedLeases, UnsendableCall, command};
-use super::words::{CommandWord, as_arguments, shell_quoted};
+use super::words::{EtcdctlArgument, as_arguments, shell_quoted};
 use crate::agreement::MEMBER_AGREEMENT;
 use crate::namespace::ROOT;
 use crate::shrink::{FailedRun, RecordedCall, recorded_calls};
@@ -89,7 +89,7 @@ fn command_line(
     leases: &mut GrantedLeases,
 ) -> Result<String, UnsendableCall> {
     let command = command(call.op, leases)?;
-    let mut words = vec![CommandWord::Variable(format!(
+    let mut words = vec![EtcdctlArgument::Variable(format!(
         "--endpoints=$n{}",
         call.member
     ))];
@@ -97,8 +97,8 @@ fn command_line(
     if let Op::Login { user, password } = login.unwrap_or(call).op {
         for (flag, text) in [("--user", user), ("--password", password)] {
             words.extend([
-                CommandWord::Fixed(flag.to_owned()),
-                CommandWord::Text(text.to_string()),
+                EtcdctlArgument::Fixed(flag.to_owned()),
+                EtcdctlArgument::Text(text.to_string()),
             ]);
         }
     }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 /// One argument of an `etcdctl` command.
 #[derive(Clone, Debug)]
-pub(super) enum CommandWord {
+pub(super) enum EtcdctlArgument {
     /// A subcommand, a flag or a number. It contains no text from the plan, and no space or quote.
     Fixed(String),
     /// Arbitrary text from the plan, such as a key.
@@ -21,21 +21,21 @@ pub(crate) fn shell_quoted(text: &str) -> String {
 }
 
 /// Returns `words` as the arguments of a shell command, or `None` if one of them contains a zero byte.
-pub(super) fn as_arguments(words: &[CommandWord]) -> Option<String> {
+pub(super) fn as_arguments(words: &[EtcdctlArgument]) -> Option<String> {
     let quoted = words.iter().map(|word| match word {
-        CommandWord::Fixed(text) => Some(text.clone()),
-        CommandWord::Text(text) => (!text.contains('\0')).then(|| shell_quoted(text)),
-        CommandWord::Variable(text) => Some(format!("\"{text}\"")),
+        EtcdctlArgument::Fixed(text) => Some(text.clone()),
+        EtcdctlArgument::Text(text) => (!text.contains('\0')).then(|| shell_quoted(text)),
+        EtcdctlArgument::Variable(text) => Some(format!("\"{text}\"")),
     });
     Some(quoted.collect::<Option<Vec<_>>>()?.join(" "))
 }
 
 /// Returns one shell word that expands to a line of input for `etcdctl txn` or `etcdctl watch --interactive`.
-pub(super) fn as_input_line(words: &[CommandWord]) -> String {
+pub(super) fn as_input_line(words: &[EtcdctlArgument]) -> String {
     let quoted = words.iter().map(|word| match word {
-        CommandWord::Fixed(text) => text.clone(),
-        CommandWord::Text(text) => go_quoted(text),
-        CommandWord::Variable(text) => format!("'\"{text}\"'"),
+        EtcdctlArgument::Fixed(text) => text.clone(),
+        EtcdctlArgument::Text(text) => go_quoted(text),
+        EtcdctlArgument::Variable(text) => format!("'\"{text}\"'"),
     });
     format!("'{}'", quoted.collect::<Vec<_>>().join(" "))
 }

@@ -1,7 +1,7 @@
 //! Waits for the start of each fault of a plan, and then injects it in the way that the cluster allows.
 
 use super::commands::FaultCommands;
-use super::local::{self, LocalFault, LocalFaultKind};
+use super::local::{self, LocalClusterFaultContext, LocalClusterFaultKind};
 use crate::error::LiveError;
 use crate::local::LocalCluster;
 use crate::members::AdminClient;
@@ -20,7 +20,7 @@ pub(crate) enum FaultInjector {
     /// The shell commands from `--on`.
     Commands(FaultCommands),
     /// Signals and the relay of a local cluster. The list holds the kinds of faults that generated plans may contain.
-    Local(Arc<LocalCluster>, Vec<LocalFaultKind>),
+    Local(Arc<LocalCluster>, Vec<LocalClusterFaultKind>),
 }
 
 impl FaultInjector {
@@ -95,7 +95,7 @@ pub(crate) async fn inject(
                 .await
         }
         FaultInjector::Local(cluster, _) => {
-            let local_fault = LocalFault {
+            let local_fault = LocalClusterFaultContext {
                 site: &*site,
                 cluster,
                 number,

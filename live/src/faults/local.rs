@@ -1,7 +1,7 @@
 //! Generates faults for a cluster that this program runs itself, and injects them with signals and the relay.
 
 use crate::error::LiveError;
-use crate::local::{LinkEffect, LinkFault, LocalCluster};
+use crate::local::{LinkFault, LinkFaultEffect, LocalCluster};
 use clap::ValueEnum;
 use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::plan::{
@@ -28,7 +28,7 @@ const LINK_DELAY_MS: RandomRange = RandomRange { low: 5, high: 40 };
 
 /// A value of `--faults`: a kind of fault that generated plans may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum LocalFaultKind {
+pub(crate) enum LocalClusterFaultKind {
     /// Kill a member with SIGKILL, and restart it.
     Kill,
     /// Pause a member with SIGSTOP, and resume it.
@@ -42,10 +42,10 @@ pub(crate) enum LocalFaultKind {
 }
 
 /// Generates random faults of the given kinds for the plan with this seed, on a cluster with `members` members.
-pub(super) fn generate(seed: u64, kinds: &[LocalFaultKind], members: u64) -> Vec<Fault> {
+pub(super) fn generate(seed: u64, kinds: &[LocalClusterFaultKind], members: u64) -> Vec<Fault> {
     let mut rng = Rng::new(seed, RngPurpose::Faults);
     let mut faults = Vec::new();
-    for kind in LocalFaultKind::value_variants() {
+    for kind in LocalClusterFaultKind::value_variants() {
         // Draw for every kind, so that leaving one out of `--faults` does not change the others.
         let is_included = rng.chance(FAULT_PROBABILITY) && kinds.contains(kind);
         let kind = generate_kind(*kind, members, &mut rng).filter(|_| is_included);
@@ -59,23 +59,23 @@ pub(super) fn generate(seed: u64, kinds: &[LocalFaultKind], members: u64) -> Vec
     faults
 }
 
-fn generate_kind(kind: LocalFaultKind, members: u64, rng: &mut Rng) -> Option<FaultKind> {
+fn generate_kind(kind: LocalClusterFaultKind, members: u64, rng: &mut Rng) -> Option<FaultKind> {
     let role = *rng.pick(&[MemberRole::Any, MemberRole::Leader])?;
     let member = MemberSelector::Named(role);
     let direction = *rng.pick(&[LinkDirection::Both, LinkDirection::OneWay])?;
     let target = rng.between(1, members);
     Some(match kind {
-        LocalFaultKind::Kill => FaultKind::Kill { member },
-        LocalFaultKind::Pause => FaultKind::Pause { member },
-        LocalFaultKind::Partition if members > 1 && rng.chance(0.75) => {
+        LocalClusterFaultKind::Kill => FaultKind::Kill { member },
+        LocalClusterFaultKind::Pause => FaultKind::Pause { member },
+        LocalClusterFaultKind::Partition if members > 1 && rng.chance(0.75) => {
             FaultKind::CutOff { member, direction }
         }
-        LocalFaultKind::Partition if members > 1 => FaultKind::Partition {
+        LocalClusterFaultKind::Partition if members > 1 => FaultKind::Partition {
             a: vec![target],
             b: vec![target % members + 1],
             direction,
         },
-        LocalFaultKind::Delay if members > 1 => FaultKind::SlowLink {
+        LocalClusterFaultKind::Delay if members > 1 => FaultKind::SlowLink {
             a: (1..=members).filter(|peer| *peer != target).collect(),
             b: vec![target],
             ms: LINK_DELAY_MS,
@@ -104,7 +104,7 @@ pub(super) fn supports(kind: &FaultKind) -> bool {
 }
 
 /// The context of one fault that is about to be injected into a local cluster.
-pub(super) struct LocalFault<'f> {
+pub(super) struct LocalClusterFaultContext<'f> {
     pub(super) site: &'f dyn ClientEnvironment,
     pub(super) cluster: &'f LocalCluster,
     /// The fault's position in its plan.
@@ -116,7 +116,7 @@ pub(super) struct LocalFault<'f> {
     pub(super) rng: Rng,
 }
 
-impl LocalFault<'_> {
+impl LocalClusterFaultContext<'_> {
     /// Injects the fault and records it in the history. If the fault has a duration, also ends it.
     pub(super) async fn inject(mut self, kind: &FaultKind) -> Result<(), LiveError> {
         let cluster = self.cluster;
@@ -176,11 +176,11 @@ impl LocalFault<'_> {
         let effect = match delay_ms.map(|ms| self.rng.between(ms.low, ms.high)) {
             Some(ms) => {
                 self.record(format!("delay {names} by {ms} ms"));
-                LinkEffect::Delay(Duration::from_millis(ms))
+                LinkFaultEffect::Delay(Duration::from_millis(ms))
             }
             None => {
                 self.record(format!("partition {names}"));
-                LinkEffect::Block
+                LinkFaultEffect::Block
             }
         };
         self.cluster
@@ -230,7 +230,7 @@ mod tests {
         let mut plan = live_plan(1);
         for (members, seed) in (3..=7).flat_map(|size| (1..40).map(move |seed| (size, seed))) {
             plan.cluster.members = members.max(plan.cluster.members);
-            plan.faults = generate(seed, LocalFaultKind::value_variants(), members);
+            plan.faults = generate(seed, LocalClusterFaultKind::value_variants(), members);
             plan.check().unwrap();
             assert!(plan.faults.iter().all(|fault| supports(&fault.kind)));
         }
@@ -238,15 +238,18 @@ mod tests {
 
     #[test]
     fn only_the_selected_kinds_of_faults_are_generated() {
-        let all = |kinds: &[LocalFaultKind], members| -> Vec<Fault> {
+        let all = |kinds: &[LocalClusterFaultKind], members| -> Vec<Fault> {
             let faults = (1..100).flat_map(|seed| generate(seed, kinds, members));
             faults.collect()
         };
-        let pauses = all(&[LocalFaultKind::Pause], 3);
+        let pauses = all(&[LocalClusterFaultKind::Pause], 3);
         let is_pause = |fault: &Fault| matches!(fault.kind, FaultKind::Pause { .. });
         assert!(!pauses.is_empty() && pauses.iter().all(is_pause));
-        assert_eq!(all(&[LocalFaultKind::None], 3), []);
-        let network = [LocalFaultKind::Partition, LocalFaultKind::Delay];
+        assert_eq!(all(&[LocalClusterFaultKind::None], 3), []);
+        let network = [
+            LocalClusterFaultKind::Partition,
+            LocalClusterFaultKind::Delay,
+        ];
         assert_eq!(all(&network, 1), []);
     }
 

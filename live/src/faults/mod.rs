@@ -7,4 +7,4 @@ mod local;
 
 pub(crate) use commands::{FAULT_KINDS, FaultCommands};
 pub(crate) use injector::{FaultInjector, inject};
-pub(crate) use local::LocalFaultKind;
+pub(crate) use local::LocalClusterFaultKind;

@@ -8,4 +8,4 @@ mod relay;
 mod socket_owner;
 
 pub(crate) use cluster::{LocalCluster, MemberExit, RESERVED_FLAGS, ServerConfig};
-pub(crate) use relay::{LinkEffect, LinkFault};
+pub(crate) use relay::{LinkFault, LinkFaultEffect};

@@ -26,7 +26,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The effect of a network fault on the data that one member sends to another.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum LinkEffect {
+pub(crate) enum LinkFaultEffect {
     /// No data is delivered until the fault ends.
     Block,
     /// All data is delivered late by this duration.
@@ -38,7 +38,7 @@ pub(crate) enum LinkEffect {
 pub(crate) struct LinkFault {
     /// The affected links, as pairs of the sender's and the receiver's member number.
     pub(crate) links: Vec<(u64, u64)>,
-    pub(crate) effect: LinkEffect,
+    pub(crate) effect: LinkFaultEffect,
 }
 
 /// The active network faults, keyed by the number of the fault in its plan.
@@ -122,19 +122,19 @@ impl MemberRelay {
     }
 }
 
-fn effects(faults: &ActiveLinkFaults, link: (u64, u64)) -> impl Iterator<Item = LinkEffect> {
+fn effects(faults: &ActiveLinkFaults, link: (u64, u64)) -> impl Iterator<Item = LinkFaultEffect> {
     let on_link = faults.values().filter(move |f| f.links.contains(&link));
     on_link.map(|fault| fault.effect)
 }
 
 fn is_blocked(faults: &ActiveLinkFaults, link: (u64, u64)) -> bool {
-    effects(faults, link).any(|effect| matches!(effect, LinkEffect::Block))
+    effects(faults, link).any(|effect| matches!(effect, LinkFaultEffect::Block))
 }
 
 fn link_delay(faults: &ActiveLinkFaults, link: (u64, u64)) -> Duration {
     let delays = effects(faults, link).filter_map(|effect| match effect {
-        LinkEffect::Delay(delay) => Some(delay),
-        LinkEffect::Block => None,
+        LinkFaultEffect::Delay(delay) => Some(delay),
+        LinkFaultEffect::Block => None,
     });
     delays.max().unwrap_or_default()
 }
@@ -148,7 +148,7 @@ mod tests {
 
     /// Connects member 1 to member 2 through a relay that has one fault on the link from 1 to 2. Returns the active
     /// faults and both ends of the connection.
-    async fn connect(effect: LinkEffect) -> (watch::Sender<ActiveLinkFaults>, [TcpStream; 2]) {
+    async fn connect(effect: LinkFaultEffect) -> (watch::Sender<ActiveLinkFaults>, [TcpStream; 2]) {
         let links = vec![(1, 2)];
         let faults = watch::Sender::new([(1, LinkFault { links, effect })].into());
         let member = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -167,7 +167,7 @@ mod tests {
 
     #[tokio::test]
     async fn blocked_link_holds_data_in_one_direction_until_it_is_healed() {
-        let (faults, [mut first, mut second]) = connect(LinkEffect::Block).await;
+        let (faults, [mut first, mut second]) = connect(LinkFaultEffect::Block).await;
         first.write_u8(1).await.unwrap();
         second.write_u8(2).await.unwrap();
         assert_eq!(first.read_u8().await.unwrap(), 2);
@@ -178,7 +178,7 @@ mod tests {
 
     #[tokio::test]
     async fn delayed_link_delivers_data_late_even_after_the_sender_has_closed() {
-        let (_faults, [mut first, mut second]) = connect(LinkEffect::Delay(SHORT)).await;
+        let (_faults, [mut first, mut second]) = connect(LinkFaultEffect::Delay(SHORT)).await;
         let start = Instant::now();
         first.write_all(b"abc").await.unwrap();
         drop(first);

@@ -54,7 +54,7 @@ pub(crate) struct ShrunkPlan {
 
 /// The condition on which the shrinker accepts a smaller variant of a plan as the new smallest failing plan.
 #[derive(Clone, Copy)]
-enum AcceptanceRule {
+enum ShrunkPlanAcceptanceRule {
     /// The variant fails in this many runs in a row. This keeps a reliable plan from being replaced by one that failed
     /// by chance.
     FailsInARow(u32),
@@ -83,7 +83,7 @@ pub(crate) async fn shrink(
         faults: Vec::new(),
         ..plan.clone()
     };
-    let reliable = AcceptanceRule::FailsInARow(2);
+    let reliable = ShrunkPlanAcceptanceRule::FailsInARow(2);
     if search.adopt_sequential_variant(reliable).await?
         || search.adopt(without_faults, reliable).await?
         || search.test(plan, reliable).await?.is_some()
@@ -92,7 +92,9 @@ pub(crate) async fn shrink(
     } else {
         for attempts in ATTEMPTS_PER_PHASE {
             search.rejected.clear();
-            search.reduce(AcceptanceRule::FailsWithin(attempts)).await?;
+            search
+                .reduce(ShrunkPlanAcceptanceRule::FailsWithin(attempts))
+                .await?;
         }
     }
     search.start = Instant::now();
@@ -118,7 +120,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     }
 
     /// Removes and simplifies parts of the plan until no variant is accepted.
-    async fn reduce(&mut self, acceptance: AcceptanceRule) -> Result<(), LiveError> {
+    async fn reduce(&mut self, acceptance: ShrunkPlanAcceptanceRule) -> Result<(), LiveError> {
         loop {
             let before = self.plan.clone();
             if self.plan.clients.len() > 1 {
@@ -156,7 +158,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     /// Replaces the plan by the first sequential variant that is accepted. Returns whether there is one.
     async fn adopt_sequential_variant(
         &mut self,
-        acceptance: AcceptanceRule,
+        acceptance: ShrunkPlanAcceptanceRule,
     ) -> Result<bool, LiveError> {
         let FailedRun { history, verdict } = &self.run;
         let variants = sequential_variants(&self.plan, history, &verdict.calls);
@@ -167,7 +169,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     async fn adopt_first(
         &mut self,
         variants: Vec<Plan>,
-        acceptance: AcceptanceRule,
+        acceptance: ShrunkPlanAcceptanceRule,
     ) -> Result<bool, LiveError> {
         for variant in variants {
             if self.adopt(variant, acceptance).await? {
@@ -181,7 +183,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     async fn adopt_each(
         &mut self,
         variants: impl Fn(&Plan) -> Vec<Plan>,
-        acceptance: AcceptanceRule,
+        acceptance: ShrunkPlanAcceptanceRule,
     ) -> Result<(), LiveError> {
         let mut position = 0;
         'derive: while !self.must_stop() {
@@ -202,7 +204,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     async fn adopt(
         &mut self,
         mut variant: Plan,
-        acceptance: AcceptanceRule,
+        acceptance: ShrunkPlanAcceptanceRule,
     ) -> Result<bool, LiveError> {
         make_loadable(&mut variant, self.run.history.header.members);
         let is_known = variant == self.plan || self.rejected.contains(&variant);
@@ -210,14 +212,14 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
             return Ok(false);
         }
         let acceptance = match acceptance {
-            AcceptanceRule::FailsInARow(_) if is_on_one_member(&self.plan) => {
+            ShrunkPlanAcceptanceRule::FailsInARow(_) if is_on_one_member(&self.plan) => {
                 // A sequential plan on one member does not depend on timing, so a second run would be wasted.
-                AcceptanceRule::FailsInARow(1)
+                ShrunkPlanAcceptanceRule::FailsInARow(1)
             }
-            AcceptanceRule::FailsInARow(_)
+            ShrunkPlanAcceptanceRule::FailsInARow(_)
                 if variant.faults.len() < self.plan.faults.len() && !is_on_one_member(&variant) =>
             {
-                AcceptanceRule::FailsInARow(RUNS_WITHOUT_FAULT)
+                ShrunkPlanAcceptanceRule::FailsInARow(RUNS_WITHOUT_FAULT)
             }
             acceptance => acceptance,
         };
@@ -233,11 +235,11 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     async fn test(
         &mut self,
         plan: &Plan,
-        acceptance: AcceptanceRule,
+        acceptance: ShrunkPlanAcceptanceRule,
     ) -> Result<Option<FailedRun>, LiveError> {
         let (runs_max, mut failures_needed) = match acceptance {
-            AcceptanceRule::FailsInARow(runs) => (runs, runs),
-            AcceptanceRule::FailsWithin(attempts) => (attempts, 1),
+            ShrunkPlanAcceptanceRule::FailsInARow(runs) => (runs, runs),
+            ShrunkPlanAcceptanceRule::FailsWithin(attempts) => (attempts, 1),
         };
         for runs_left in (1..=runs_max).rev() {
             if runs_left < failures_needed || self.must_stop() {
@@ -256,7 +258,9 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
     /// Tests whether `etcdctl` could show the finding, and measures how often the plan fails.
     async fn measure(mut self) -> Result<ShrunkPlan, LiveError> {
         let scripted = as_etcdctl_would_run(&self.plan, &self.run.history);
-        let etcdctl_run = self.test(&scripted, AcceptanceRule::FailsInARow(2)).await?;
+        let etcdctl_run = self
+            .test(&scripted, ShrunkPlanAcceptanceRule::FailsInARow(2))
+            .await?;
         let (mut runs, mut failures) = (0, 0);
         while runs < MEASURING_RUNS && !self.must_stop() {
             // Use consecutive seeds, as the command that repeats the plan does.

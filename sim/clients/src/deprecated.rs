@@ -84,8 +84,8 @@ pub(crate) mod fuzz {
 }
 
 pub(crate) mod labels {
-    #[deprecated(note = "renamed to `StepLabels`")]
-    pub type Labels = crate::labels::StepLabels;
+    #[deprecated(note = "renamed to `LabelledStepProgressTable`")]
+    pub type Labels = crate::labels::LabelledStepProgressTable;
 }
 
 pub(crate) mod token {

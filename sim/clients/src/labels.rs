@@ -3,7 +3,7 @@
 
 use crate::plan::Plan;
 use crate::token::ClientToken;
-use gatehouse::platform::{WatchedValueSetter, watched};
+use gatehouse::platform::{WatchChannelSender, watched};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ pub use crate::deprecated::labels::*;
 /// Progress of a plan step that has a label. Other steps and faults use the label to wait until the step has been sent
 /// or has finished.
 #[derive(Clone, Debug)]
-enum StepProgress {
+enum PlanStepProgress {
     NotSent,
     Sent,
     /// The step has finished. Holds the token if the step was a successful login.
@@ -21,35 +21,35 @@ enum StepProgress {
 
 /// The progress of every labelled step of a plan. Clones share the same state.
 #[derive(Clone)]
-pub struct StepLabels(Arc<BTreeMap<String, WatchedValueSetter<StepProgress>>>);
+pub struct LabelledStepProgressTable(Arc<BTreeMap<String, WatchChannelSender<PlanStepProgress>>>);
 
-impl StepLabels {
+impl LabelledStepProgressTable {
     /// Creates the progress tracker for the labelled steps of `plan`. No step has been sent yet.
-    pub fn new(plan: &Plan) -> StepLabels {
+    pub fn new(plan: &Plan) -> LabelledStepProgressTable {
         let steps = plan
             .setup
             .iter()
             .chain(plan.clients.iter().flat_map(|client| &client.steps));
         let labels = steps.filter_map(|step| step.when.label.clone());
-        StepLabels(Arc::new(
+        LabelledStepProgressTable(Arc::new(
             labels
-                .map(|label| (label, watched(StepProgress::NotSent).0))
+                .map(|label| (label, watched(PlanStepProgress::NotSent).0))
                 .collect(),
         ))
     }
 
     /// Marks the step with this label as sent. Does nothing if `label` is `None`.
     pub fn sent(&self, label: Option<&String>) {
-        self.set(label, StepProgress::Sent);
+        self.set(label, PlanStepProgress::Sent);
     }
 
     /// Marks the step with this label as finished, and stores its token if it was a successful login. Does nothing if
     /// `label` is `None`.
     pub fn returned(&self, label: Option<&String>, token: Option<ClientToken>) {
-        self.set(label, StepProgress::Returned(token));
+        self.set(label, PlanStepProgress::Returned(token));
     }
 
-    fn set(&self, label: Option<&String>, progress: StepProgress) {
+    fn set(&self, label: Option<&String>, progress: PlanStepProgress) {
         if let Some(setter) = label.and_then(|label| self.0.get(label)) {
             setter.set(progress);
         }
@@ -57,22 +57,24 @@ impl StepLabels {
 
     /// Whether the step with this label has been sent.
     pub fn is_sent(&self, label: &str) -> bool {
-        !matches!(self.progress(label), None | Some(StepProgress::NotSent))
+        !matches!(self.progress(label), None | Some(PlanStepProgress::NotSent))
     }
 
     /// Whether the step with this label has finished.
     pub fn has_returned(&self, label: &str) -> bool {
-        matches!(self.progress(label), Some(StepProgress::Returned(_)))
+        matches!(self.progress(label), Some(PlanStepProgress::Returned(_)))
     }
 
-    fn progress(&self, label: &str) -> Option<StepProgress> {
+    fn progress(&self, label: &str) -> Option<PlanStepProgress> {
         Some(self.0.get(label)?.watched().get())
     }
 
     /// Waits until the step with this label has been sent.
     pub async fn wait_sent(&self, label: &str) {
-        self.wait(label, |progress| !matches!(progress, StepProgress::NotSent))
-            .await;
+        self.wait(label, |progress| {
+            !matches!(progress, PlanStepProgress::NotSent)
+        })
+        .await;
     }
 
     /// Waits until the step with this label has finished. If that step was a successful login, returns the token from
@@ -80,20 +82,20 @@ impl StepLabels {
     pub async fn wait_returned(&self, label: &str) -> Option<ClientToken> {
         match self
             .wait(label, |progress| {
-                matches!(progress, StepProgress::Returned(_))
+                matches!(progress, PlanStepProgress::Returned(_))
             })
             .await
         {
-            Some(StepProgress::Returned(token)) => token,
-            Some(StepProgress::NotSent | StepProgress::Sent) | None => None,
+            Some(PlanStepProgress::Returned(token)) => token,
+            Some(PlanStepProgress::NotSent | PlanStepProgress::Sent) | None => None,
         }
     }
 
     async fn wait(
         &self,
         label: &str,
-        is_reached: impl FnMut(&StepProgress) -> bool,
-    ) -> Option<StepProgress> {
+        is_reached: impl FnMut(&PlanStepProgress) -> bool,
+    ) -> Option<PlanStepProgress> {
         self.0.get(label)?.watched().wait_for(is_reached).await
     }
 }

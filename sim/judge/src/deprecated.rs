@@ -608,8 +608,8 @@ fn convert_known<T: Serialize, U: DeserializeOwned>(value: &T) -> U {
 pub(crate) mod search_aliases {
     #[deprecated(note = "renamed to `SearchOutcome`")]
     pub use crate::search::SearchOutcome as Settled;
-    #[deprecated(note = "renamed to `NoOrderExplanation`")]
-    pub type Explanation = crate::search::NoOrderExplanation;
+    #[deprecated(note = "renamed to `NonLinearizabilityExplanation`")]
+    pub type Explanation = crate::search::NonLinearizabilityExplanation;
 }
 
 #[allow(

@@ -1,10 +1,10 @@
 //! Clap definition of the command line. [`crate::cli::checked_args`] holds the validated settings.
 
 use crate::cli::options::{
-    CommonOptions, DeterminismOptions, OutputOptions, ParallelismOptions, ReportOptions,
+    CommonOptions, DeterminismCheckOptions, OutputOptions, ParallelismOptions, ReportOptions,
     SimulationOptions,
 };
-use crate::cli::run_name::SeedWithVariation;
+use crate::cli::run_name::SimulationRunId;
 use clap::{Parser, Subcommand};
 use gatehouse_judge::jepsen::DataModel;
 use gatehouse_sim::fuzz::FuzzProfile;
@@ -220,7 +220,7 @@ pub(crate) struct PlanSelectionArgs {
     /// Seed with which to run a plan file [default: the first seed that the file lists]. N/EVENT:K changes the
     /// random numbers after the event number EVENT, and N+POINT delays the message or server step number POINT
     #[arg(long, value_name = "N")]
-    pub(crate) seed: Option<SeedWithVariation>,
+    pub(crate) seed: Option<SimulationRunId>,
 }
 
 impl SimulatorArgs {
@@ -269,7 +269,7 @@ impl SimulatorArgs {
             server: server.cloned().unwrap_or_default(),
             jobs: jobs.cloned().unwrap_or_default(),
             kept: kept.cloned().unwrap_or_default(),
-            compared: DeterminismOptions::default(),
+            compared: DeterminismCheckOptions::default(),
             output: output.clone(),
         }
     }

@@ -14,7 +14,7 @@ pub(crate) struct CommonOptions {
     #[command(flatten)]
     pub(crate) kept: ReportOptions,
     #[command(flatten)]
-    pub(crate) compared: DeterminismOptions,
+    pub(crate) compared: DeterminismCheckOptions,
     #[command(flatten)]
     pub(crate) output: OutputOptions,
 }
@@ -56,7 +56,7 @@ pub(crate) struct ReportOptions {
 /// Command-line options that only the determinism check uses. They are hidden from the help text. The `twice` command
 /// starts two child processes, passes these options to them, and compares their runs.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct DeterminismOptions {
+pub(crate) struct DeterminismCheckOptions {
     /// Writes the event trace of each run to a file next to the run's history file
     #[arg(long, hide = true)]
     pub(crate) keep_trace: bool,

@@ -7,28 +7,28 @@ use std::str::FromStr;
 /// optional variation. The variation changes the seed's normal run, by injecting delays or by making different random
 /// choices after a given event.
 #[derive(Clone, Debug)]
-pub(crate) struct SeedWithVariation {
+pub(crate) struct SimulationRunId {
     pub(crate) seed: u64,
     pub(crate) variation: RunVariation,
 }
 
-impl From<u64> for SeedWithVariation {
-    fn from(seed: u64) -> SeedWithVariation {
-        SeedWithVariation {
+impl From<u64> for SimulationRunId {
+    fn from(seed: u64) -> SimulationRunId {
+        SimulationRunId {
             seed,
             variation: RunVariation::default(),
         }
     }
 }
 
-impl FromStr for SeedWithVariation {
+impl FromStr for SimulationRunId {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<SeedWithVariation, String> {
+    fn from_str(text: &str) -> Result<SimulationRunId, String> {
         // A leading plus sign belongs to the number.
         let text = text.strip_prefix('+').unwrap_or(text);
         let (seed, variation) = text.split_at(text.find(['/', '+']).unwrap_or(text.len()));
-        Ok(SeedWithVariation {
+        Ok(SimulationRunId {
             seed: seed.parse().map_err(|error| format!("{error}"))?,
             variation: variation.parse()?,
         })

@@ -2,7 +2,7 @@
 
 use gatehouse_judge::marks::{self, CoverageCounts};
 use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
 use serde::Serialize;
@@ -106,7 +106,7 @@ impl HtmlReportData {
             messages,
             ..
         } = builder;
-        let summary = Summary::new(verdict, history);
+        let summary = VerdictSummary::new(verdict, history);
         HtmlReportData {
             headline: summary.headline,
             details: summary.details,

@@ -11,7 +11,7 @@ use data::HtmlReportData;
 use gatehouse_judge::record::History;
 use gatehouse_judge::verdict::Verdict;
 use serde::Serialize;
-use story::RunSummaryEvent;
+use story::SummarisedCallOrFault;
 
 /// HTML template of the report. The run's data replaces [`DATA_PLACEHOLDER`]. The script that displays raft messages
 /// replaces `MESSAGES_PLACEHOLDER`.
@@ -27,7 +27,7 @@ const PROBABILITY_PLACEHOLDER: &str = "{{probability}}";
 struct HtmlReportContent<'p> {
     #[serde(flatten)]
     data: HtmlReportData,
-    story: Vec<RunSummaryEvent>,
+    story: Vec<SummarisedCallOrFault>,
     /// TOML text of the plan that was run, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<&'p str>,
@@ -99,6 +99,6 @@ pub fn page_with_explanation(
 /// Returns a summary of the run's most important calls and faults, in at most twelve lines.
 pub fn story(history: &History, verdict: &Verdict) -> Vec<String> {
     let content = HtmlReportContent::of(history, verdict, &[], None);
-    let line = |step: &RunSummaryEvent| format!("{:>9}  {}", step.at, step.what);
+    let line = |step: &SummarisedCallOrFault| format!("{:>9}  {}", step.at, step.what);
     content.story.iter().map(line).collect()
 }

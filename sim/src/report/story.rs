@@ -12,7 +12,7 @@ const SUMMARY_EVENTS_PER_KIND_MAX: usize = 3;
 
 /// One event in the summary of a run: a call or a fault.
 #[derive(Serialize)]
-pub(super) struct RunSummaryEvent {
+pub(super) struct SummarisedCallOrFault {
     /// Virtual time of the event, formatted for display.
     pub(super) at: String,
     pub(super) what: String,
@@ -25,7 +25,7 @@ pub(super) struct RunSummaryEvent {
 /// `named` holds the numbers of the calls that the checker's verdict lists as part of the failure. The summary contains
 /// those calls. It also contains the last few faults, auth changes and writes that began before those calls ended. If
 /// the run has only a few other calls, they are included too.
-pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<RunSummaryEvent> {
+pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<SummarisedCallOrFault> {
     let (verdict_calls, mut others): (Vec<&HtmlReportCall>, Vec<&HtmlReportCall>) = data
         .calls
         .iter()
@@ -48,14 +48,14 @@ pub(super) fn summary_events(data: &HtmlReportData, named: &[u64]) -> Vec<RunSum
             && member.is_none_or(|member| what.contains(member))
     });
     let mut faults = faults.rev().map(|(at, what)| {
-        let step = RunSummaryEvent {
+        let step = SummarisedCallOrFault {
             at: words::seconds(*at),
             what: what.clone(),
             named: *what == data.sentence,
         };
         (*at, step)
     });
-    let mut steps: Vec<(u64, RunSummaryEvent)> = verdict_calls
+    let mut steps: Vec<(u64, SummarisedCallOrFault)> = verdict_calls
         .iter()
         .map(|call| call_event(call, true))
         .collect();
@@ -123,7 +123,7 @@ fn changes_auth(call: &HtmlReportCall) -> bool {
         && !reads.iter().any(|kind| call.op.starts_with(kind))
 }
 
-fn call_event(call: &HtmlReportCall, named: bool) -> (u64, RunSummaryEvent) {
+fn call_event(call: &HtmlReportCall, named: bool) -> (u64, SummarisedCallOrFault) {
     let token = call.token.map(|login| format!(", token of call {login}"));
     let end = call.to.map(|to| format!(", until {}", words::seconds(to)));
     let what = format!(
@@ -137,5 +137,5 @@ fn call_event(call: &HtmlReportCall, named: bool) -> (u64, RunSummaryEvent) {
         call.outcome
     );
     let at = words::seconds(call.from);
-    (call.from, RunSummaryEvent { at, what, named })
+    (call.from, SummarisedCallOrFault { at, what, named })
 }

@@ -5,7 +5,7 @@
 
 use super::recorder::HistoryRecorder;
 use gatehouse::message_hooks::{MessageDeliveryDecision, MessageDeliveryFn, decide};
-use gatehouse_clients::labels::StepLabels;
+use gatehouse_clients::labels::LabelledStepProgressTable;
 use gatehouse_clients::plan::Plan;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 struct DelayInjectionContext {
     plan: Arc<Plan>,
-    labels: StepLabels,
+    labels: LabelledStepProgressTable,
     recorder: HistoryRecorder,
 }
 
@@ -23,7 +23,11 @@ thread_local! {
 
 /// Starts numbering the delay points of the simulation on the current thread. A delay point is one opportunity for a
 /// delay, such as the sending of a raft message. A plan selects the points to delay by their numbers.
-pub(super) fn start(plan: &Arc<Plan>, labels: &StepLabels, recorder: &HistoryRecorder) {
+pub(super) fn start(
+    plan: &Arc<Plan>,
+    labels: &LabelledStepProgressTable,
+    recorder: &HistoryRecorder,
+) {
     POINTS.set(Some(DelayInjectionContext {
         plan: Arc::clone(plan),
         labels: labels.clone(),

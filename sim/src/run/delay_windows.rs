@@ -3,7 +3,7 @@
 
 use crate::run::delay_points;
 use crate::run::recorder::HistoryRecorder;
-use gatehouse::window::{DelayWindow, set_delay_fn};
+use gatehouse::window::{ServerDelayPoint, set_delay_fn};
 use gatehouse_clients::plan::Plan;
 use gatehouse_clients::rng::{Rng, RngPurpose};
 use gatehouse_judge::marks::CoverageCounts;
@@ -25,7 +25,7 @@ pub(crate) struct InjectedDelayTracker(Arc<Mutex<InjectedDelayStats>>);
 
 #[derive(Default)]
 struct InjectedDelayStats {
-    counts: [u64; DelayWindow::ALL.len()],
+    counts: [u64; ServerDelayPoint::ALL.len()],
     /// Time at which the last injected stall ends, or `None` if there has been no stall. A stall is a long delay that
     /// blocks a whole member instead of a single request.
     stalled_until: Option<Instant>,
@@ -70,7 +70,7 @@ impl InjectedDelayTracker {
                 // The remaining windows delay only a single request, which the liveness check need not wait for.
                 if matches!(
                     window,
-                    DelayWindow::CommitToPublish | DelayWindow::SnapshotPartToNext
+                    ServerDelayPoint::CommitToPublish | ServerDelayPoint::SnapshotPartToNext
                 ) {
                     let mut stats = counter.stats();
                     stats.stalled_until = stats.stalled_until.max(Some(Instant::now() + delay));
@@ -101,11 +101,11 @@ impl InjectedDelayTracker {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn count(&self, window: DelayWindow) {
-        let at = DelayWindow::ALL
+    fn count(&self, window: ServerDelayPoint) {
+        let at = ServerDelayPoint::ALL
             .iter()
             .position(|known| *known == window)
-            .expect("DelayWindow::ALL lists every delay window");
+            .expect("ServerDelayPoint::ALL lists every delay window");
         self.stats().counts[at] += 1;
     }
 
@@ -113,7 +113,7 @@ impl InjectedDelayTracker {
     /// by the window's name.
     pub(crate) fn hit_counts(&self) -> CoverageCounts {
         let counts = self.stats().counts;
-        DelayWindow::ALL
+        ServerDelayPoint::ALL
             .iter()
             .zip(counts.iter())
             .map(|(window, count)| (window.name().to_owned(), *count))

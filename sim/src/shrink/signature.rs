@@ -12,11 +12,11 @@ use gatehouse_judge::words;
 pub(super) struct FailureSignature {
     kind: VerdictKind,
     property: Option<String>,
-    subject: FailingCallOrMessage,
+    subject: FailingCallOrVerdictText,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum FailingCallOrMessage {
+enum FailingCallOrVerdictText {
     /// The failure concerns a call, namely the first call that the verdict names. The fields are the name of the call's
     /// operation and, if the call was rejected, its error message.
     Call(&'static str, Option<String>),
@@ -36,7 +36,7 @@ impl FailureSignature {
             kind: verdict.kind,
             property: verdict.property.clone(),
             subject: subject.unwrap_or_else(|| {
-                FailingCallOrMessage::Message(message_prefix(&verdict.sentence))
+                FailingCallOrVerdictText::Message(message_prefix(&verdict.sentence))
             }),
         }
     }
@@ -44,7 +44,7 @@ impl FailureSignature {
 
 /// Returns the operation name and error message of the call with this number, or `None` if the history has no such
 /// call.
-fn call_subject(run: &FinishedRun, number: u64) -> Option<FailingCallOrMessage> {
+fn call_subject(run: &FinishedRun, number: u64) -> Option<FailingCallOrVerdictText> {
     let (mut kind, mut error) = (None, None);
     for event in &run.history.events {
         match &event.what {
@@ -56,7 +56,7 @@ fn call_subject(run: &FinishedRun, number: u64) -> Option<FailingCallOrMessage> 
             _ => {}
         }
     }
-    Some(FailingCallOrMessage::Call(kind?, error))
+    Some(FailingCallOrVerdictText::Call(kind?, error))
 }
 
 /// Returns the text before the first colon or semicolon of `sentence`, with all digits removed.

@@ -10,7 +10,7 @@ use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
 use gatehouse_clients::plan::{Plan, RunVariation};
 use gatehouse_judge::record::{Event, Op, What};
-use search::{BranchRunner, DecisiveEventSearch};
+use search::{DecisiveEventSearch, RerunExecutor};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::sync::Arc;
@@ -126,7 +126,7 @@ pub fn explain(
     let events = recorded_events(original);
     let failure = FailureFingerprint::of(original);
     let detected = events.partition_point(|event| event.at_us <= failure.at_us);
-    let mut runner = SimulatedBranchRunner {
+    let mut runner = SimulatorRerunExecutor {
         base: &base,
         events,
         failure,
@@ -237,7 +237,7 @@ impl<'r> FailureFingerprint<'r> {
 
 /// Executes branches of one failing run in the simulator. A branch is a rerun that repeats the run up to some event,
 /// and then makes different random choices.
-struct SimulatedBranchRunner<'b> {
+struct SimulatorRerunExecutor<'b> {
     base: &'b RunSpec,
     events: &'b [Event],
     failure: FailureFingerprint<'b>,
@@ -248,7 +248,7 @@ struct SimulatedBranchRunner<'b> {
     divergent: Option<RunVariation>,
 }
 
-impl SimulatedBranchRunner<'_> {
+impl SimulatorRerunExecutor<'_> {
     /// Measures how often the failing plan fails with other seeds, by running it with the seeds that follow the
     /// original seed. Returns the number of runs and the number of failures.
     fn measure_failure_rate(&mut self) -> (usize, usize) {
@@ -271,7 +271,7 @@ impl SimulatedBranchRunner<'_> {
     }
 }
 
-impl BranchRunner for SimulatedBranchRunner<'_> {
+impl RerunExecutor for SimulatorRerunExecutor<'_> {
     fn run(
         &mut self,
         event: usize,

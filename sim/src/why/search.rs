@@ -39,7 +39,7 @@ const FINAL_PASSES_TOLERATED: usize = 2;
 ///
 /// `run` executes one branch for each of `keys`, in order. It calls `each` with `true` if the branch failed, and stops
 /// when `each` returns `Break`.
-pub(super) trait BranchRunner {
+pub(super) trait RerunExecutor {
     fn run(
         &mut self,
         event: usize,
@@ -57,7 +57,7 @@ pub(super) struct DecisiveEventSearch<'r, R> {
     pub(super) outcomes: BTreeMap<usize, Vec<bool>>,
 }
 
-impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
+impl<'r, R: RerunExecutor> DecisiveEventSearch<'r, R> {
     pub(super) fn new(runner: &'r mut R) -> DecisiveEventSearch<'r, R> {
         DecisiveEventSearch {
             runner,
@@ -146,7 +146,7 @@ impl<'r, R: BranchRunner> DecisiveEventSearch<'r, R> {
 mod tests {
     use super::*;
 
-    impl<F: Fn(usize, u64) -> bool> BranchRunner for F {
+    impl<F: Fn(usize, u64) -> bool> RerunExecutor for F {
         fn run(
             &mut self,
             event: usize,

@@ -13,7 +13,7 @@ use super::service::call::{CallContext, CallFailure, CallMetadata};
 use super::service::error::ApiError;
 use super::service::keep_alive::keep_alive_responses;
 use super::service::watch::{WatchCancelReason, WatchResponseWithCancelReason, WatchStreamHandler};
-use crate::audit::CallOrigin;
+use crate::audit::ClientAddressAndProtocol;
 use crate::metrics::GrpcMethodId;
 use crate::pb::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use crate::platform::{ClientAddress, CommonName, deadline};
@@ -88,11 +88,11 @@ fn call_metadata<M>(request: &Request<M>) -> CallMetadata {
 
 /// Returns the client address and the protocol of a call, for the audit log. The JSON gateway attaches both to the
 /// requests that it forwards. Any other request comes directly from a gRPC client.
-fn call_origin(extensions: &tonic::Extensions) -> CallOrigin {
-    let forwarded = extensions.get::<CallOrigin>().cloned();
-    forwarded.unwrap_or_else(|| CallOrigin {
+fn call_origin(extensions: &tonic::Extensions) -> ClientAddressAndProtocol {
+    let forwarded = extensions.get::<ClientAddressAndProtocol>().cloned();
+    forwarded.unwrap_or_else(|| ClientAddressAndProtocol {
         client: extensions.get::<ClientAddress>().cloned(),
-        ..CallOrigin::default()
+        ..ClientAddressAndProtocol::default()
     })
 }
 

@@ -4,7 +4,7 @@
 use super::gateway;
 use super::response::{self, json, plain};
 use super::unread_body::drain_unread_body;
-use crate::platform::WatchedValue;
+use crate::platform::WatchChannelReceiver;
 use crate::state::Version;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -16,7 +16,7 @@ use tonic::Status;
 
 /// Builds the HTTP router for a new member that cannot start yet, because it is waiting for its peers. `reason` is a
 /// text that says which peers the member is waiting for.
-pub(crate) fn waiting_router(reason: WatchedValue<String>, own_version: Version) -> Router {
+pub(crate) fn waiting_router(reason: WatchChannelReceiver<String>, own_version: Version) -> Router {
     Router::new()
         .route("/version", any(async move || version(own_version)))
         .route("/metrics", any(metrics))
@@ -47,13 +47,13 @@ async fn metrics() -> Response {
     response::metrics("# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n".to_owned())
 }
 
-async fn health(State(reason): State<WatchedValue<String>>) -> Response {
+async fn health(State(reason): State<WatchChannelReceiver<String>>) -> Response {
     let health = serde_json::json!({ "health": "false", "reason": reason.get() });
     json(StatusCode::SERVICE_UNAVAILABLE, &health)
 }
 
 async fn reject_as_unavailable(
-    State(reason): State<WatchedValue<String>>,
+    State(reason): State<WatchChannelReceiver<String>>,
     request: Request,
 ) -> Response {
     let content_type = request.headers().get(header::CONTENT_TYPE);

@@ -2,7 +2,7 @@
 //! logged, because some contain passwords.
 
 use super::error::ApiError;
-use crate::audit::{AuditLog, CallAuditRecorder, CallOrigin};
+use crate::audit::{AuditLog, CallAuditRecorder, ClientAddressAndProtocol};
 use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::platform::CommonName;
 use crate::state::UserName;
@@ -27,7 +27,7 @@ pub(in crate::api) struct CallMetadata {
     pub(in crate::api) certificate: Option<CommonName>,
     /// Whether the client wants the call rejected if this member has no leader.
     pub(in crate::api) needs_leader: bool,
-    pub(in crate::api) origin: CallOrigin,
+    pub(in crate::api) origin: ClientAddressAndProtocol,
 }
 
 /// Context of one client call, including its RPC name, credentials and deadline. The type does not implement `Debug`,

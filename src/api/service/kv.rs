@@ -10,7 +10,7 @@ use super::validate;
 use crate::audit::RequestTargets;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{ApplyResponse as Applied, Op};
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 use crate::wire::{request, response};
 use pb::request_op::Request as TxnOp;
 
@@ -154,7 +154,7 @@ impl Api {
         }
         let view = self.node.linearizable_view(call.deadline()).await?;
         let resolved = self.resolve(call, view).await?;
-        window::pass(DelayWindow::ReadIndexToCheck, self.node.member_id()).await;
+        window::pass(ServerDelayPoint::ReadIndexToCheck, self.node.member_id()).await;
         self.planted_retry_on_old_revision(call, resolved).await
     }
 }

@@ -31,12 +31,12 @@ use crate::metrics::{HealthCheckMetrics, RpcMetrics};
 use crate::node::{Node, ReadView};
 use crate::observer::ObservedEvent;
 use crate::pb::etcdserverpb as pb;
-use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchedValue};
+use crate::platform::{BackgroundPool, Clock, TrafficCounters, WatchChannelReceiver};
 use crate::state::{ApplyError, ApplyResponse, Caller, Command, Op};
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 use call::{CallContext, CallFailure, CallMetadata};
 use error::ApiError;
-use planted_identity_slot::PlantedBugSharedIdentity;
+use planted_identity_slot::SharedCallerForPlantedBugs;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -73,7 +73,7 @@ pub(super) struct MonitoringOptions {
     /// Whether the gRPC health service reports `NOT_SERVING` during defragmentation.
     pub(super) not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down.
-    pub(super) closing: WatchedValue<bool>,
+    pub(super) closing: WatchChannelReceiver<bool>,
     pub(super) audit: AuditLog,
 }
 
@@ -106,11 +106,11 @@ pub(super) struct Api {
     traffic: Arc<TrafficCounters>,
     not_serving_during_defrag: bool,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
-    closing: WatchedValue<bool>,
+    closing: WatchChannelReceiver<bool>,
     audit: AuditLog,
     /// Storage for one caller identity, shared by all calls. It is used only by the variants of the planted bug
     /// `shared-identity-slot`, which make a call run as the wrong user.
-    planted_identity_slot: PlantedBugSharedIdentity,
+    planted_identity_slot: SharedCallerForPlantedBugs,
 }
 
 impl Api {
@@ -140,7 +140,7 @@ impl Api {
             not_serving_during_defrag: monitoring.not_serving_during_defrag,
             closing: monitoring.closing,
             audit: monitoring.audit,
-            planted_identity_slot: PlantedBugSharedIdentity::default(),
+            planted_identity_slot: SharedCallerForPlantedBugs::default(),
         }
     }
 
@@ -202,7 +202,11 @@ impl Api {
             && !adds_user_with_empty_name(&op);
         self.check_space(call, &view, &caller, &op).await?;
         drop(view);
-        window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
+        window::pass(
+            ServerDelayPoint::TokenResolvedToProposed,
+            self.node.member_id(),
+        )
+        .await;
         let request_id = self.node.next_request_id();
         self.report_proposed(call, request_id, &op);
         call.audit().proposing();

@@ -12,7 +12,7 @@ use super::identity::ResolvedCaller;
 use crate::node::ReadView;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, Caller, Op, Range, State, Txn};
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -158,7 +158,7 @@ impl Api {
         if planted(Bug::SharedIdentitySlotA) {
             self.planted_identity_slot.set(&resolved.caller);
         }
-        window::pass(DelayWindow::CheckToRead, self.node.member_id()).await;
+        window::pass(ServerDelayPoint::CheckToRead, self.node.member_id()).await;
         if is_prechecked {
             let view = self.node.view();
             return Ok(ResolvedCaller {

@@ -7,9 +7,9 @@ use std::sync::{Mutex, PoisonError};
 /// mix up the identities of concurrent calls. Without those bugs, each call keeps its own identity and this value stays
 /// `None`.
 #[derive(Default)]
-pub(super) struct PlantedBugSharedIdentity(Mutex<Option<Caller>>);
+pub(super) struct SharedCallerForPlantedBugs(Mutex<Option<Caller>>);
 
-impl PlantedBugSharedIdentity {
+impl SharedCallerForPlantedBugs {
     pub(super) fn set(&self, caller: &Caller) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(caller.clone());
     }

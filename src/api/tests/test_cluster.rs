@@ -1,8 +1,8 @@
 //! Test harness: a simulated cluster of three complete members, and a client on a separate machine.
 
 use crate::config::{
-    COMPARISONS, Config, ExtraConfig, Member, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES, TOKEN_LIMITS,
-    TOKEN_TTL, WATCH_RULES, cluster_id,
+    COMPARISONS, Config, Member, OptionalMemberConfig, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
+    TOKEN_LIMITS, TOKEN_TTL, WATCH_RULES, cluster_id,
 };
 use crate::observer::{ObservedEvent, Observer};
 use crate::pb::etcdserverpb as pb;
@@ -145,9 +145,9 @@ impl TestCluster {
                             jwt: None,
                             tls: server::Tls::default(),
                         };
-                        let extras = ExtraConfig {
+                        let extras = OptionalMemberConfig {
                             yields_to_defragment: true,
-                            ..ExtraConfig::default()
+                            ..OptionalMemberConfig::default()
                         };
                         let run = server::run_with(config, extras, parts, stopped, None);
                         run.await.unwrap();

@@ -1,7 +1,7 @@
 //! Flags for metrics and health reporting.
 
 use clap::ValueEnum;
-use gatehouse::config::ExtraConfig;
+use gatehouse::config::OptionalMemberConfig;
 
 /// Flags for monitoring. One flag sets how detailed the metrics are. The other sets whether the gRPC health service
 /// reports the member as not serving while it defragments its store.
@@ -28,7 +28,7 @@ enum MetricsDetailLevel {
 
 impl MonitoringArgs {
     /// Copies the values of the monitoring flags into the configuration `extras`.
-    pub(in crate::args) fn add_to(&self, extras: &mut ExtraConfig) {
+    pub(in crate::args) fn add_to(&self, extras: &mut OptionalMemberConfig) {
         extras.times_calls = self.metrics == MetricsDetailLevel::Extensive;
         extras.yields_to_defragment = self.experimental_stop_grpc_service_on_defrag;
     }

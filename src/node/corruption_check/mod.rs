@@ -11,7 +11,7 @@ use crate::config::CorruptionCheckConfig;
 use crate::node::peer::timeouts::PeerTimeouts;
 use crate::pb::gatehousepb::DigestRequest;
 use crate::pb::gatehousepb::peer_client::PeerClient;
-use crate::platform::{ClientTls, WatchedValueSetter, addresses_in};
+use crate::platform::{ClientTls, WatchChannelSender, addresses_in};
 use crate::state::{Alarm, MemberRecord, MemberRole};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::{Instant, sleep};
@@ -43,7 +43,7 @@ impl CorruptionChecker {
     ///
     /// If the check at startup is enabled, it runs first. When that check passes, `verified` is set to true. If it
     /// fails, `verified` is not changed and the member stops.
-    pub async fn run(self, verified: WatchedValueSetter<bool>) {
+    pub async fn run(self, verified: WatchChannelSender<bool>) {
         let CorruptionCheckConfig { at_start, every } = self.node.config().comparisons;
         if at_start {
             if !self.run_startup_check().await {

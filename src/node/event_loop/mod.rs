@@ -12,7 +12,7 @@ pub(super) use propose::APPEND_BYTES_MAX;
 use super::apply::{AppliedBatchResults, LogEntryApplier};
 use super::barriers::ReadIndexBatcher;
 use super::compaction::sweeper::CompactedVersionRemover;
-use super::defragmentation::Defragmentation;
+use super::defragmentation::DefragmentationState;
 use super::event::{EventLoopInput, ForwardedProposal};
 use super::failure::MemberError;
 use super::lease::LeaseExpirer;
@@ -28,9 +28,9 @@ use super::versions::required_version_for_internal;
 use super::{NodeStatus, OpenWatches, ReadView};
 use crate::metrics::MemberMetrics;
 use crate::observer::{ObservedEvent, Observer};
-use crate::platform::{WatchedValueSetter, charge_rows};
+use crate::platform::{WatchChannelSender, charge_rows};
 use crate::storage::StoreUsageCounts;
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
 use std::collections::BTreeSet;
@@ -57,11 +57,11 @@ pub(super) struct EventLoop {
     pub(super) queue: mpsc::Receiver<EventLoopInput>,
     pub(super) stop: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn Observer>,
-    pub(super) view: WatchedValueSetter<Arc<ReadView>>,
+    pub(super) view: WatchChannelSender<Arc<ReadView>>,
     pub(super) status: watch::Sender<NodeStatus>,
     pub(super) metrics: Arc<MemberMetrics>,
     /// Whether the store is being defragmented.
-    pub(super) is_defragmenting: WatchedValueSetter<bool>,
+    pub(super) is_defragmenting: WatchChannelSender<bool>,
     /// This member's applied index if it is the leader and the sole member of its cluster, and 0 otherwise. If the
     /// value is not 0, linearizable reads use it instead of sending a ReadIndex request.
     pub(super) sole_index: Arc<AtomicU64>,
@@ -89,7 +89,7 @@ pub(super) struct DeferredEventLoopWork {
     /// Whether the pending ReadIndex request must be sent again. This is set when the leader has changed, or when the
     /// leader has just become able to answer ReadIndex requests.
     retry_read_index: bool,
-    defragmentation: Defragmentation,
+    defragmentation: DefragmentationState,
     /// Log index up to which old entries are to be removed from the raft log, or `None` if no truncation has been
     /// requested.
     truncate_up_to: Option<u64>,
@@ -407,7 +407,7 @@ impl EventLoop {
             self.peers.set_members(self.applier.state.members());
         }
         self.peers.set_cluster_version(self.applier.state.version());
-        window::pass(DelayWindow::CommitToPublish, self.raft.raft.id).await;
+        window::pass(ServerDelayPoint::CommitToPublish, self.raft.raft.id).await;
         let state = self.applier.state.clone();
         let index = state.meta().applied_index;
         let values = self.applier.storage.reader()?;

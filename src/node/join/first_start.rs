@@ -6,7 +6,7 @@
 //! themselves.
 
 use super::{fetch_members, lost_data_message, other_initial_members};
-use crate::config::{Config, Member as ConfigMember, VersionConfig};
+use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig};
 use crate::node::failure::MemberError;
 use crate::node::peer::service::cluster_mismatch_message;
 use crate::node::peer::timeouts::PeerTimeouts;
@@ -39,7 +39,7 @@ const MEMBERS_RPC_PATH: &str = "/gatehousepb.Peer/Members";
 /// Returns [`MemberError::CannotJoin`] if a peer reports that this member has run before.
 pub async fn confirm_first_start(
     config: &Config,
-    version_config: VersionConfig,
+    version_config: RollingUpgradeConfig,
     tls: Option<&ClientTls>,
     mut on_wait: impl FnMut(&str),
 ) -> Result<(), MemberError> {

@@ -1,17 +1,17 @@
 //! Summarises raft messages for the simulator's message observer.
 
-use crate::message_hooks::MessageInfo;
+use crate::message_hooks::RaftMessageSummary;
 use raft::eraftpb::{Message, MessageType};
 
 /// Returns a summary of `message`, without the contents of its entries.
-pub(super) fn summarise_message(message: &Message) -> MessageInfo {
+pub(super) fn summarise_message(message: &Message) -> RaftMessageSummary {
     let index = match message.get_msg_type() {
         MessageType::MsgSnapshot => message.get_snapshot().get_metadata().index,
         // The hint shows where the follower's log ends or diverges, which is more useful than the rejected index.
         MessageType::MsgAppendResponse if message.reject => message.reject_hint,
         _ => message.index,
     };
-    MessageInfo {
+    RaftMessageSummary {
         from: message.from,
         to: message.to,
         kind: kind(message),

@@ -16,7 +16,7 @@ pub(in crate::node) mod timeouts;
 
 use crate::config::Config;
 use crate::message_hooks::{
-    self, MessageDeliveryDecision, MessageInfo, RaftMessageRpcId, TrackedRaftMessageId,
+    self, MessageDeliveryDecision, RaftMessageRpcId, RaftMessageSummary, TrackedRaftMessageId,
 };
 use crate::metrics::{MemberMetrics, PeerMetrics};
 use crate::node::conf_change::ProposalAppendOutcome;
@@ -441,7 +441,7 @@ impl PeerTransport {
         let events = self.events.clone();
         let cluster_id = self.cluster_id;
         let fate = message_hooks::fate(self.member_id, leader);
-        let message_id = message_hooks::sent(fate, || MessageInfo {
+        let message_id = message_hooks::sent(fate, || RaftMessageSummary {
             from: self.member_id,
             to: leader,
             kind: "prop",

@@ -17,7 +17,7 @@ use crate::pb::gatehousepb::{
     DigestRequest, DigestResponse, ForwardRequest, ForwardResponse, MembersRequest,
     MembersResponse, RaftFrame, SnapshotPart, SnapshotProgress,
 };
-use crate::platform::{SingleTimerSleep, WatchedValue};
+use crate::platform::{SingleTimerSleep, WatchChannelReceiver};
 use crate::state::Version;
 use crate::wire::{entry, member_record_to_pb};
 use bytes::Bytes;
@@ -63,7 +63,7 @@ pub struct PeerService {
 struct PeerServiceInner {
     cluster_id: u64,
     member_id: u64,
-    view: WatchedValue<Arc<ReadView>>,
+    view: WatchChannelReceiver<Arc<ReadView>>,
     digests: Arc<StateHashHistory>,
     events: mpsc::Sender<EventLoopInput>,
     metrics: Arc<MemberMetrics>,
@@ -77,7 +77,7 @@ struct PeerServiceInner {
 impl PeerService {
     pub(in crate::node) fn new(
         config: &Config,
-        view: WatchedValue<Arc<ReadView>>,
+        view: WatchChannelReceiver<Arc<ReadView>>,
         common: &SharedNodeState,
         events: mpsc::Sender<EventLoopInput>,
         committed_at_start: u64,

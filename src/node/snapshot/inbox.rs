@@ -29,42 +29,42 @@ pub(in crate::node) struct SnapshotReceiverState {
 
 /// Result of receiving one snapshot part.
 #[derive(Debug, PartialEq)]
-pub(in crate::node) struct SnapshotPartResult {
+pub(in crate::node) struct SnapshotPartReceiveResult {
     /// The response to send back to the member that sent the snapshot part.
     pub(in crate::node) progress: pb::SnapshotProgress,
     /// The `MsgSnapshot` to pass to raft. It is set once all parts have been received and stored.
     pub(in crate::node) complete: Option<Message>,
 }
 
-impl SnapshotPartResult {
-    fn next(next: u64) -> SnapshotPartResult {
+impl SnapshotPartReceiveResult {
+    fn next(next: u64) -> SnapshotPartReceiveResult {
         let progress = pb::SnapshotProgress {
             next,
             ..pb::SnapshotProgress::default()
         };
-        SnapshotPartResult {
+        SnapshotPartReceiveResult {
             progress,
             complete: None,
         }
     }
 
-    fn not_needed() -> SnapshotPartResult {
+    fn not_needed() -> SnapshotPartReceiveResult {
         let progress = pb::SnapshotProgress {
             complete: true,
             ..pb::SnapshotProgress::default()
         };
-        SnapshotPartResult {
+        SnapshotPartReceiveResult {
             progress,
             complete: None,
         }
     }
 
-    fn refused() -> SnapshotPartResult {
+    fn refused() -> SnapshotPartReceiveResult {
         let progress = pb::SnapshotProgress {
             refused: true,
             ..pb::SnapshotProgress::default()
         };
-        SnapshotPartResult {
+        SnapshotPartReceiveResult {
             progress,
             complete: None,
         }
@@ -110,9 +110,9 @@ impl SnapshotInbox {
         part: pb::SnapshotPart,
         receiver: SnapshotReceiverState,
         storage: &Storage,
-    ) -> Result<SnapshotPartResult, StorageError> {
+    ) -> Result<SnapshotPartReceiveResult, StorageError> {
         if receiver.installing {
-            return Ok(SnapshotPartResult::refused());
+            return Ok(SnapshotPartReceiveResult::refused());
         }
         if part.number == 0 {
             return self.receive_announcement(&part, receiver, storage);
@@ -122,18 +122,18 @@ impl SnapshotInbox {
             (staged.sender, staged.id) == (part.sender, part.snapshot_id)
                 && staged.message.term >= receiver.term
         }) else {
-            return Ok(SnapshotPartResult::refused());
+            return Ok(SnapshotPartReceiveResult::refused());
         };
         staged.idle_ticks = 0;
         if part.number != staged.next {
-            return Ok(SnapshotPartResult::next(staged.next));
+            return Ok(SnapshotPartReceiveResult::next(staged.next));
         }
         let (last, sum) = (part.last, part.checksum);
         let Some(rows) = rows_from_pb(part.rows) else {
-            return Ok(SnapshotPartResult::refused());
+            return Ok(SnapshotPartReceiveResult::refused());
         };
         if checksum(staged.checksum, &rows) != sum {
-            return Ok(SnapshotPartResult::next(staged.next));
+            return Ok(SnapshotPartReceiveResult::next(staged.next));
         }
         match change(storage, |tables| tables.stage(&rows)) {
             Ok(()) => {}
@@ -141,18 +141,18 @@ impl SnapshotInbox {
             Err(refused @ StorageError::NotARow) => {
                 tracing::warn!(reason = %refused, "rejected an invalid snapshot");
                 self.discard(storage)?;
-                return Ok(SnapshotPartResult::refused());
+                return Ok(SnapshotPartReceiveResult::refused());
             }
             Err(failure) => return Err(failure),
         }
         staged.next += 1;
         staged.checksum = sum;
         if !last {
-            return Ok(SnapshotPartResult::next(staged.next));
+            return Ok(SnapshotPartReceiveResult::next(staged.next));
         }
-        Ok(SnapshotPartResult {
+        Ok(SnapshotPartReceiveResult {
             complete: Some(staged.message.clone()),
-            ..SnapshotPartResult::not_needed()
+            ..SnapshotPartReceiveResult::not_needed()
         })
     }
 
@@ -161,16 +161,16 @@ impl SnapshotInbox {
         part: &pb::SnapshotPart,
         receiver: SnapshotReceiverState,
         storage: &Storage,
-    ) -> Result<SnapshotPartResult, StorageError> {
+    ) -> Result<SnapshotPartReceiveResult, StorageError> {
         let Some(message) = self.decode_message(part) else {
-            return Ok(SnapshotPartResult::refused());
+            return Ok(SnapshotPartReceiveResult::refused());
         };
         let index = message.get_snapshot().get_metadata().index;
         if message.term < receiver.term {
-            return Ok(SnapshotPartResult::refused());
+            return Ok(SnapshotPartReceiveResult::refused());
         }
         if index <= receiver.applied {
-            return Ok(SnapshotPartResult::not_needed());
+            return Ok(SnapshotPartReceiveResult::not_needed());
         }
         let same = |staged: &&mut IncomingSnapshot| {
             (staged.sender, staged.id) == (part.sender, part.snapshot_id)
@@ -178,7 +178,7 @@ impl SnapshotInbox {
         if let Some(staged) = self.staged.as_mut().filter(same) {
             staged.message = message;
             staged.idle_ticks = 0;
-            return Ok(SnapshotPartResult::next(staged.next));
+            return Ok(SnapshotPartReceiveResult::next(staged.next));
         }
         change(storage, |tables| tables.begin_staging())?;
         self.staged = Some(IncomingSnapshot {
@@ -190,7 +190,7 @@ impl SnapshotInbox {
             idle_ticks: 0,
             began: receiver.now,
         });
-        Ok(SnapshotPartResult::next(1))
+        Ok(SnapshotPartReceiveResult::next(1))
     }
 
     /// Decodes and validates the raft `MsgSnapshot` that `part` carries. `part` must be part 0, the first message of a

@@ -8,7 +8,7 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::peer_client::PeerClient;
 use crate::platform::{Channel, blocking};
 use crate::storage::StorageError;
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 use bytes::Bytes;
 use prost::Message as _;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl SnapshotTransfer {
                 return Err(SnapshotTransferError::NoProgress);
             }
             number = progress.next;
-            window::pass(DelayWindow::SnapshotPartToNext, self.member_id).await;
+            window::pass(ServerDelayPoint::SnapshotPartToNext, self.member_id).await;
         }
     }
 

@@ -2,13 +2,15 @@
 //! entries.
 
 use crate::config::{
-    COMPARISONS, Config, Member as ConfigMember, Retention, TOKEN_TTL, VersionConfig,
+    COMPARISONS, Config, Member as ConfigMember, Retention, RollingUpgradeConfig, TOKEN_TTL,
 };
 use crate::node::{
     AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, ReadView, RunningMember,
 };
 use crate::observer::{ObservedEvent, Observer};
-use crate::platform::{Clock, Disk, ServeOptions, SimDisk, WatchedValue, bind, serve, watched};
+use crate::platform::{
+    Clock, Disk, ServeOptions, SimDisk, WatchChannelReceiver, bind, serve, watched,
+};
 use crate::state::{Caller, Command, Op, Put, Range, RawRange, Version};
 use bytes::Bytes;
 use madsim::net::NetSim;
@@ -119,7 +121,7 @@ pub(super) struct TestMemberRunState {
     pub(super) compaction: Option<AutoCompactor>,
     /// Whether the member has passed the corruption check that runs at startup. A real server starts to serve clients
     /// only after that check.
-    pub(super) verified: Option<WatchedValue<bool>>,
+    pub(super) verified: Option<WatchChannelReceiver<bool>>,
     pub(super) failure: Option<MemberError>,
 }
 
@@ -127,7 +129,7 @@ pub(super) struct TestMember {
     pub(super) disk: SimDisk,
     pub(super) machine: NodeHandle,
     run_state: Arc<Mutex<TestMemberRunState>>,
-    version_config: Arc<Mutex<VersionConfig>>,
+    version_config: Arc<Mutex<RollingUpgradeConfig>>,
 }
 
 pub(super) struct NodeTestCluster {
@@ -198,7 +200,7 @@ impl NodeTestCluster {
 
     /// Makes member `id` report `version` as its Gatehouse version, starting with its next restart.
     pub(super) fn set_version(&self, id: u64, version: Version) {
-        *self.member(id).version_config.lock().unwrap() = VersionConfig {
+        *self.member(id).version_config.lock().unwrap() = RollingUpgradeConfig {
             version,
             beside_others: true,
         };
@@ -371,7 +373,7 @@ fn boot(
 ) -> TestMember {
     let disk = SimDisk::new(seed * 100 + id);
     let run_state = Arc::new(Mutex::new(TestMemberRunState::default()));
-    let version_config = Arc::new(Mutex::new(VersionConfig::default()));
+    let version_config = Arc::new(Mutex::new(RollingUpgradeConfig::default()));
     let machine = {
         let (disk, run_state, observer) =
             (disk.clone(), Arc::clone(&run_state), Arc::clone(observer));
@@ -401,7 +403,7 @@ fn boot(
 }
 
 async fn run_member(
-    version_config: Arc<Mutex<VersionConfig>>,
+    version_config: Arc<Mutex<RollingUpgradeConfig>>,
     config: Config,
     disk: SimDisk,
     run_state: Arc<Mutex<TestMemberRunState>>,

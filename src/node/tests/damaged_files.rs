@@ -4,12 +4,12 @@
 use super::super::member::RunningMember;
 use super::super::open_store::open;
 use super::super::{MemberError, Node};
-use crate::config::{Config, Member as ConfigMember, TOKEN_LIMITS, VersionConfig};
+use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig, TOKEN_LIMITS};
 use crate::observer::NoopObserver;
 use crate::platform::{Clock, Disk};
 use crate::state::{
-    Authenticate, Caller, Command, Op, PasswordHash, Permission, PermissionKind, Put, RawRange,
-    State, TokenKind, UserAdd, ValueSource as _,
+    Authenticate, Caller, Command, KvValueSource as _, Op, PasswordHash, Permission,
+    PermissionKind, Put, RawRange, State, TokenKind, UserAdd,
 };
 use crate::storage::{CommitDurability, StorageError};
 use crate::wire::entry;
@@ -187,7 +187,7 @@ fn ops(auth: bool) -> Vec<Op> {
 async fn start(directory: &Path) -> Result<RecoveredMemberData, MemberError> {
     let (storage, loaded, commits) = open(
         &config(),
-        VersionConfig::default(),
+        RollingUpgradeConfig::default(),
         false,
         true,
         &disk(directory),
@@ -334,7 +334,7 @@ fn swap(bytes: &mut [u8], one: usize, rng: &mut SplitMix64Rng, size: usize) {
 }
 
 #[derive(Default)]
-struct RejectedAndRecoveredCounts {
+struct DamagedFileOutcomeCounts {
     refused: u64,
     served: u64,
 }
@@ -342,7 +342,7 @@ struct RejectedAndRecoveredCounts {
 /// Repeatedly damages a data directory and then tries to open it. Before each attempt, sends a description of the
 /// damage to `progress`. For each kind of damage, returns how often the directory was rejected and how often its data
 /// was recovered.
-fn fuzz(progress: &mpsc::Sender<String>) -> [RejectedAndRecoveredCounts; DAMAGE_KINDS.len()] {
+fn fuzz(progress: &mpsc::Sender<String>) -> [DamagedFileOutcomeCounts; DAMAGE_KINDS.len()] {
     let states = record_data_dir_states();
     let baselines = [&states.killed, &states.stopped].map(|files| {
         let dir = directory();
@@ -352,7 +352,7 @@ fn fuzz(progress: &mpsc::Sender<String>) -> [RejectedAndRecoveredCounts; DAMAGE_
         (files, content)
     });
     let mut rng = SplitMix64Rng(SEED);
-    let mut tallies: [RejectedAndRecoveredCounts; DAMAGE_KINDS.len()] = Default::default();
+    let mut tallies: [DamagedFileOutcomeCounts; DAMAGE_KINDS.len()] = Default::default();
     for number in 0..MUTATIONS {
         let (intact, expected) = &baselines[rng.below(2)];
         let mut files = (*intact).clone();
@@ -399,8 +399,7 @@ fn startup_on_damaged_files_either_fails_or_recovers_all_data() {
         }
     }
     let tallies = fuzzer.join().unwrap_or_else(|_| panic!("{last}: failed"));
-    for (kind, RejectedAndRecoveredCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies)
-    {
+    for (kind, DamagedFileOutcomeCounts { refused, served }) in DAMAGE_KINDS.iter().zip(&tallies) {
         eprintln!("{kind}: {refused} rejected, {served} recovered");
         assert!(refused + served > 0, "{kind} was never tried");
     }

@@ -1,11 +1,14 @@
 //! Tests of snapshot transfer between two stores, without a network. They cover parts that are lost, repeated,
 //! corrupted or from another snapshot.
 
-use crate::node::snapshot::inbox::{SnapshotInbox, SnapshotPartResult, SnapshotReceiverState};
+use crate::node::snapshot::inbox::{
+    SnapshotInbox, SnapshotPartReceiveResult, SnapshotReceiverState,
+};
 use crate::node::snapshot::offers::{OutgoingSnapshot, OutgoingSnapshots};
 use crate::pb::gatehousepb as pb;
 use crate::state::{
-    Caller, Command, MemberRecord, Op, PasswordHash, Put, State, StateImage, UserAdd, Version, v2,
+    Caller, Command, MemberRecord, Op, PasswordHash, PersistedStateRecords, Put, State, UserAdd,
+    Version, v2,
 };
 use crate::storage::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage};
 use bytes::Bytes;
@@ -125,7 +128,7 @@ const RECEIVER_STATE: SnapshotReceiverState = SnapshotReceiverState {
     now: Duration::ZERO,
 };
 
-fn requested_part(result: &SnapshotPartResult) -> u64 {
+fn requested_part(result: &SnapshotPartReceiveResult) -> u64 {
     assert!(
         !result.progress.refused && !result.progress.complete,
         "{result:?}"
@@ -150,7 +153,7 @@ impl SnapshotTransferFixture {
         }
     }
 
-    fn receive(&mut self, part: pb::SnapshotPart) -> SnapshotPartResult {
+    fn receive(&mut self, part: pb::SnapshotPart) -> SnapshotPartReceiveResult {
         self.inbox.receive(part, RECEIVER_STATE, &self.to).unwrap()
     }
 
@@ -168,7 +171,7 @@ impl SnapshotTransferFixture {
         }
     }
 
-    fn install(&mut self, message: &Message) -> StateImage {
+    fn install(&mut self, message: &Message) -> PersistedStateRecords {
         let metadata = message.get_snapshot().get_metadata();
         assert!(self.inbox.holds(metadata));
         let transaction = self.to.begin(CommitDurability::Synced).unwrap();

@@ -12,7 +12,7 @@ pub use queue::WatchUpdate;
 
 use super::ReadView;
 use crate::planted::{Bug, planted};
-use crate::platform::WatchedValueSetter;
+use crate::platform::WatchChannelSender;
 use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, StoreWrite};
 use bytes::Bytes;
 use queue::WatchQueue;
@@ -116,7 +116,7 @@ impl OpenWatches {
         effects: Vec<AppliedEntryEffects>,
         installed: bool,
         view: Arc<ReadView>,
-        published: &WatchedValueSetter<Arc<ReadView>>,
+        published: &WatchChannelSender<Arc<ReadView>>,
     ) {
         let mut registry = self.lock();
         if installed {

@@ -29,7 +29,7 @@ pub use backend::DiskFile;
 pub use file::REPLACE;
 #[cfg(simulated)]
 pub use injected_errors::DiskOperation;
-pub use register::CommitRegister;
+pub use register::CommitCounterFileHandle;
 #[cfg(simulated)]
 pub use sim_disk::{DiskCounters, SimDisk};
 pub use slot::{CommitRegisterSlot, REGISTER_BYTES};
@@ -197,10 +197,10 @@ impl Disk {
         }
     }
 
-    /// Returns the [`CommitRegister`], the small file next to the database that counts the store's database commits.
+    /// Returns the [`CommitCounterFileHandle`], the small file next to the database that counts the store's database commits.
     /// Open the database before calling this, because the lock on the database file keeps other processes out.
-    pub fn register(&self) -> CommitRegister {
-        CommitRegister(match &self.0 {
+    pub fn register(&self) -> CommitCounterFileHandle {
+        CommitCounterFileHandle(match &self.0 {
             RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitCounterFile::File(
                 CommitCounterFile::new(path.with_extension(REGISTER_EXTENSION)),
             ),

@@ -4,7 +4,8 @@ use super::abortable_stream::{AbortHandle, AbortableStream};
 use super::idle_timeout::IdleTimeoutStream;
 use super::sockets;
 use super::{
-    ClientTls, FlushFilterStream, HyperExecutor, HyperTimer, Keepalive, MAX_CONCURRENT_STREAMS,
+    ClientTls, HyperExecutor, HyperTimer, Keepalive, MAX_CONCURRENT_STREAMS,
+    RedundantFlushSkippingStream,
 };
 use crate::platform::address::authority;
 use crate::platform::cost::charge_connect;
@@ -60,7 +61,7 @@ pub(super) async fn dial(
             .await
             .map_err(|error| Status::unavailable(format!("connect to {address}: {error}")))?;
         let (io, pings) = IdleTimeoutStream::new(stream, options.keepalive, counts_progress);
-        let (io, abort_handle) = AbortableStream::new(FlushFilterStream::new(io));
+        let (io, abort_handle) = AbortableStream::new(RedundantFlushSkippingStream::new(io));
         let sender = match tls {
             None => handshake(io, pings).await?,
             Some(tls) => {

@@ -13,23 +13,23 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// connection would therefore wake each other forever. A real TCP stream ignores flushes, so the wrapper makes no
 /// difference there.
 #[derive(Debug)]
-pub struct FlushFilterStream<S> {
+pub struct RedundantFlushSkippingStream<S> {
     stream: S,
     /// Whether anything was written since the last flush.
     unflushed: bool,
 }
 
-impl<S> FlushFilterStream<S> {
+impl<S> RedundantFlushSkippingStream<S> {
     /// Wraps `stream`. All earlier writes to `stream` must have been flushed.
     pub fn new(stream: S) -> Self {
-        FlushFilterStream {
+        RedundantFlushSkippingStream {
             stream,
             unflushed: false,
         }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for FlushFilterStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for RedundantFlushSkippingStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -39,7 +39,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FlushFilterStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for FlushFilterStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for RedundantFlushSkippingStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -21,7 +21,7 @@ pub use channel::Channel;
 pub(crate) use client_address::ClientAddress;
 pub use deadline::{deadline, grpc_timeout, with_deadline};
 pub use dial::ChannelOptions;
-pub use io::FlushFilterStream;
+pub use io::RedundantFlushSkippingStream;
 pub use keepalive::Keepalive;
 pub(crate) use listener::bind_unix;
 pub use listener::{Listener, bind};

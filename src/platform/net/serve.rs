@@ -8,9 +8,9 @@ use super::idle_timeout::IdleTimeoutStream;
 use super::listener::AcceptedStream;
 use super::runtime::WriteCoalescingExecutor;
 use super::tls::common_name;
-use super::{FlushFilterStream, HyperTimer, Keepalive, Listener, ServerTls};
+use super::{HyperTimer, Keepalive, Listener, RedundantFlushSkippingStream, ServerTls};
 use crate::platform::traffic::{ByteCountingStream, TrafficCounters};
-use crate::platform::{WatchedValue, WatchedValueSetter, watched};
+use crate::platform::{WatchChannelReceiver, WatchChannelSender, watched};
 use hyper::server::conn::{http1, http2};
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
@@ -131,7 +131,7 @@ pub async fn serve_for_now(
 
 /// The connections that are still open after their listener has stopped accepting new ones.
 struct OpenConnections {
-    drain: WatchedValueSetter<bool>,
+    drain: WatchChannelSender<bool>,
     open: mpsc::Sender<()>,
     all_closed: mpsc::Receiver<()>,
 }
@@ -224,12 +224,12 @@ async fn serve_stream(
     peer: SocketAddr,
     app: axum::Router,
     mut options: ServeOptions,
-    drain: WatchedValue<bool>,
+    drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
     let (stream, pings) =
         IdleTimeoutStream::new(stream, options.keepalive, options.counts_progress);
     options.keepalive = pings;
-    let stream = FlushFilterStream::new(ByteCountingStream::new(
+    let stream = RedundantFlushSkippingStream::new(ByteCountingStream::new(
         stream,
         Arc::clone(&options.traffic),
     ));
@@ -241,12 +241,12 @@ async fn serve_stream(
 }
 
 async fn serve_tls(
-    stream: FlushFilterStream<ByteCountingStream<IdleTimeoutStream<AcceptedStream>>>,
+    stream: RedundantFlushSkippingStream<ByteCountingStream<IdleTimeoutStream<AcceptedStream>>>,
     peer: SocketAddr,
     tls: ServerTls,
     app: axum::Router,
     mut options: ServeOptions,
-    drain: WatchedValue<bool>,
+    drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
     let stream = tls
         .accept(stream, Some(peer), options.handshake_timeout)
@@ -286,7 +286,7 @@ async fn serve_connection(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     app: axum::Router,
     options: ServeOptions,
-    drain: WatchedValue<bool>,
+    drain: WatchChannelReceiver<bool>,
 ) -> Result<(), ServerConnectionError> {
     let timeout = options.handshake_timeout;
     let detected = tokio::select! {
@@ -349,7 +349,7 @@ fn http2_builder(
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),
-    drain: WatchedValue<bool>,
+    drain: WatchChannelReceiver<bool>,
 ) -> hyper::Result<()> {
     tokio::select! {
         biased;

@@ -28,7 +28,7 @@ pub(in crate::state) enum KeyAccess<'a> {
 
 /// The party whose permissions are checked for a request. This is either an authenticated user, or a caller that needs
 /// no check.
-enum PermissionCheckSubject<'a> {
+enum UserOrExemptCaller<'a> {
     /// No check is needed: auth is disabled, or the request comes from a member and not from a client.
     Unchecked,
     /// A user with a valid credential.
@@ -53,14 +53,14 @@ impl AuthStore {
     /// lacks the role.
     pub(in crate::state) fn check_admin(&self, caller: &Caller) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            PermissionCheckSubject::Unchecked => Ok(()),
-            PermissionCheckSubject::User(user)
+            UserOrExemptCaller::Unchecked => Ok(()),
+            UserOrExemptCaller::User(user)
                 if planted(Bug::MaintenanceRoleB)
                     && self.planted_holds_any_maintenance_role(user) =>
             {
                 Ok(())
             }
-            PermissionCheckSubject::User(user) => self.check_root(user),
+            UserOrExemptCaller::User(user) => self.check_root(user),
         }
     }
 
@@ -75,10 +75,10 @@ impl AuthStore {
         role: MaintenanceRole,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            PermissionCheckSubject::User(user) if !self.holds_active(user, role) => {
+            UserOrExemptCaller::User(user) if !self.holds_active(user, role) => {
                 self.check_root(user)
             }
-            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
+            UserOrExemptCaller::User(_) | UserOrExemptCaller::Unchecked => Ok(()),
         }
     }
 
@@ -104,8 +104,8 @@ impl AuthStore {
         name: &UserName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            PermissionCheckSubject::User(user) if user != name => self.check_root(user),
-            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
+            UserOrExemptCaller::User(user) if user != name => self.check_root(user),
+            UserOrExemptCaller::User(_) | UserOrExemptCaller::Unchecked => Ok(()),
         }
     }
 
@@ -119,10 +119,10 @@ impl AuthStore {
         role: &RoleName,
     ) -> Result<(), ApplyError> {
         match self.subject(caller)? {
-            PermissionCheckSubject::User(user) if !self.permissions.holds(user, role) => {
+            UserOrExemptCaller::User(user) if !self.permissions.holds(user, role) => {
                 self.check_root(user)
             }
-            PermissionCheckSubject::User(_) | PermissionCheckSubject::Unchecked => Ok(()),
+            UserOrExemptCaller::User(_) | UserOrExemptCaller::Unchecked => Ok(()),
         }
     }
 
@@ -134,7 +134,7 @@ impl AuthStore {
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] for an invalid
     /// credential, and [`ApplyError::AuthOldRevision`] for a JWT with a stale auth revision.
     pub(in crate::state) fn access(&self, caller: &Caller) -> Result<KeyAccess<'_>, ApplyError> {
-        let PermissionCheckSubject::User(user) = self.subject(caller)? else {
+        let UserOrExemptCaller::User(user) = self.subject(caller)? else {
             return Ok(KeyAccess::Unrestricted);
         };
         if claimed_revision(caller).is_some_and(|revision| revision < self.revision) {
@@ -208,8 +208,8 @@ impl AuthStore {
     /// credential.
     pub(in crate::state) fn is_unrestricted(&self, caller: &Caller) -> Result<bool, ApplyError> {
         Ok(match self.subject(caller)? {
-            PermissionCheckSubject::Unchecked => true,
-            PermissionCheckSubject::User(user) => {
+            UserOrExemptCaller::Unchecked => true,
+            UserOrExemptCaller::User(user) => {
                 matches!(self.access_of(user), KeyAccess::Unrestricted)
             }
         })
@@ -225,18 +225,18 @@ impl AuthStore {
         }
     }
 
-    fn subject<'a>(&self, caller: &'a Caller) -> Result<PermissionCheckSubject<'a>, ApplyError> {
+    fn subject<'a>(&self, caller: &'a Caller) -> Result<UserOrExemptCaller<'a>, ApplyError> {
         if !self.enabled {
-            return Ok(PermissionCheckSubject::Unchecked);
+            return Ok(UserOrExemptCaller::Unchecked);
         }
         match &caller.identity {
-            CallerIdentity::Internal => Ok(PermissionCheckSubject::Unchecked),
+            CallerIdentity::Internal => Ok(UserOrExemptCaller::Unchecked),
             CallerIdentity::Anonymous => Err(ApplyError::UserEmpty),
             CallerIdentity::User(name, _) if name.as_str().is_empty() => Err(ApplyError::UserEmpty),
             CallerIdentity::User(name, credential)
                 if self.is_credential_valid(name, credential) =>
             {
-                Ok(PermissionCheckSubject::User(name))
+                Ok(UserOrExemptCaller::User(name))
             }
             CallerIdentity::User(..) => Err(ApplyError::InvalidAuthToken),
         }
@@ -416,7 +416,7 @@ mod tests {
             refresh_count: 0,
             refresh_index: 1,
         };
-        State::restore(StateImage {
+        State::restore(PersistedStateRecords {
             meta: StateMeta {
                 auth_enabled: true,
                 auth_revision: 5,
@@ -424,7 +424,7 @@ mod tests {
             },
             users: BTreeMap::from([(user, alice)]),
             tokens: BTreeMap::from([(KEY, token)]),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         })
     }
 

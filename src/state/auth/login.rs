@@ -93,7 +93,7 @@ mod tests {
             password: hash("old"),
             no_password: false,
         };
-        let mut state = State::restore(StateImage::default());
+        let mut state = State::restore(PersistedStateRecords::default());
         apply(&mut state, Op::UserAdd(root));
         apply(&mut state, Op::UserGrantRole(ROOT.into(), ROOT.into()));
         apply(&mut state, Op::AuthEnable);
@@ -126,13 +126,13 @@ mod tests {
             no_password: true,
             ..UserRecord::default()
         };
-        let mut state = State::restore(StateImage {
+        let mut state = State::restore(PersistedStateRecords {
             meta: StateMeta {
                 auth_enabled: true,
                 ..StateMeta::default()
             },
             users: [("alice".into(), user)].into(),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         });
         let (user, kind) = ("alice".into(), TokenKind::Simple);
         let login = Authenticate {

@@ -24,7 +24,7 @@ use super::digest;
 use super::effects::ApplyEffects;
 use super::maintenance_role::MaintenanceRoleSet;
 use super::name::{RoleName, UserName};
-use super::outcome::{StateEvent, StoreWrite};
+use super::outcome::{KeyOrAuthChangeEvent, StoreWrite};
 use super::record::{StateMeta, TokenRecord, UserRecord};
 use crate::planted::{Bug, planted};
 use imbl::OrdMap;
@@ -167,7 +167,7 @@ impl AuthStore {
     /// internal counter of auth changes, and emits an `AuthChanged` event for watchers.
     fn bump_generation(&mut self, effects: &mut ApplyEffects) {
         self.generation += 1;
-        effects.events.push(StateEvent::AuthChanged);
+        effects.events.push(KeyOrAuthChangeEvent::AuthChanged);
     }
 
     /// Stores the record of the user `name`, or deletes the user if `user` is `None`. Also updates the permission

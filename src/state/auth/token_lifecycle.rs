@@ -115,13 +115,13 @@ mod tests {
             password: PasswordHash("hash".into()),
             ..UserRecord::default()
         };
-        let mut state = State::restore(StateImage {
+        let mut state = State::restore(PersistedStateRecords {
             meta: StateMeta {
                 auth_enabled: true,
                 ..StateMeta::default()
             },
             users: [("alice".into(), user)].into(),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         });
         for _ in 0..3 {
             login(&mut state);

@@ -1,7 +1,7 @@
 //! Evaluates the comparisons of a transaction, following etcd's `server/etcdserver/txn/txn.go`.
 
 use super::super::command::{Compare, CompareOperand, CompareOperator, Txn};
-use super::super::values::{ValueError, ValueSource};
+use super::super::values::{KvValueSource, ValueError};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use std::cmp::Ordering;
@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 pub(super) fn all_hold(
     kv: &KvIndex,
     txn: &Txn,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
 ) -> Result<bool, ValueError> {
     for compare in &txn.compares {
         if !holds(kv, compare, values)? {
@@ -21,7 +21,7 @@ pub(super) fn all_hold(
     Ok(true)
 }
 
-fn holds(kv: &KvIndex, compare: &Compare, values: &dyn ValueSource) -> Result<bool, ValueError> {
+fn holds(kv: &KvIndex, compare: &Compare, values: &dyn KvValueSource) -> Result<bool, ValueError> {
     let mut metas = Vec::new();
     kv.visit(&compare.range, ReadRevision::Newest, |_, meta| {
         metas.push(meta);
@@ -53,7 +53,7 @@ fn holds_for_absent(compare: &Compare) -> bool {
 fn ordering(
     operand: &CompareOperand,
     meta: LiveKeyMetadata,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
 ) -> Result<Ordering, ValueError> {
     Ok(match operand {
         CompareOperand::Version(operand) => meta.version.cmp(operand),

@@ -3,7 +3,7 @@
 
 use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, KeyValue, RangeResult};
-use super::super::values::{ReadError, ValueError, ValueSource};
+use super::super::values::{KvValueSource, ReadError, ValueError};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use std::ops::ControlFlow;
 pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
 ) -> Result<RangeResult, ReadError> {
     match read_at(range) {
         ReadRevision::Revision(revision) if revision > kv.revision => {
@@ -68,7 +68,7 @@ pub(super) fn select(
     kv: &KvIndex,
     range: &Range,
     read: ReadRevision,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
 ) -> Result<RangeResult, ValueError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
     // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
@@ -192,7 +192,7 @@ mod tests {
     /// A store that fails every read.
     struct FailingStore;
 
-    impl ValueSource for FailingStore {
+    impl KvValueSource for FailingStore {
         fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
             Err(ValueError {
                 at,
@@ -212,14 +212,14 @@ mod tests {
             ..KvRecord::default()
         };
         let at = |main| KvRevision { main, sub: 0 };
-        State::restore(StateImage {
+        State::restore(PersistedStateRecords {
             meta: StateMeta {
                 kv_revision: 4,
                 compact_revision: 3,
                 ..StateMeta::default()
             },
             history: BTreeMap::from([(at(2), record(1)), (at(4), record(2))]),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         })
     }
 

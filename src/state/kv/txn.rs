@@ -6,7 +6,7 @@
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
 use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
-use super::super::values::{ReadError, ValueError, ValueSource};
+use super::super::values::{KvValueSource, ReadError, ValueError};
 use super::compare::all_hold;
 use super::index::KvIndex;
 use super::range_read::{check_revision, read_range};
@@ -22,7 +22,7 @@ use bytes::Bytes;
 pub(in crate::state) fn put(
     kv: &mut KvIndex,
     put: Put,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<Option<KeyValue>, ReadError> {
     check_lease(kv, &put)?;
@@ -40,7 +40,7 @@ pub(in crate::state) fn put(
 pub(in crate::state) fn revoke_lease(
     kv: &mut KvIndex,
     id: i64,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<(), ApplyError> {
     if kv.leases.get(id).is_none() {
@@ -60,7 +60,7 @@ pub(in crate::state) fn revoke_lease(
 pub(in crate::state) fn delete_range(
     kv: &mut KvIndex,
     delete: &DeleteRange,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<DeleteResult, ValueError> {
     let mut writer = KvWriter::new(kv, values, effects);
@@ -78,7 +78,7 @@ pub(in crate::state) fn delete_range(
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
 ) -> Result<TxnResponse, ReadError> {
     let txn = planted_ignore_compaction(txn, kv);
@@ -118,7 +118,7 @@ fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
 pub(in crate::state) fn read_txn(
     kv: &KvIndex,
     txn: &Txn,
-    values: &dyn ValueSource,
+    values: &dyn KvValueSource,
 ) -> Result<TxnResponse, ReadError> {
     assert!(
         txn.reads_only(),
@@ -187,7 +187,7 @@ enum PlannedTxnOp {
 }
 
 impl TxnPlan {
-    fn new(kv: &KvIndex, txn: Txn, values: &dyn ValueSource) -> Result<TxnPlan, ValueError> {
+    fn new(kv: &KvIndex, txn: Txn, values: &dyn KvValueSource) -> Result<TxnPlan, ValueError> {
         let succeeded = all_hold(kv, &txn, values)?;
         let ops = if succeeded { txn.success } else { txn.failure };
         let step = |op| {

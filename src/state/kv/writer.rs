@@ -3,9 +3,11 @@
 
 use super::super::command::{DeleteRange, Put, Range};
 use super::super::effects::ApplyEffects;
-use super::super::outcome::{DeleteResult, KeyValue, RangeResult, StateEvent, StoreWrite};
+use super::super::outcome::{
+    DeleteResult, KeyOrAuthChangeEvent, KeyValue, RangeResult, StoreWrite,
+};
 use super::super::record::{KvRecord, KvRevision};
-use super::super::values::{ValueError, ValueSource};
+use super::super::values::{KvValueSource, ValueError};
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
 use super::version::LiveKeyMetadata;
@@ -23,14 +25,14 @@ pub(super) struct KvWriter<'a> {
 /// The values that are readable while a log entry is being applied. These are the values in the store, plus the values
 /// that the entry itself has written so far.
 struct StoredAndPendingValues<'a> {
-    stored: &'a dyn ValueSource,
+    stored: &'a dyn KvValueSource,
     /// Main revision that the current log entry creates.
     main: i64,
     /// Values that the current log entry has written so far, indexed by sub-revision.
     written: Vec<Bytes>,
 }
 
-impl ValueSource for StoredAndPendingValues<'_> {
+impl KvValueSource for StoredAndPendingValues<'_> {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         if at.main != self.main {
             return self.stored.value(at);
@@ -48,7 +50,7 @@ impl<'a> KvWriter<'a> {
     /// Creates a writer for the key changes that will form the next revision.
     pub(super) fn new(
         kv: &'a mut KvIndex,
-        stored: &'a dyn ValueSource,
+        stored: &'a dyn KvValueSource,
         effects: &'a mut ApplyEffects,
     ) -> KvWriter<'a> {
         let main = kv.revision + 1;
@@ -124,7 +126,7 @@ impl<'a> KvWriter<'a> {
             version,
             lease,
         };
-        let event = StateEvent::Put(key_value(key.clone(), meta, record.value.clone()));
+        let event = KeyOrAuthChangeEvent::Put(key_value(key.clone(), meta, record.value.clone()));
         self.record_change(at, record, event);
         Ok(previous
             .filter(|_| prev_kv)
@@ -158,7 +160,7 @@ impl<'a> KvWriter<'a> {
     /// Deletes an existing key.
     pub(super) fn delete(&mut self, key: Bytes) {
         let at = self.next_revision();
-        let event = StateEvent::Delete(key.clone(), at.main);
+        let event = KeyOrAuthChangeEvent::Delete(key.clone(), at.main);
         let record = KvRecord {
             key,
             tombstone: true,
@@ -177,7 +179,7 @@ impl<'a> KvWriter<'a> {
         }
     }
 
-    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: StateEvent) {
+    fn record_change(&mut self, at: KvRevision, record: KvRecord, event: KeyOrAuthChangeEvent) {
         self.kv.record(at, &record);
         self.values.written.push(record.value.clone());
         self.effects.events.push(event);

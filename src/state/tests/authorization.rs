@@ -29,14 +29,14 @@ fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     };
     let mut users = BTreeMap::from([("alice".into(), UserRecord::default())]);
     users.insert(holder.into(), user);
-    State::restore(StateImage {
+    State::restore(PersistedStateRecords {
         meta: StateMeta {
             auth_enabled: true,
             ..StateMeta::default()
         },
         users,
         roles,
-        ..StateImage::default()
+        ..PersistedStateRecords::default()
     })
 }
 

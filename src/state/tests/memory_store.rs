@@ -2,7 +2,8 @@
 //! them. After a sequence of entries, it holds what a member would find on its disk.
 
 use crate::state::{
-    AppliedEntry, KvRevision, StateImage, StateMeta, StoreWrite, ValueError, ValueSource,
+    AppliedEntry, KvRevision, KvValueSource, PersistedStateRecords, StateMeta, StoreWrite,
+    ValueError,
 };
 #[cfg(simulated)]
 use crate::state::{ApplyError, ApplyResponse, Caller, CallerIdentity, Command, Op, State};
@@ -11,14 +12,14 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::state) struct MemoryStore {
-    image: StateImage,
+    image: PersistedStateRecords,
     values: BTreeMap<KvRevision, Bytes>,
 }
 
 impl MemoryStore {
     /// Creates an in-memory store from the records in `image`. An image contains no values of keys, so the new store
     /// has none either.
-    pub(in crate::state) fn from_image(image: StateImage) -> MemoryStore {
+    pub(in crate::state) fn from_image(image: PersistedStateRecords) -> MemoryStore {
         MemoryStore {
             image,
             ..MemoryStore::default()
@@ -57,12 +58,12 @@ impl MemoryStore {
     }
 
     /// Returns the stored state.
-    pub(in crate::state) fn image(&self) -> StateImage {
+    pub(in crate::state) fn image(&self) -> PersistedStateRecords {
         self.image.clone()
     }
 }
 
-impl ValueSource for MemoryStore {
+impl KvValueSource for MemoryStore {
     fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
         let value = self.values.get(&at).cloned();
         value.ok_or_else(|| ValueError {

@@ -216,7 +216,7 @@ struct TestMember {
 impl TestMember {
     /// Creates a member with auth enabled and the users `root` and `alice`.
     fn new() -> TestMember {
-        let state = State::restore(StateImage::default());
+        let state = State::restore(PersistedStateRecords::default());
         let mut member = TestMember {
             state,
             store: MemoryStore::default(),
@@ -353,7 +353,12 @@ fn root_grant() -> Op {
 
 /// Whether the stored user and role records give `user` the `wanted` access to `key`. This is a simple reference
 /// implementation, which uses neither merged intervals nor the permission cache.
-fn records_allow(image: &StateImage, user: &UserName, key: &[u8], wanted: PermissionKind) -> bool {
+fn records_allow(
+    image: &PersistedStateRecords,
+    user: &UserName,
+    key: &[u8],
+    wanted: PermissionKind,
+) -> bool {
     let Some(user) = image.users.get(user) else {
         return false;
     };
@@ -420,7 +425,7 @@ fn assert_access_matches_records(member: &TestMember) {
 
 /// Returns the parts of `image` from which the hash of the auth store is computed: the auth metadata, the users, the
 /// roles and the tokens.
-fn auth_part(image: &StateImage) -> impl PartialEq + use<> {
+fn auth_part(image: &PersistedStateRecords) -> impl PartialEq + use<> {
     let StateMeta {
         auth_enabled,
         auth_revision,

@@ -135,7 +135,7 @@ impl V2AuthStore {
 /// role names. Later it checks the request against the key patterns of the roles. As in etcd, each step uses the
 /// member's latest state, so the two steps may see different states.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CallerRoles {
+pub enum V2CallerRoleNames {
     /// The caller may access all keys, because it is an admin or auth is disabled.
     Unrestricted,
     /// The caller may access the keys that any of these roles allows.
@@ -147,9 +147,9 @@ impl V2State {
     ///
     /// # Errors
     /// Returns [`V2Rejection::Again`] if the caller's password must be verified again.
-    pub fn caller_roles(&self, caller: &Caller) -> Result<CallerRoles, V2Rejection> {
+    pub fn caller_roles(&self, caller: &Caller) -> Result<V2CallerRoleNames, V2Rejection> {
         if !self.auth.enabled {
-            return Ok(CallerRoles::Unrestricted);
+            return Ok(V2CallerRoleNames::Unrestricted);
         }
         let roles = match self.auth.resolve_user(caller)? {
             Some(user) => self.auth.roles_of(user),
@@ -157,23 +157,23 @@ impl V2State {
         };
         let is_admin = roles.iter().any(|name| name.as_str() == ROOT);
         Ok(match is_admin {
-            true => CallerRoles::Unrestricted,
-            false => CallerRoles::Roles(roles),
+            true => V2CallerRoleNames::Unrestricted,
+            false => V2CallerRoleNames::Roles(roles),
         })
     }
 
     /// Whether a caller who holds `caller_roles` is allowed to read the v2 keys in `scope`.
-    pub fn lets_read(&self, caller_roles: &CallerRoles, scope: &V2KeyScope) -> bool {
+    pub fn lets_read(&self, caller_roles: &V2CallerRoleNames, scope: &V2KeyScope) -> bool {
         self.may_read(&self.access_of(caller_roles), scope)
     }
 
     /// Whether a caller who holds `caller_roles` is allowed to make the v2 write `write`.
-    pub fn lets_write(&self, caller_roles: &CallerRoles, write: &KeyWrite) -> bool {
+    pub fn lets_write(&self, caller_roles: &V2CallerRoleNames, write: &KeyWrite) -> bool {
         self.may_write(&self.access_of(caller_roles), write)
     }
 
-    fn access_of(&self, caller_roles: &CallerRoles) -> V2KeyAccess<'_> {
-        let CallerRoles::Roles(names) = caller_roles else {
+    fn access_of(&self, caller_roles: &V2CallerRoleNames) -> V2KeyAccess<'_> {
+        let V2CallerRoleNames::Roles(names) = caller_roles else {
             return V2KeyAccess::Unrestricted;
         };
         let roles = names.iter().filter_map(|name| self.auth.roles.get(name));

@@ -1,7 +1,7 @@
 //! Users, roles and the auth flag of the v2 API. A change to them is first planned: it is validated and its writes are
 //! computed. Planning changes no state, so it can run either at apply or on the member that receives the request.
 
-use super::command::{AuthChange, AuthWrite, RecordChange, RoleChange, UserChange, UserWrite};
+use super::command::{AuthChange, AuthWrite, RoleChange, UserChange, UserOrRoleChange, UserWrite};
 use super::error::AuthError;
 use super::record::{Role, User};
 use crate::state::name::{ROOT, RoleName, UserName};
@@ -68,7 +68,7 @@ impl V2AuthStore {
             }
             AuthChange::DeleteUser(name) => Ok(AuthChangePlan::done(AuthWrite::User(
                 name.clone(),
-                RecordChange::Delete,
+                UserOrRoleChange::Delete,
             ))),
             AuthChange::PutRole(change) => self.put_role(change),
             AuthChange::DeleteRole(name) if name.as_str() == ROOT => {
@@ -79,7 +79,7 @@ impl V2AuthStore {
             }
             AuthChange::DeleteRole(name) => Ok(AuthChangePlan::done(AuthWrite::Role(
                 name.clone(),
-                RecordChange::Delete,
+                UserOrRoleChange::Delete,
             ))),
         }
     }
@@ -106,8 +106,10 @@ impl V2AuthStore {
         let mut plan = AuthChangePlan::done(AuthWrite::Enabled(true));
         let guest = RoleName::from(GUEST);
         if !self.roles.contains_key(&guest) {
-            plan.writes
-                .insert(0, AuthWrite::Role(guest, RecordChange::Create(root_role())));
+            plan.writes.insert(
+                0,
+                AuthWrite::Role(guest, UserOrRoleChange::Create(root_role())),
+            );
         }
         Ok(plan)
     }
@@ -134,7 +136,7 @@ impl V2AuthStore {
                 }
                 // etcd reports a user as newly created only if the request named no roles.
                 let answer = AuthChangeResponse::User(name.clone(), roles.clone(), !has_roles);
-                let write = RecordChange::Create(UserWrite { password, roles });
+                let write = UserOrRoleChange::Create(UserWrite { password, roles });
                 Ok(AuthChangePlan {
                     writes: vec![AuthWrite::User(name.clone(), write)],
                     answer,
@@ -166,7 +168,7 @@ impl V2AuthStore {
         }
         let password = change.password.clone();
         let password = password.unwrap_or_else(|| user.password.clone());
-        let write = RecordChange::Update(UserWrite {
+        let write = UserOrRoleChange::Update(UserWrite {
             password,
             roles: roles.clone(),
         });
@@ -199,8 +201,8 @@ impl V2AuthStore {
             ),
         };
         let write = match is_new {
-            true => RecordChange::Create(role.clone()),
-            false => RecordChange::Update(role.clone()),
+            true => UserOrRoleChange::Create(role.clone()),
+            false => UserOrRoleChange::Update(role.clone()),
         };
         Ok(AuthChangePlan {
             writes: vec![AuthWrite::Role(name.clone(), write)],

@@ -206,14 +206,14 @@ pub enum AuthWrite {
     /// Enables v2 auth if the value is `true`, and disables it if the value is `false`.
     Enabled(bool),
     /// Creates, updates or deletes a user.
-    User(UserName, RecordChange<UserWrite>),
+    User(UserName, UserOrRoleChange<UserWrite>),
     /// Creates, updates or deletes a role.
-    Role(RoleName, RecordChange<Role>),
+    Role(RoleName, UserOrRoleChange<Role>),
 }
 
 /// A change to the stored record of a v2 user or a v2 role. The record is created, updated or deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RecordChange<T> {
+pub enum UserOrRoleChange<T> {
     /// Creates the record of the user or role. The record must not exist yet.
     Create(T),
     /// Replaces the record of the user or role. The record must already exist.

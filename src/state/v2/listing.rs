@@ -9,13 +9,13 @@ use super::record::{V2KeyEvent, V2TreeNode};
 
 /// Result of a v2 read: a key, or a directory with its descendants to the requested depth.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeListing {
+pub struct V2KeyOrDirectoryListing {
     /// Path of the node.
     pub path: Path,
     /// The key or directory at `path`.
     pub node: V2TreeNode,
     /// Direct children of the node, sorted by path.
-    pub nodes: Vec<NodeListing>,
+    pub nodes: Vec<V2KeyOrDirectoryListing>,
 }
 
 impl V2State {
@@ -26,7 +26,11 @@ impl V2State {
     /// # Errors
     /// Returns [`V2Rejection::Denied`] if the caller may not read `scope`, [`V2Rejection::Again`] if the caller's
     /// password must be verified again, and [`V2Rejection::Key`] if the path cannot be resolved.
-    pub fn read(&self, caller: &Caller, scope: &V2KeyScope) -> Result<NodeListing, V2Rejection> {
+    pub fn read(
+        &self,
+        caller: &Caller,
+        scope: &V2KeyScope,
+    ) -> Result<V2KeyOrDirectoryListing, V2Rejection> {
         let access = self.auth.access(caller)?;
         if !self.may_read(&access, scope) {
             return Err(V2Rejection::Denied);
@@ -38,7 +42,7 @@ impl V2State {
             true => self.listing(path, scope.recursive, &access),
             false => Vec::new(),
         };
-        Ok(NodeListing {
+        Ok(V2KeyOrDirectoryListing {
             path: path.clone(),
             node,
             nodes,
@@ -47,7 +51,12 @@ impl V2State {
 
     /// Lists the children of the directory `path`. Hidden children are omitted, and so are children that `access` does
     /// not allow the caller to read. The depth of the recursion is limited, because paths have a maximum depth.
-    fn listing(&self, path: &Path, recursive: bool, access: &V2KeyAccess<'_>) -> Vec<NodeListing> {
+    fn listing(
+        &self,
+        path: &Path,
+        recursive: bool,
+        access: &V2KeyAccess<'_>,
+    ) -> Vec<V2KeyOrDirectoryListing> {
         let is_visible = |(path, node): &(&Path, &V2TreeNode)| {
             let scope = V2KeyScope {
                 slash: node.is_directory(),
@@ -56,7 +65,7 @@ impl V2State {
             !path.is_hidden() && access.read_level(&scope) != V2AccessLevel::Nothing
         };
         let children = self.tree.children(path).filter(is_visible);
-        let children = children.map(|(path, node)| NodeListing {
+        let children = children.map(|(path, node)| V2KeyOrDirectoryListing {
             path: path.clone(),
             node: node.clone(),
             nodes: match recursive && node.is_directory() {

@@ -22,11 +22,11 @@ mod write;
 #[cfg(test)]
 mod tests;
 
-pub use access::CallerRoles;
+pub use access::V2CallerRoleNames;
 pub use auth::{AuthChangePlan, AuthChangeResponse};
 pub use command::*;
 pub use error::*;
-pub use listing::NodeListing;
+pub use listing::V2KeyOrDirectoryListing;
 pub use path::{Path, V2KeyScope};
 pub use record::*;
 
@@ -61,8 +61,8 @@ pub enum V2Response {
 
 impl V2State {
     /// Builds the v2 state from its stored form.
-    pub(in crate::state) fn restore(image: V2StateImage) -> V2State {
-        let V2StateImage {
+    pub(in crate::state) fn restore(image: PersistedV2StateRecords) -> V2State {
+        let PersistedV2StateRecords {
             meta,
             nodes,
             users,
@@ -82,8 +82,8 @@ impl V2State {
     }
 
     /// Returns the v2 state in its stored form.
-    pub(in crate::state) fn image(&self) -> V2StateImage {
-        V2StateImage {
+    pub(in crate::state) fn image(&self) -> PersistedV2StateRecords {
+        PersistedV2StateRecords {
             meta: self.meta,
             nodes: self.tree.nodes(),
             users: self.auth.users.clone().into_iter().collect(),

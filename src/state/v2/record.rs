@@ -1,4 +1,4 @@
-//! The row types in which the v2 state is stored, and [`V2StateImage`], the complete stored v2 state.
+//! The row types in which the v2 state is stored, and [`PersistedV2StateRecords`], the complete stored v2 state.
 
 use super::path::Path;
 use crate::state::name::{RoleName, UserName};
@@ -164,7 +164,7 @@ pub enum V2Row {
 
 /// The complete v2 state in its stored form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct V2StateImage {
+pub struct PersistedV2StateRecords {
     /// The v2 index and other metadata.
     pub meta: V2StateMeta,
     /// All nodes except the root, by path.
@@ -178,7 +178,7 @@ pub struct V2StateImage {
     pub events: BTreeMap<u64, V2KeyEvent>,
 }
 
-impl V2StateImage {
+impl PersistedV2StateRecords {
     /// Applies one row write to this stored state: inserts, replaces or deletes the row.
     pub fn put(&mut self, row: V2Row) {
         match row {

@@ -2,7 +2,7 @@
 
 use super::V2State;
 use super::auth::{AuthChangePlan, root_role};
-use super::command::{AuthChange, AuthWrite, Caller, RecordChange, UserWrite};
+use super::command::{AuthChange, AuthWrite, Caller, UserOrRoleChange, UserWrite};
 use super::error::{AuthError, V2Rejection};
 use super::record::{Role, User, V2Row};
 use crate::state::name::{ROOT, RoleName, UserName};
@@ -33,20 +33,26 @@ impl V2State {
                     self.auth.enabled = enabled;
                     self.meta.auth_enabled = enabled;
                 }
-                AuthWrite::User(name, RecordChange::Delete) => {
+                AuthWrite::User(name, UserOrRoleChange::Delete) => {
                     self.auth.users.remove(&name);
                     rows.push(V2Row::User(name, None));
                 }
-                AuthWrite::User(name, RecordChange::Create(user) | RecordChange::Update(user)) => {
+                AuthWrite::User(
+                    name,
+                    UserOrRoleChange::Create(user) | UserOrRoleChange::Update(user),
+                ) => {
                     let user = self.user_record(&name, user);
                     self.auth.users.insert(name.clone(), user.clone());
                     rows.push(V2Row::User(name, Some(user)));
                 }
-                AuthWrite::Role(name, RecordChange::Delete) => {
+                AuthWrite::Role(name, UserOrRoleChange::Delete) => {
                     self.auth.roles.remove(&name);
                     rows.push(V2Row::Role(name, None));
                 }
-                AuthWrite::Role(name, RecordChange::Create(role) | RecordChange::Update(role)) => {
+                AuthWrite::Role(
+                    name,
+                    UserOrRoleChange::Create(role) | UserOrRoleChange::Update(role),
+                ) => {
                     self.auth.roles.insert(name.clone(), role.clone());
                     rows.push(V2Row::Role(name, Some(role)));
                 }
@@ -60,12 +66,14 @@ impl V2State {
             AuthWrite::Enabled(_) => return Ok(()),
             AuthWrite::User(name, put) => (
                 self.auth.users.contains_key(name),
-                matches!(put, RecordChange::Create(_)).then(|| AuthError::UserExists(name.clone())),
+                matches!(put, UserOrRoleChange::Create(_))
+                    .then(|| AuthError::UserExists(name.clone())),
                 AuthError::NoUser(name.clone()),
             ),
             AuthWrite::Role(name, put) => (
                 self.auth.roles.contains_key(name),
-                matches!(put, RecordChange::Create(_)).then(|| AuthError::RoleExists(name.clone())),
+                matches!(put, UserOrRoleChange::Create(_))
+                    .then(|| AuthError::RoleExists(name.clone())),
                 AuthError::NoRole(name.clone()),
             ),
         };

@@ -7,7 +7,7 @@ use crate::state::name::{RoleName, UserName};
 /// Test fixture: a v2 state machine, together with the database rows that a store would hold for it.
 struct V2Fixture {
     state: V2State,
-    stored: V2StateImage,
+    stored: PersistedV2StateRecords,
 }
 
 /// Creates a fixture whose v2 index starts at 0, so that the first change has index 1.
@@ -17,9 +17,9 @@ impl Default for V2Fixture {
             index: 0,
             ..V2StateMeta::default()
         };
-        let stored = V2StateImage {
+        let stored = PersistedV2StateRecords {
             meta,
-            ..V2StateImage::default()
+            ..PersistedV2StateRecords::default()
         };
         V2Fixture {
             state: V2State::restore(stored.clone()),

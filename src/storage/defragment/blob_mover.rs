@@ -26,8 +26,8 @@ const BYTES_PER_SYNC: u64 = if cfg!(simulated) { 1 << 10 } else { 4 << 20 };
 /// the key versions, and moves their large values into gaps nearer the start of the file.
 pub(crate) struct BlobMover {
     defragmenter: BlobDefragmenter,
-    log: UnexaminedRows<u64>,
-    versions: UnexaminedRows<(i64, i64)>,
+    log: RemainingRowScanRange<u64>,
+    versions: RemainingRowScanRange<(i64, i64)>,
     /// Size in bytes of the values that were moved since this pass last asked for a sync of the store.
     unsynced_bytes: u64,
 }
@@ -42,7 +42,7 @@ pub(crate) struct BlobMoveStep {
 
 /// Range of keys in one table that a [`BlobMover`] has yet to examine. The end of the range is fixed when the scan
 /// starts. Rows that are added later lie beyond it, so the scan finishes even under constant writes.
-struct UnexaminedRows<K> {
+struct RemainingRowScanRange<K> {
     start: Bound<K>,
     /// Last key of the range, or `None` if no rows are left.
     last: Option<K>,
@@ -78,8 +78,8 @@ impl Storage {
             let store = file.database.begin_read()?;
             Ok(Some(BlobMover {
                 defragmenter,
-                log: UnexaminedRows::all(&store, LOG)?,
-                versions: UnexaminedRows::all(&store, KV)?,
+                log: RemainingRowScanRange::all(&store, LOG)?,
+                versions: RemainingRowScanRange::all(&store, KV)?,
                 unsynced_bytes: 0,
             }))
         })
@@ -139,12 +139,12 @@ impl BlobMover {
     }
 }
 
-impl<K: BlobReferencingTableKey> UnexaminedRows<K> {
+impl<K: BlobReferencingTableKey> RemainingRowScanRange<K> {
     fn all(store: &ReadTransaction, table: ChecksummedTable<K>) -> Result<Self, StorageError> {
         let rows = store.open_table(table)?;
         let last = rows.last()?.map(|(key, _)| key.value());
         let start = Bound::Unbounded;
-        Ok(UnexaminedRows { start, last })
+        Ok(RemainingRowScanRange { start, last })
     }
 
     /// Examines the next batch of rows of `table`, and moves their large values out of the part of the blob file that

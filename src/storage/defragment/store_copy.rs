@@ -5,7 +5,7 @@
 //! changes in the meantime is copied again. A background task does that until few changed rows are left. The store's
 //! single writer (the event loop) copies the rest.
 
-use super::table_copy::{CopyStep, CopyableTable, TABLES};
+use super::table_copy::{CopyableTable, StoreCopyBatch, TABLES};
 use crate::planted::{Bug, planted};
 use crate::storage::changed_rows::RowsChangedDuringCopy;
 use crate::storage::panic_guard::{PanicGuard, StoreHealth};
@@ -182,8 +182,8 @@ fn guard<T>(work: impl FnOnce() -> Result<T, StorageError>) -> Result<T, Storage
     StoreHealth::default().guard(work)
 }
 
-fn begin_step(old: &StoreFile, new: &StoreFile) -> Result<CopyStep, StorageError> {
-    Ok(CopyStep {
+fn begin_step(old: &StoreFile, new: &StoreFile) -> Result<StoreCopyBatch, StorageError> {
+    Ok(StoreCopyBatch {
         from: old.database.begin_read()?,
         to: PanicGuard::new(new.database.begin_write()?),
         rows: 0,
@@ -204,7 +204,7 @@ fn take_changed_keys(changed: &RowsChangedDuringCopy) -> KeysToCopy {
 
 /// Copies the rows that `keys` lists to the new database file, until `step` reaches its limit of rows or bytes. Removes
 /// the keys of the copied rows from `keys`.
-fn copy_changed(step: &mut CopyStep, keys: &mut KeysToCopy) -> Result<(), StorageError> {
+fn copy_changed(step: &mut StoreCopyBatch, keys: &mut KeysToCopy) -> Result<(), StorageError> {
     for (table, keys) in keys.iter_mut() {
         TABLES[*table].copy_changed(step, keys)?;
     }

@@ -25,14 +25,14 @@ const STEP_BYTES: usize = 2 << 20;
 
 /// The state of one step in which a defragmentation copies rows to a new database file. It holds a read transaction on
 /// the store, a write transaction on the new file, and the amount of data copied so far.
-pub(super) struct CopyStep {
+pub(super) struct StoreCopyBatch {
     pub(super) from: ReadTransaction,
     pub(super) to: PanicGuard<WriteTransaction>,
     pub(super) rows: usize,
     pub(super) bytes: usize,
 }
 
-impl CopyStep {
+impl StoreCopyBatch {
     /// Whether the step has reached its limit of rows or bytes.
     pub(super) fn is_full(&self) -> bool {
         self.rows >= STEP_ROWS || self.bytes >= STEP_BYTES
@@ -64,7 +64,7 @@ pub(super) trait CopyableTable {
     /// table was reached.
     fn copy_next(
         &self,
-        step: &mut CopyStep,
+        step: &mut StoreCopyBatch,
         cursor: &mut Option<Vec<u8>>,
     ) -> Result<bool, StorageError>;
 
@@ -75,13 +75,13 @@ pub(super) trait CopyableTable {
     /// rows or bytes. If a row no longer exists in the store, it is removed from the new file.
     fn copy_changed(
         &self,
-        step: &mut CopyStep,
+        step: &mut StoreCopyBatch,
         keys: &mut Vec<Vec<u8>>,
     ) -> Result<(), StorageError>;
 
     /// Checks that the table has the same number of rows in the store and in its defragmented copy. Without this check,
     /// a damaged page could make the copy lose rows unnoticed.
-    fn check_row_count(&self, step: &CopyStep) -> Result<(), StorageError>;
+    fn check_row_count(&self, step: &StoreCopyBatch) -> Result<(), StorageError>;
 }
 
 impl<K: PrintableTableKey> CopyableTable for ChecksummedTable<K> {
@@ -91,7 +91,7 @@ impl<K: PrintableTableKey> CopyableTable for ChecksummedTable<K> {
 
     fn copy_next(
         &self,
-        step: &mut CopyStep,
+        step: &mut StoreCopyBatch,
         cursor: &mut Option<Vec<u8>>,
     ) -> Result<bool, StorageError> {
         let Some(old) = step.source(*self)? else {
@@ -127,7 +127,7 @@ impl<K: PrintableTableKey> CopyableTable for ChecksummedTable<K> {
 
     fn copy_changed(
         &self,
-        step: &mut CopyStep,
+        step: &mut StoreCopyBatch,
         keys: &mut Vec<Vec<u8>>,
     ) -> Result<(), StorageError> {
         let Some(old) = step.source(*self)? else {
@@ -157,7 +157,7 @@ impl<K: PrintableTableKey> CopyableTable for ChecksummedTable<K> {
         put_in_order(&mut new, rows, |_, _| {})
     }
 
-    fn check_row_count(&self, step: &CopyStep) -> Result<(), StorageError> {
+    fn check_row_count(&self, step: &StoreCopyBatch) -> Result<(), StorageError> {
         let Some(old) = step.source(*self)? else {
             return Ok(());
         };

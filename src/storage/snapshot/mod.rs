@@ -18,7 +18,7 @@ use super::row_checksum::{ChecksummedTable, PrintableTableKey, append_checksum, 
 use super::tables::{KV, LEASES, MEMBERS, META, ROLES, STATE_KEY, TOKENS, USERS, V2};
 use super::version::inline_row;
 use super::{Storage, StorageError, StoreFile, record};
-use crate::state::StateImage;
+use crate::state::PersistedStateRecords;
 use bytes::Bytes;
 use raft::eraftpb::ConfState;
 use redb::{ReadTransaction, ReadableDatabase as _, TableError};
@@ -200,7 +200,7 @@ impl Storage {
 
 impl StoreSnapshot {
     /// Reads the snapshot's replicated state, except for the key versions in the `kv` table.
-    fn without_versions(&self) -> Result<StateImage, StorageError> {
+    fn without_versions(&self) -> Result<PersistedStateRecords, StorageError> {
         self.health.guard(|| {
             let state = MetaTable::open(&self.store)?.row(STATE_KEY)?;
             load::load_without_versions(&self.store, record::decode_meta(&state)?)

@@ -4,7 +4,7 @@
 
 use super::{EncodedSnapshotRow, SnapshotRowKey, SnapshotRowTable};
 use crate::planted::{Bug, planted};
-use crate::state::{StateImage, StateMeta};
+use crate::state::{PersistedStateRecords, StateMeta};
 use crate::storage::blobs::{BLOB_BYTES_MIN, split};
 use crate::storage::bulk_insert::put_in_order;
 use crate::storage::load::{blobs_in, load_image};
@@ -202,7 +202,7 @@ impl TransactionTables<'_> {
     pub(crate) fn install(
         &mut self,
         snapshot: &SnapshotMetadata,
-    ) -> Result<StateImage, StorageError> {
+    ) -> Result<PersistedStateRecords, StorageError> {
         let meta = self.swap_in_staged(snapshot)?;
         let read = || load_image(self.transaction, meta, &mut Vec::new());
         let read = self.health.guard(read);

@@ -5,9 +5,9 @@ use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::mvccpb;
 use crate::state::v2;
 use crate::state::{
-    DeleteRange, KvRevision, LeaseGrant, LeaseRecord, Op, PasswordHash, Permission, PermissionKind,
-    Put, RawRange, State, StateImage, StateMeta, UserAdd, UserRecord, ValueSource as _,
-    merge_role_rows,
+    DeleteRange, KvRevision, KvValueSource as _, LeaseGrant, LeaseRecord, Op, PasswordHash,
+    Permission, PermissionKind, PersistedStateRecords, Put, RawRange, State, StateMeta, UserAdd,
+    UserRecord, merge_role_rows,
 };
 use crate::storage::{BackupError, BackupFile, BackupStream, Storage};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::Cursor;
 
-fn new_store() -> (Storage, StateImage) {
+fn new_store() -> (Storage, PersistedStateRecords) {
     let (store, journal) = (
         SharedMemoryBackend::default(),
         SharedMemoryBackend::default(),
@@ -117,7 +117,7 @@ fn v3_data_survives_backup_and_restore() {
         merge_role_rows(after.roles.clone()),
         merge_role_rows(before.roles)
     );
-    let expected = StateImage {
+    let expected = PersistedStateRecords {
         meta: StateMeta {
             generation: after.meta.generation,
             digest: after.meta.digest,
@@ -130,7 +130,7 @@ fn v3_data_survives_backup_and_restore() {
         members: IDENTITY.members.iter().cloned().collect(),
         history: before.history,
         // Like etcd's snapshots, a backup has no v2 data.
-        v2: v2::V2StateImage::default(),
+        v2: v2::PersistedV2StateRecords::default(),
     };
     assert_eq!(after, expected);
     let values = |storage: &Storage| {

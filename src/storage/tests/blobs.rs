@@ -2,7 +2,7 @@
 
 use super::journal::InMemoryMemberFiles;
 use super::{append, entries};
-use crate::state::{KvRecord, KvRevision, StateMeta, StoreWrite, ValueSource as _};
+use crate::state::{KvRecord, KvRevision, KvValueSource as _, StateMeta, StoreWrite};
 use crate::storage::blobs::{BLOB_BYTES_MIN, BY_REFERENCE_BYTES_MIN};
 use crate::storage::{CommitDurability, SnapshotCursor as SnapshotPlace, Storage, StorageError};
 use bytes::Bytes;

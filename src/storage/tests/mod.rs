@@ -13,9 +13,9 @@ use super::tables::FORMAT_KEY;
 use super::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage, StorageError};
 use crate::platform::Disk;
 use crate::state::{
-    Authenticate, Caller, Command, KvRecord, KvRevision, MemberRecord, Op, PasswordHash,
-    Permission, PermissionKind, Put, RawRange, State, StateImage, StoreWrite, TokenKind,
-    TokenLimits, UserAdd, ValueSource as _, Version, v2,
+    Authenticate, Caller, Command, KvRecord, KvRevision, KvValueSource as _, MemberRecord, Op,
+    PasswordHash, Permission, PermissionKind, PersistedStateRecords, Put, RawRange, State,
+    StoreWrite, TokenKind, TokenLimits, UserAdd, Version, v2,
 };
 use bytes::Bytes;
 use raft::eraftpb::{Entry, HardState};
@@ -102,9 +102,9 @@ fn new_store_is_empty_except_for_the_initial_cluster_members() {
         let (_, loaded) = dir.open();
         assert_eq!(loaded.conf_state.voters, [1, 2, 3]);
         assert_eq!((loaded.first_index, loaded.last_index), (1, 0));
-        let image = StateImage {
+        let image = PersistedStateRecords {
             members: IDENTITY.members.iter().cloned().collect(),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         };
         assert_eq!(loaded.image, image);
     }
@@ -309,7 +309,7 @@ fn commit_index_above_the_last_log_index_is_reported_as_corruption() {
 
 /// Appends one log entry for each of `ops` to `storage`, applies the operations, and syncs the store. The store's log
 /// must be empty beforehand, and every operation must succeed. Returns the resulting state.
-fn apply(storage: &Storage, image: StateImage, ops: Vec<Op>) -> State {
+fn apply(storage: &Storage, image: PersistedStateRecords, ops: Vec<Op>) -> State {
     let mut state = State::restore(image);
     let count = ops.len() as u64;
     append(storage, &entries(1..=count, 1), 0, count);

@@ -5,7 +5,7 @@ mod replay;
 
 use super::blobs::{BlobChangeSet, BlobFile, join, should_journal_by_reference, split};
 use super::bulk_insert::put_in_order;
-use super::changed_rows::{RowChangeTracker, TransactionRowRecorder};
+use super::changed_rows::{ChangedRowKeyCollector, RowChangeTracker};
 use super::entry::entry_row;
 use super::journal::{Journal, WriteBuffer};
 use super::panic_guard::{PanicGuard, StoreHealth};
@@ -60,7 +60,7 @@ pub(crate) struct StoreTransaction {
     blobs: RefCell<BlobChangeSet>,
     /// The applied index that this transaction stores, if any.
     applied: Cell<Option<u64>>,
-    row_changes: TransactionRowRecorder,
+    row_changes: ChangedRowKeyCollector,
     shared: SharedTransactionState,
     health: StoreHealth,
 }
@@ -238,7 +238,7 @@ pub(crate) struct TransactionTables<'t> {
     applied: &'t Cell<Option<u64>>,
     /// Recorder for the keys of changed rows. Every change must be recorded, because a running defragmentation would
     /// otherwise leave the change out of its copy of the database.
-    pub(super) row_changes: &'t TransactionRowRecorder,
+    pub(super) row_changes: &'t ChangedRowKeyCollector,
     pub(super) health: &'t StoreHealth,
     pub(super) meta: Option<PanicGuardedTable<'t, &'static str>>,
     pub(super) log: Option<PanicGuardedTable<'t, u64>>,

@@ -5,8 +5,8 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_v2_request::{Caller as PbCaller, Op as PbOp};
 use crate::pb::gatehousepb::v2_auth_write::What;
 use crate::state::v2::{
-    AuthChange, AuthWrite, Caller, Command, KeyWrite, Op, Path, RecordChange, RoleChange,
-    UserChange, UserWrite, V2WriteConditions, V2WriteMethod,
+    AuthChange, AuthWrite, Caller, Command, KeyWrite, Op, Path, RoleChange, UserChange,
+    UserOrRoleChange, UserWrite, V2WriteConditions, V2WriteMethod,
 };
 use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
@@ -202,18 +202,18 @@ fn auth_write_from_pb(write: pb::V2AuthWrite) -> Option<AuthWrite> {
     })
 }
 
-fn put_to_pb<T>(put: &RecordChange<T>) -> (pb::V2Put, Option<&T>) {
+fn put_to_pb<T>(put: &UserOrRoleChange<T>) -> (pb::V2Put, Option<&T>) {
     match put {
-        RecordChange::Create(record) => (pb::V2Put::Create, Some(record)),
-        RecordChange::Update(record) => (pb::V2Put::Update, Some(record)),
-        RecordChange::Delete => (pb::V2Put::Delete, None),
+        UserOrRoleChange::Create(record) => (pb::V2Put::Create, Some(record)),
+        UserOrRoleChange::Update(record) => (pb::V2Put::Update, Some(record)),
+        UserOrRoleChange::Delete => (pb::V2Put::Delete, None),
     }
 }
 
-fn put_from_pb<T>(put: pb::V2Put, record: Option<T>) -> Option<RecordChange<T>> {
+fn put_from_pb<T>(put: pb::V2Put, record: Option<T>) -> Option<UserOrRoleChange<T>> {
     Some(match put {
-        pb::V2Put::Create => RecordChange::Create(record?),
-        pb::V2Put::Update => RecordChange::Update(record?),
-        pb::V2Put::Delete => RecordChange::Delete,
+        pb::V2Put::Create => UserOrRoleChange::Create(record?),
+        pb::V2Put::Update => UserOrRoleChange::Update(record?),
+        pb::V2Put::Delete => UserOrRoleChange::Delete,
     })
 }

@@ -123,11 +123,11 @@ fn change() -> impl Strategy<Value = AuthChange> {
 
 fn put<T: Clone + std::fmt::Debug>(
     record: impl Strategy<Value = T>,
-) -> impl Strategy<Value = RecordChange<T>> {
+) -> impl Strategy<Value = UserOrRoleChange<T>> {
     (record, 0..3).prop_map(|(record, kind)| match kind {
-        0 => RecordChange::Create(record),
-        1 => RecordChange::Update(record),
-        _ => RecordChange::Delete,
+        0 => UserOrRoleChange::Create(record),
+        1 => UserOrRoleChange::Update(record),
+        _ => UserOrRoleChange::Delete,
     })
 }
 

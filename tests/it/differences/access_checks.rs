@@ -4,7 +4,7 @@
 use super::fixture::describe;
 use super::predicates::{has_nested_txn, has_put_with_prev_kv, is_empty_range};
 use super::requests::{grant, put, txn};
-use super::{ActionToResynchroniseServers, DifferenceCheck, DifferingResponses};
+use super::{ActionToResynchroniseServers, DifferingResponses, EtcdDifferenceTest};
 use crate::differential::request::Request;
 use gatehouse::pb::etcdserverpb as pb;
 use pb::request_op::Request as Op;
@@ -12,8 +12,8 @@ use pb::request_op::Request as Op;
 const DENIED: &str = "PermissionDenied: permission denied";
 const USER_EMPTY: &str = "InvalidArgument: user name is empty";
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
-    DifferenceCheck {
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
+    EtcdDifferenceTest {
         id: "compact-by-anybody",
         run: |guarded| {
             Box::pin(async {
@@ -40,7 +40,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "nested-txn",
         run: |guarded| {
             Box::pin(async {
@@ -56,7 +56,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "prev-kv-in-txn",
         run: |guarded| {
             Box::pin(async {
@@ -73,7 +73,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "grant-without-keys",
         run: |guarded| {
             Box::pin(async {
@@ -87,7 +87,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: Some(explain_empty_grant),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "status-anonymous",
         run: |guarded| {
             Box::pin(async { describe(guarded.anonymous.status(pb::StatusRequest {}).await) })

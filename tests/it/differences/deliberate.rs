@@ -3,7 +3,7 @@
 use super::fixture::describe;
 use super::predicates::{has_empty_range, is_empty_txn};
 use super::requests::{grant, put, range, txn};
-use super::{ActionToResynchroniseServers, DifferenceCheck, DifferingResponses};
+use super::{ActionToResynchroniseServers, DifferingResponses, EtcdDifferenceTest};
 use crate::differential::request::{PermissionEntry, Request};
 use gatehouse::pb::authpb;
 use gatehouse::pb::etcdserverpb as pb;
@@ -14,8 +14,8 @@ use std::time::Duration;
 const USER_EMPTY: &str = "InvalidArgument: user name is empty";
 const DENIED: &str = "PermissionDenied: permission denied";
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
-    DifferenceCheck {
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
+    EtcdDifferenceTest {
         id: "empty-txn",
         run: |guarded| Box::pin(async { describe(guarded.anonymous.txn(txn(vec![])).await) }),
         explains: Some(|difference| {
@@ -24,7 +24,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::RetryOnGatehouse)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "user-get-nobody",
         run: |guarded| {
             Box::pin(async {
@@ -42,7 +42,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "empty-range",
         run: |guarded| {
             Box::pin(async {
@@ -57,7 +57,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::RetryOnEtcd)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "auth-status-bad-token",
         run: |guarded| {
             Box::pin(async {
@@ -74,7 +74,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "grant-again",
         run: |guarded| {
             Box::pin(async {
@@ -87,7 +87,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: Some(explain_repeated_grant),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "grant-order",
         run: |guarded| {
             Box::pin(async {
@@ -106,7 +106,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             (etcd == ours).then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "deep-txn",
         run: |guarded| {
             Box::pin(async {
@@ -117,7 +117,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "unknown-comparison",
         run: |guarded| {
             Box::pin(async {
@@ -135,7 +135,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "sort-without-order",
         run: |guarded| {
             Box::pin(async {
@@ -159,7 +159,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             (unsaid && both).then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "token-from-the-future",
         run: |guarded| {
             Box::pin(async {
@@ -175,7 +175,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "message-beyond-limits",
         run: |guarded| {
             Box::pin(async {
@@ -190,7 +190,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "hash-kv-fields",
         run: |guarded| {
             Box::pin(async {
@@ -203,7 +203,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "downgrade",
         run: |guarded| {
             Box::pin(async {

@@ -1,6 +1,6 @@
 //! Checks for the rows of `docs/differences.md` about JWTs. Both servers use the same signing key.
 
-use super::DifferenceCheck;
+use super::EtcdDifferenceTest;
 use super::fixture::{AuthFixture, describe};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -13,8 +13,8 @@ pub(super) fn flag() -> String {
     format!("--auth-token=jwt,sign-method=RS256,pub-key={KEYS}/rsa.pub,priv-key={KEYS}/rsa.key")
 }
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
-    DifferenceCheck {
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
+    EtcdDifferenceTest {
         id: "signed-ahead",
         run: |guarded| {
             Box::pin(async {
@@ -27,7 +27,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "signed-for-a-stranger",
         run: |guarded| {
             Box::pin(read_with_claims(guarded, |claims| {
@@ -36,7 +36,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "signed-for-nobody",
         run: |guarded| {
             Box::pin(read_with_claims(guarded, |claims| {
@@ -45,7 +45,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "signed-later",
         run: |guarded| {
             Box::pin(read_with_claims(guarded, |claims| {

@@ -1,6 +1,6 @@
 //! Checks for the rows of `docs/differences.md` about locks and elections.
 
-use super::DifferenceCheck;
+use super::EtcdDifferenceTest;
 use super::fixture::{AuthFixture, describe};
 use crate::client::GrpcTestClient;
 use gatehouse::pb::etcdserverpb as pb;
@@ -9,13 +9,13 @@ use gatehouse::pb::v3lockpb::LockRequest;
 use std::time::Duration;
 use tokio::time::timeout;
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
-    DifferenceCheck {
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
+    EtcdDifferenceTest {
         id: "lock-refused",
         run: |guarded| Box::pin(denial_codes(guarded)),
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "observe-refused",
         run: |guarded| {
             Box::pin(async {
@@ -28,7 +28,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "lock-again",
         run: |guarded| {
             Box::pin(async {
@@ -48,7 +48,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "campaign-without-lease",
         run: |guarded| Box::pin(campaign_with_revoked_lease(guarded)),
         explains: None,

@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 use std::pin::Pin;
 
 /// Test for one of the differences from etcd that are listed in the tables of `docs/differences.md`.
-pub(crate) struct DifferenceCheck {
+pub(crate) struct EtcdDifferenceTest {
     /// Name of the row in `docs/differences.md` that describes the difference.
     pub(crate) id: &'static str,
     /// Function that demonstrates this difference on one server, either etcd or Gatehouse. It sends the relevant calls
@@ -81,10 +81,10 @@ pub(crate) enum ActionToResynchroniseServers {
     RunOnEtcd(Vec<Request>),
 }
 
-impl DifferenceCheck {
+impl EtcdDifferenceTest {
     /// Returns the difference checks that run on servers started with default flags. The checks for JWTs and for the v2
     /// API need extra flags, so they are not included.
-    pub(crate) fn with_default_flags() -> impl Iterator<Item = &'static DifferenceCheck> {
+    pub(crate) fn with_default_flags() -> impl Iterator<Item = &'static EtcdDifferenceTest> {
         deliberate::ROWS
             .iter()
             .chain(access_checks::ROWS)
@@ -106,7 +106,7 @@ impl DifferenceCheck {
 fn gatehouse_and_etcd_behave_as_the_differences_document_says() {
     let documented = document::rows();
     let in_document: BTreeSet<&str> = documented.iter().map(|row| row.id.as_str()).collect();
-    let checked = DifferenceCheck::with_default_flags()
+    let checked = EtcdDifferenceTest::with_default_flags()
         .chain(jwt::ROWS)
         .chain(v2::ROWS);
     let checked = checked.map(|row| row.id);
@@ -120,7 +120,7 @@ fn gatehouse_and_etcd_behave_as_the_differences_document_says() {
         in_document, checked,
         "the rows of docs/differences.md (left) do not match the checks (right)"
     );
-    let mut mismatches = check_rows(&documented, DifferenceCheck::with_default_flags(), &[]);
+    let mut mismatches = check_rows(&documented, EtcdDifferenceTest::with_default_flags(), &[]);
     mismatches.extend(check_rows(&documented, jwt::ROWS.iter(), &[jwt::flag()]));
     mismatches.extend(check_rows(
         &documented,
@@ -138,7 +138,7 @@ fn gatehouse_and_etcd_behave_as_the_differences_document_says() {
 /// expected results from `docs/differences.md`. Returns one message for each result that differs from the expected one.
 fn check_rows(
     documented: &[DocumentedDifference],
-    rows: impl Iterator<Item = &'static DifferenceCheck>,
+    rows: impl Iterator<Item = &'static EtcdDifferenceTest>,
     flags: &[String],
 ) -> Vec<String> {
     let mut ours = vec!["--bcrypt-cost=4"];

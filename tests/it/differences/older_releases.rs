@@ -2,14 +2,14 @@
 
 use super::fixture::describe;
 use super::requests::{range, user_add};
-use super::{ActionToResynchroniseServers, DifferenceCheck};
+use super::{ActionToResynchroniseServers, EtcdDifferenceTest};
 use crate::differential::request::Request;
 use crate::differential::step::CallerCredential;
 use base64::Engine as _;
 use gatehouse::pb::etcdserverpb as pb;
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
-    DifferenceCheck {
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
+    EtcdDifferenceTest {
         id: "bearer",
         run: |guarded| {
             Box::pin(async {
@@ -22,7 +22,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "bad-token-while-off",
         run: |guarded| {
             Box::pin(async {
@@ -47,7 +47,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
             .then_some(ActionToResynchroniseServers::RetryOnEtcd)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "login-with-bad-token",
         run: |guarded| {
             Box::pin(async {
@@ -64,7 +64,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::RetryOnEtcd)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "sort-order",
         run: |guarded| {
             Box::pin(async {
@@ -86,7 +86,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "role-get-root",
         run: |guarded| {
             Box::pin(async {
@@ -109,7 +109,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "auth-status",
         run: |guarded| {
             Box::pin(async {
@@ -123,7 +123,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "auth-status-anonymous",
         run: |guarded| {
             Box::pin(async {
@@ -141,7 +141,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
                 .then_some(ActionToResynchroniseServers::Nothing)
         }),
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "long-password",
         run: |guarded| {
             Box::pin(async {
@@ -155,7 +155,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "sent-hash",
         run: |guarded| {
             Box::pin(async {
@@ -171,7 +171,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "password-changed-to-none",
         run: |guarded| {
             Box::pin(async {

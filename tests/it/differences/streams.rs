@@ -1,12 +1,12 @@
 //! Checks for the rows of `docs/differences.md` about watches and leases.
 
-use super::DifferenceCheck;
+use super::EtcdDifferenceTest;
 use super::fixture::{AuthFixture, describe};
 use gatehouse::pb::etcdserverpb as pb;
 use pb::watch_request::RequestUnion;
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
-    DifferenceCheck {
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
+    EtcdDifferenceTest {
         id: "lease-anonymous",
         run: |guarded| {
             Box::pin(async {
@@ -22,7 +22,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "cluster-anonymous",
         run: |guarded| {
             Box::pin(async {
@@ -36,17 +36,17 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "hash-without-rights",
         run: |guarded| Box::pin(async { describe(guarded.alice.hash(pb::HashRequest {}).await) }),
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "lease-order",
         run: |guarded| Box::pin(lease_order(guarded)),
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "watch-from-minus-one",
         run: |guarded| {
             Box::pin(async {
@@ -61,7 +61,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "progress-of-nothing",
         run: |guarded| {
             Box::pin(async {
@@ -79,7 +79,7 @@ pub(super) static ROWS: &[DifferenceCheck] = &[
         },
         explains: None,
     },
-    DifferenceCheck {
+    EtcdDifferenceTest {
         id: "compacted-header",
         run: |guarded| Box::pin(compacted_header(guarded)),
         explains: None,

@@ -1,7 +1,7 @@
 //! Checks for the rows of `docs/differences.md` about etcd's v2 API. Each check starts with auth enabled, and chooses
 //! the permissions of the user `u` and of the role `guest`.
 
-use super::DifferenceCheck;
+use super::EtcdDifferenceTest;
 use crate::http::client::{HttpResponse, http_request};
 use crate::v2::server_pair::{FORM, basic_auth};
 use serde_json::{Value, json};
@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 /// Command-line flag with which the v2 checks start both Gatehouse and etcd.
 pub(super) const FLAG: &str = "--enable-v2";
 
-/// Builds the `DifferenceCheck` for one row of `docs/differences.md`. The arguments are the row's name and a function
+/// Builds the `EtcdDifferenceTest` for one row of `docs/differences.md`. The arguments are the row's name and a function
 /// that performs the check. That function receives the server's address, and sends only HTTP requests.
 macro_rules! row {
     ($id:literal, $run:expr) => {
-        DifferenceCheck {
+        EtcdDifferenceTest {
             id: $id,
             run: |fixture| {
                 let run: fn(&str) -> String = $run;
@@ -24,7 +24,7 @@ macro_rules! row {
     };
 }
 
-pub(super) static ROWS: &[DifferenceCheck] = &[
+pub(super) static ROWS: &[EtcdDifferenceTest] = &[
     row!("v2-directory", |at| {
         let at = V2AuthFixture::reset(at, (&["/v2-directory", "/v2-directory/a"], &[]), &[]);
         at.send_as_root("PUT /v2/keys/v2-directory/a", "value=1");

@@ -3,7 +3,7 @@
 
 use super::request::{NormalisedResponse, Request};
 use super::step::{CallerCredential, ComparedServerClient, DifferentialStep};
-use crate::differences::{ActionToResynchroniseServers, DifferenceCheck, DifferingResponses};
+use crate::differences::{ActionToResynchroniseServers, DifferingResponses, EtcdDifferenceTest};
 use crate::etcd::{EtcdCluster, EtcdVersion};
 use crate::harness::GatehouseCluster;
 use std::collections::BTreeMap;
@@ -94,7 +94,7 @@ impl DifferentialTestRun {
             };
             // Several rows may apply to one call, but each row at most once.
             let mut remaining =
-                DifferenceCheck::with_default_flags().filter(|row| !rows.contains(&row.id));
+                EtcdDifferenceTest::with_default_flags().filter(|row| !rows.contains(&row.id));
             let found = remaining.find_map(|row| Some((row.id, (row.explains?)(&difference)?)));
             let resynced = match found {
                 Some((id, action)) => {

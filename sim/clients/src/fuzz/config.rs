@@ -144,7 +144,7 @@ pub(super) fn repeat_steps(clients: &mut [ClientSpec], rng: &mut Rng) {
 /// Each selected window delays either one member or all members.
 pub(super) fn windows(cluster: &ClusterSpec, rng: &mut Rng) -> Vec<DelayWindow> {
     let mut windows = Vec::new();
-    for window in window::DelayWindow::ALL {
+    for window in window::ServerDelayPoint::ALL {
         if rng.chance(0.75) {
             continue;
         }

@@ -4,7 +4,7 @@
 
 use super::choices::WeightedChoices;
 use super::faults::nemesis::Nemesis;
-use super::focused_builder::FocusedPlanBuilder;
+use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::profile::FuzzProfile;
 use super::topics::{
@@ -17,7 +17,7 @@ use crate::rng::Rng;
 /// The feature that the clients of a focused plan exercise, such as leases or watches. A focused plan is a short
 /// generated test plan with one workload.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum WorkloadTopic {
+enum FeatureUnderTest {
     Keys,
     Auth,
     Leases,
@@ -30,16 +30,16 @@ enum WorkloadTopic {
     MaintenanceRoles,
 }
 
-const TOPIC_WEIGHTS: [(u64, WorkloadTopic); 9] = [
-    (3, WorkloadTopic::Keys),
-    (4, WorkloadTopic::Auth),
-    (4, WorkloadTopic::Leases),
-    (4, WorkloadTopic::Watches),
-    (4, WorkloadTopic::StaleReads),
-    (4, WorkloadTopic::LocksAndElections),
-    (3, WorkloadTopic::Tokens),
-    (1, WorkloadTopic::Maintenance),
-    (1, WorkloadTopic::KeepAlives),
+const TOPIC_WEIGHTS: [(u64, FeatureUnderTest); 9] = [
+    (3, FeatureUnderTest::Keys),
+    (4, FeatureUnderTest::Auth),
+    (4, FeatureUnderTest::Leases),
+    (4, FeatureUnderTest::Watches),
+    (4, FeatureUnderTest::StaleReads),
+    (4, FeatureUnderTest::LocksAndElections),
+    (3, FeatureUnderTest::Tokens),
+    (1, FeatureUnderTest::Maintenance),
+    (1, FeatureUnderTest::KeepAlives),
 ];
 
 /// Probability that a focused plan (a short generated test plan with one workload) uses JWTs instead of simple tokens.
@@ -54,13 +54,13 @@ pub(super) fn plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
 /// Fills an empty plan with one random fault scenario, and with the workload that tests the maintenance roles, such as
 /// `gatehouse:compact`.
 pub(super) fn maintenance_roles_plan(profile: FuzzProfile, plan: Plan, rng: &mut Rng) -> Plan {
-    plan_about(Some(WorkloadTopic::MaintenanceRoles), profile, plan, rng)
+    plan_about(Some(FeatureUnderTest::MaintenanceRoles), profile, plan, rng)
 }
 
 /// Fills an empty plan with one workload and one random fault scenario. `topic` selects the workload. If `topic` is
 /// `None`, the workload is chosen at random.
 fn plan_about(
-    topic: Option<WorkloadTopic>,
+    topic: Option<FeatureUnderTest>,
     profile: FuzzProfile,
     mut plan: Plan,
     rng: &mut Rng,
@@ -70,43 +70,43 @@ fn plan_about(
     let topic = topic.unwrap_or_else(|| WeightedChoices::all_of(&TOPIC_WEIGHTS).choose(rng));
     let nemesis = match topic {
         // Use no faults: if the call that disarms an alarm were lost, the alarm would stay active forever.
-        WorkloadTopic::Maintenance => Nemesis::None,
-        WorkloadTopic::KeepAlives => {
+        FeatureUnderTest::Maintenance => Nemesis::None,
+        FeatureUnderTest::KeepAlives => {
             rng.one_of(&[Nemesis::None, Nemesis::None, Nemesis::Elections])
         }
-        WorkloadTopic::StaleReads => {
+        FeatureUnderTest::StaleReads => {
             rng.one_of(&[Nemesis::Elections, Nemesis::LateMessages, Nemesis::Lag])
         }
         // Installing a snapshot moves open watches past changes that their member never applied.
-        WorkloadTopic::Watches if rng.chance(0.25) => Nemesis::Snapshot,
+        FeatureUnderTest::Watches if rng.chance(0.25) => Nemesis::Snapshot,
         // Only a lagging member can check a call's permissions without having applied a revocation that has already
         // returned.
-        WorkloadTopic::MaintenanceRoles if rng.chance(0.3) => Nemesis::Lag,
+        FeatureUnderTest::MaintenanceRoles if rng.chance(0.3) => Nemesis::Lag,
         _ => Nemesis::choose(profile, rng),
     };
     let mut initial_state = InitialKeysAndPermissions::generate(rng);
     initial_state.auth_on = true;
     plan.setup = initial_state.setup();
     plan.network.latency_ms = RandomRange { low: 1, high: 5 };
-    let mut builder = FocusedPlanBuilder::new(plan);
+    let mut builder = SingleFeaturePlanBuilder::new(plan);
     nemesis.apply(&mut builder, rng);
     match topic {
-        WorkloadTopic::Keys => keys::add_focused(&mut builder, rng),
-        WorkloadTopic::Auth => auth::add_focused(&mut builder, rng),
-        WorkloadTopic::Leases => leases::add_focused(&mut builder, rng),
-        WorkloadTopic::Watches => watches::add_focused(&mut builder, rng),
-        WorkloadTopic::StaleReads => stale_reads::add_focused(&mut builder, rng),
-        WorkloadTopic::LocksAndElections => locks::add_focused(&mut builder, rng),
-        WorkloadTopic::Tokens => tokens::add_focused(&mut builder, rng),
-        WorkloadTopic::Maintenance => maintenance::add_focused(&mut builder, rng),
-        WorkloadTopic::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
-        WorkloadTopic::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
+        FeatureUnderTest::Keys => keys::add_focused(&mut builder, rng),
+        FeatureUnderTest::Auth => auth::add_focused(&mut builder, rng),
+        FeatureUnderTest::Leases => leases::add_focused(&mut builder, rng),
+        FeatureUnderTest::Watches => watches::add_focused(&mut builder, rng),
+        FeatureUnderTest::StaleReads => stale_reads::add_focused(&mut builder, rng),
+        FeatureUnderTest::LocksAndElections => locks::add_focused(&mut builder, rng),
+        FeatureUnderTest::Tokens => tokens::add_focused(&mut builder, rng),
+        FeatureUnderTest::Maintenance => maintenance::add_focused(&mut builder, rng),
+        FeatureUnderTest::KeepAlives => leases::add_focused_keep_alives(&mut builder, rng),
+        FeatureUnderTest::MaintenanceRoles => maintenance_roles::add_focused(&mut builder, rng),
     }
     pollers::add_focused(&mut builder, rng);
     if builder.plan.cluster.members > 1
         && matches!(
             topic,
-            WorkloadTopic::Auth | WorkloadTopic::StaleReads | WorkloadTopic::Tokens
+            FeatureUnderTest::Auth | FeatureUnderTest::StaleReads | FeatureUnderTest::Tokens
         )
     {
         stale_reads::add_dependent_calls(&mut builder, rng);

@@ -12,7 +12,7 @@ pub(super) const ANONYMOUS: &str = "anonymous";
 /// Builder of a focused plan, which is a short generated test plan with one workload and one pattern of faults. The
 /// faults are added first. The builder remembers the facts about them that the workload needs, such as which member
 /// will lag.
-pub(super) struct FocusedPlanBuilder {
+pub(super) struct SingleFeaturePlanBuilder {
     pub(super) plan: Plan,
     /// Time for which the clients should run, in milliseconds.
     pub(super) duration_ms: u64,
@@ -22,9 +22,9 @@ pub(super) struct FocusedPlanBuilder {
     pub(super) starting_member: Option<u64>,
 }
 
-impl FocusedPlanBuilder {
-    pub(super) fn new(plan: Plan) -> FocusedPlanBuilder {
-        FocusedPlanBuilder {
+impl SingleFeaturePlanBuilder {
+    pub(super) fn new(plan: Plan) -> SingleFeaturePlanBuilder {
+        SingleFeaturePlanBuilder {
             plan,
             duration_ms: 0,
             lagging_member: None,

@@ -38,7 +38,7 @@ const LIMIT_MS: u64 = 60_000;
 /// calls a test plan may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum ClusterUse {
+pub enum SharedOrDisposableCluster {
     /// The cluster may hold other data. Plans stay within their own keys, users, roles and leases.
     Shared,
     /// The cluster was started for the test. Plans may also compact, defragment, use open-ended ranges, read all data,
@@ -49,7 +49,7 @@ pub enum ClusterUse {
 /// Generates a test plan for a real cluster from `seed`. Depending on the seed, the plan either tests races with auth
 /// changes (see [`live_plan`]) or makes calls from the whole v3 API. The result passes [`Plan::check`], and needs no
 /// further changes by [`adapt_to_cluster`].
-pub fn generate_live_plan(seed: u64, cluster_use: ClusterUse) -> Plan {
+pub fn generate_live_plan(seed: u64, cluster_use: SharedOrDisposableCluster) -> Plan {
     if seed.is_multiple_of(AUTH_RACE_INTERVAL) {
         let mut plan = live_plan(seed);
         shorten_pauses(&mut plan, FURTHER_PAUSE_DIVISOR);
@@ -85,7 +85,7 @@ fn as_live_plan(plan: Plan, seed: u64) -> Plan {
 ///
 /// Watches and lease, lock, election and maintenance calls are kept if [`gatehouse_judge::live::check`] can verify them
 /// and `cluster_use` allows them. In contrast, [`for_real_members`] removes all of these calls.
-pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
+pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: SharedOrDisposableCluster) -> usize {
     let client_steps = plan.clients.iter().flat_map(|client| &client.steps);
     let has_checkable_leases = plan
         .setup
@@ -93,7 +93,7 @@ pub fn adapt_to_cluster(plan: &mut Plan, cluster_use: ClusterUse) -> usize {
         .chain(client_steps)
         .all(|step| has_checkable_leases(&step.op));
     let (members, spares) = (plan.cluster.members, plan.cluster.spares);
-    let is_disposable = cluster_use == ClusterUse::Disposable;
+    let is_disposable = cluster_use == SharedOrDisposableCluster::Disposable;
     let omitted = adapt(plan, |step| match &step.op {
         // A plan's revision 1 maps to the cluster's last revision before the plan started, which other clients wrote.
         Op::Watch { start_revision, .. } => *start_revision != 1 && !step.when.resume,

@@ -32,7 +32,8 @@ mod whole_api;
 mod tests;
 
 pub use live::{
-    ClusterUse, LIVE_LEASE_IDS, adapt_to_cluster, for_real_members, generate_live_plan, live_plan,
+    LIVE_LEASE_IDS, SharedOrDisposableCluster, adapt_to_cluster, for_real_members,
+    generate_live_plan, live_plan,
 };
 pub use profile::FuzzProfile;
 

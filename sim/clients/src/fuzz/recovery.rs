@@ -9,7 +9,7 @@ use super::calls::mix::WorkloadCallKind::{
     Admin, AuthQuery, Compact, Delete, Get, Lease, Login, PermissionChange, Put, ShortWatch, Txn,
 };
 use super::calls::mix::{WorkloadGenerator, grant_leases};
-use super::focused_builder::FocusedPlanBuilder;
+use super::focused_builder::SingleFeaturePlanBuilder;
 use super::initial_state::InitialKeysAndPermissions;
 use super::ops::{login_as, plain_get};
 use super::profile::FuzzProfile;
@@ -53,7 +53,7 @@ pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
     let mut initial_state = InitialKeysAndPermissions::generate(rng);
     initial_state.auth_on = true;
     plan.setup = initial_state.setup();
-    let mut builder = FocusedPlanBuilder::new(plan);
+    let mut builder = SingleFeaturePlanBuilder::new(plan);
     builder.duration_ms = 2_500;
     let survivor = rng.between(1, SPARE);
     add_recovery(&mut builder, survivor, rng);
@@ -68,7 +68,7 @@ pub(super) fn plan(profile: FuzzProfile, seed: u64) -> Option<Plan> {
 /// Adds a fault that restarts the member `survivor` with `--force-new-cluster`, and random faults before and after it.
 /// Also adds a `root` client whose first step triggers the restart. That client may then add a member to the new
 /// cluster.
-fn add_recovery(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) {
+fn add_recovery(builder: &mut SingleFeaturePlanBuilder, survivor: u64, rng: &mut Rng) {
     let member = || MemberSelector::One(survivor);
     let at_ms = rng.between(900, 1_500);
     if survivor == SPARE {
@@ -114,7 +114,7 @@ fn add_recovery(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) 
     }
 }
 
-fn add_workload(builder: &mut FocusedPlanBuilder, survivor: u64, rng: &mut Rng) {
+fn add_workload(builder: &mut SingleFeaturePlanBuilder, survivor: u64, rng: &mut Rng) {
     grant_leases(builder, rng.between_i64(1, 4));
     let mut workload = WorkloadGenerator::new(0.2, rng);
     let first = builder.plan.clients.len();

@@ -137,7 +137,10 @@ fn generated_slow_cluster_without_faults_is_required_to_stay_available() {
 
 #[test]
 fn plans_generated_for_a_real_cluster_are_usable_without_changes() {
-    for cluster_use in [ClusterUse::Shared, ClusterUse::Disposable] {
+    for cluster_use in [
+        SharedOrDisposableCluster::Shared,
+        SharedOrDisposableCluster::Disposable,
+    ] {
         for seed in 1..=200 {
             let generated = generate_live_plan(seed, cluster_use);
             assert_eq!(generated.check(), Ok(()), "seed {seed}");
@@ -155,7 +158,10 @@ fn cluster_wide_calls_are_generated_only_for_disposable_clusters() {
         let steps = clients.flat_map(|client| client.steps);
         steps.map(|step| op_name(&step.op)).collect()
     };
-    let (shared, disposable) = (names(ClusterUse::Shared), names(ClusterUse::Disposable));
+    let (shared, disposable) = (
+        names(SharedOrDisposableCluster::Shared),
+        names(SharedOrDisposableCluster::Disposable),
+    );
     let only_disposable: Vec<&str> = disposable.difference(&shared).copied().collect();
     assert_eq!(
         only_disposable.join(" "),

@@ -2,7 +2,7 @@
 //! API.
 
 use super::base::{GeneratedPlanPart, empty_plan, liveness, part_rng};
-use super::calls::whole_api::{LEASE_TTL_S, LEASES, WholeApiCallGenerator};
+use super::calls::whole_api::{LEASE_TTL_S, LEASES, V3ApiCallGenerator};
 use super::initial_state::{InitialKeysAndPermissions, KEYS, ORDINARY_USERS};
 use super::ops::login_as;
 use super::profile::FuzzProfile;
@@ -26,7 +26,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         spares: 1,
         ..ClusterSpec::default()
     };
-    let calls = &mut WholeApiCallGenerator::new(cluster.machines(), rng);
+    let calls = &mut V3ApiCallGenerator::new(cluster.machines(), rng);
     let setup = setup(rng);
     let mut clients = vec![root_client(calls, rng)];
     let callers = ORDINARY_USERS.map(Some).into_iter().chain([None]);
@@ -72,7 +72,7 @@ fn setup(rng: &mut Rng) -> Vec<PlanStep> {
 
 /// Returns a client that logs in as `root`. It changes users and roles, writes keys for the other clients to read, and
 /// makes other random calls.
-fn root_client(calls: &mut WholeApiCallGenerator, rng: &mut Rng) -> ClientSpec {
+fn root_client(calls: &mut V3ApiCallGenerator, rng: &mut Rng) -> ClientSpec {
     let auth_share = rng.one_of(&[0.0, 0.15, 0.3]);
     let mut ops = vec![login_as("root")];
     for _ in 0..rng.between(8, 14) {
@@ -99,7 +99,7 @@ fn root_client(calls: &mut WholeApiCallGenerator, rng: &mut Rng) -> ClientSpec {
 fn ordinary_client(
     user: Option<&str>,
     cluster: &ClusterSpec,
-    calls: &mut WholeApiCallGenerator,
+    calls: &mut V3ApiCallGenerator,
     rng: &mut Rng,
 ) -> ClientSpec {
     let mut ops = Vec::new();

@@ -27,45 +27,51 @@ const LOCAL_ROUND_TRIP_MS: u64 = 100;
 /// An estimate of the network bytes and database rows that a cluster must process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct WorkEstimate {
+pub struct NetworkAndDiskLoadEstimate {
     /// Bytes sent from the leader to each follower.
     pub bytes: u64,
     /// Number of database rows that each member writes.
     pub rows: u64,
 }
 
-impl WorkEstimate {
-    fn of(op: &Op) -> WorkEstimate {
+impl NetworkAndDiskLoadEstimate {
+    fn of(op: &Op) -> NetworkAndDiskLoadEstimate {
         let (bytes, rows) = match op {
             Op::Put { key, value, .. } => (key.len() + value.len(), 1),
             Op::Txn {
                 success, failure, ..
             } => {
-                let inner = success.iter().chain(failure).map(WorkEstimate::of);
-                return inner.fold(WorkEstimate::default(), WorkEstimate::plus);
+                let inner = success
+                    .iter()
+                    .chain(failure)
+                    .map(NetworkAndDiskLoadEstimate::of);
+                return inner.fold(
+                    NetworkAndDiskLoadEstimate::default(),
+                    NetworkAndDiskLoadEstimate::plus,
+                );
             }
             _ => (0, 1),
         };
         let bytes = bytes as u64 + ENTRY_OVERHEAD_BYTES;
-        WorkEstimate { bytes, rows }
+        NetworkAndDiskLoadEstimate { bytes, rows }
     }
 
-    fn plus(self, other: WorkEstimate) -> WorkEstimate {
-        WorkEstimate {
+    fn plus(self, other: NetworkAndDiskLoadEstimate) -> NetworkAndDiskLoadEstimate {
+        NetworkAndDiskLoadEstimate {
             bytes: self.bytes + other.bytes,
             rows: self.rows + other.rows,
         }
     }
 
-    fn times(self, count: u64) -> WorkEstimate {
-        WorkEstimate {
+    fn times(self, count: u64) -> NetworkAndDiskLoadEstimate {
+        NetworkAndDiskLoadEstimate {
             bytes: self.bytes * count,
             rows: self.rows * count,
         }
     }
 
-    fn max(self, other: WorkEstimate) -> WorkEstimate {
-        WorkEstimate {
+    fn max(self, other: NetworkAndDiskLoadEstimate) -> NetworkAndDiskLoadEstimate {
+        NetworkAndDiskLoadEstimate {
             bytes: self.bytes.max(other.bytes),
             rows: self.rows.max(other.rows),
         }
@@ -99,25 +105,29 @@ impl Plan {
     }
 
     /// Returns an estimate of the bytes and database rows that the set-up and all clients cause the cluster to process.
-    pub fn total_work(&self) -> WorkEstimate {
+    pub fn total_work(&self) -> NetworkAndDiskLoadEstimate {
         let clients = self.clients.iter().flat_map(|client| {
             let copies = client.copies.unwrap_or(1);
             client.steps.iter().map(move |step| (step, copies))
         });
         let steps = self.setup.iter().map(|step| (step, 1)).chain(clients);
-        let work =
-            steps.map(|(step, copies)| WorkEstimate::of(&step.op).times(step.times() * copies));
-        work.fold(WorkEstimate::default(), WorkEstimate::plus)
+        let work = steps.map(|(step, copies)| {
+            NetworkAndDiskLoadEstimate::of(&step.op).times(step.times() * copies)
+        });
+        work.fold(
+            NetworkAndDiskLoadEstimate::default(),
+            NetworkAndDiskLoadEstimate::plus,
+        )
     }
 
     /// Returns the time needed to send the bytes of `work` from one member to another, in milliseconds.
-    pub fn transfer_ms(&self, work: WorkEstimate) -> u64 {
+    pub fn transfer_ms(&self, work: NetworkAndDiskLoadEstimate) -> u64 {
         let bandwidth = self.network.bandwidth_kbit;
         bandwidth.map_or(0, |kbit| (work.bytes * 8).div_ceil(kbit))
     }
 
     /// Returns the time that the slowest member needs to apply `work`, in milliseconds.
-    pub fn apply_ms(&self, work: WorkEstimate) -> u64 {
+    pub fn apply_ms(&self, work: NetworkAndDiskLoadEstimate) -> u64 {
         let row_us = self.cluster.row_us.map_or(0, |span| span.high);
         (work.rows * row_us).div_ceil(1_000)
     }
@@ -127,7 +137,8 @@ impl Plan {
     pub fn suitable_election_ms(&self) -> u64 {
         // One iteration applies the work in flight, and runs a compaction step of twice that size.
         let rows = 3 * self.peak_work().rows + COMPACTION_STEP_ROWS;
-        let iteration_ms = self.apply_ms(WorkEstimate { bytes: 0, rows }) + 2 * self.sync_ms();
+        let iteration_ms =
+            self.apply_ms(NetworkAndDiskLoadEstimate { bytes: 0, rows }) + 2 * self.sync_ms();
         5 * self.round_trip_ms() + 2 * iteration_ms
     }
 
@@ -162,13 +173,22 @@ impl Plan {
 
     /// Returns an estimate of the peak work, in bytes and database rows, that all clients together can have in flight
     /// at one time.
-    fn peak_work(&self) -> WorkEstimate {
+    fn peak_work(&self) -> NetworkAndDiskLoadEstimate {
         let clients = self.clients.iter().map(|client| {
-            let steps = client.steps.iter().map(|step| WorkEstimate::of(&step.op));
-            let largest = steps.fold(WorkEstimate::default(), WorkEstimate::max);
+            let steps = client
+                .steps
+                .iter()
+                .map(|step| NetworkAndDiskLoadEstimate::of(&step.op));
+            let largest = steps.fold(
+                NetworkAndDiskLoadEstimate::default(),
+                NetworkAndDiskLoadEstimate::max,
+            );
             largest.times(client.copies.unwrap_or(1))
         });
-        clients.fold(WorkEstimate::default(), WorkEstimate::plus)
+        clients.fold(
+            NetworkAndDiskLoadEstimate::default(),
+            NetworkAndDiskLoadEstimate::plus,
+        )
     }
 
     /// Returns an upper bound on the duration of a call that is sent to a follower, in milliseconds. The bound covers
@@ -182,7 +202,7 @@ impl Plan {
 }
 
 /// Returns whether an upper bound on the duration of `op` can be calculated. Two conditions must hold. First,
-/// [`WorkEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only for the
+/// [`NetworkAndDiskLoadEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only for the
 /// cluster to process it, unlike a Lock call, for example.
 fn has_known_cost(op: &Op) -> bool {
     match op {

@@ -21,7 +21,7 @@ mod write;
 
 pub use audit::AuditLevel;
 pub use check::{MEMBERS_MAX, PlanError};
-pub use cost::WorkEstimate;
+pub use cost::NetworkAndDiskLoadEstimate;
 pub use fault::{DiskOperation, Fault, FaultKind, FaultTime, LinkDirection, MessageFaultRates};
 pub use jwt::{ExternalJwt, JwtConfig, JwtKeyRotationSchedule, KEY_ROTATIONS_MAX};
 pub use read::{PlanReadError, read};
@@ -485,7 +485,7 @@ pub enum MemberRole {
 #[serde(deny_unknown_fields)]
 pub struct DelayWindow {
     /// Name of the point in the server's code at which to inject the delay. The valid names are those that
-    /// `gatehouse::window::DelayWindow::name` returns.
+    /// `gatehouse::window::ServerDelayPoint::name` returns.
     pub name: String,
     /// The member on which to inject the delay. By default, the delay is injected on all members.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,7 +6,7 @@
 
 use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::pass::{ReplayState, TokenUse};
+use super::pass::{RaftLogReplayState, TokenUse};
 use crate::record::{Op, Signed};
 
 /// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
@@ -31,7 +31,7 @@ pub(super) fn may_be_expired(evidence: &IndexedHistory<'_>, call: &ClientCall<'_
 /// Checks JWT expiry against the members' clocks. No member may accept a JWT that has expired on its clock. Each JWT
 /// that a login issued must expire after the configured TTL.
 pub(super) fn check<'u>(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
     findings: &mut CheckFindings,
 ) {
@@ -49,7 +49,7 @@ pub(super) fn check<'u>(
 
 /// Returns a violation if a call was accepted although its JWT was expired throughout the call.
 fn check_use(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     TokenUse { call, index }: TokenUse,
 ) -> Option<PropertyViolation> {
     let call = pass.evidence.run.call(call);

@@ -8,7 +8,7 @@
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{History, Op, Outcome, TokenRules, What};
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ const SECOND_US: u64 = 1_000_000;
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Checks the timing of lease expiries in the replayed part of the log.
-pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
     let IndexedHistory {
         history, run, log, ..
     } = pass.evidence;

@@ -3,7 +3,7 @@
 
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use crate::model::WatcherIdentity;
 use crate::record::{Op, Outcome, Pair};
 use crate::words;
@@ -15,10 +15,10 @@ pub(super) struct ElectionObserveRpcChecker {
     /// Call numbers of the Observe calls to etcd's Election service. The map's key is the log index at which the member
     /// accepted the call.
     by_start_index: BTreeMap<u64, Vec<u64>>,
-    open: Vec<TrackedElectionObserveRpc>,
+    open: Vec<OpenElectionObserveCall>,
 }
 
-struct TrackedElectionObserveRpc {
+struct OpenElectionObserveCall {
     call: u64,
     watcher: WatcherIdentity,
     /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
@@ -45,14 +45,18 @@ impl ElectionObserveRpcChecker {
 
     /// Records which election leader each open Observe call should receive in one state of the reference model.
     /// `indices` is the range of log indices that have this state, and `pass.model` must hold this state.
-    pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &RaftLogReplayState<'_>,
+        indices: RangeInclusive<u64>,
+    ) {
         let index = *indices.start();
         for number in self
             .by_start_index
             .range(indices)
             .flat_map(|(_, calls)| calls)
         {
-            self.open.push(TrackedElectionObserveRpc {
+            self.open.push(OpenElectionObserveCall {
                 call: *number,
                 watcher: pass.model.watcher(pass.evidence.run.call(*number).caller()),
                 leaders: Vec::new(),
@@ -79,7 +83,7 @@ impl ElectionObserveRpcChecker {
 
     /// Compares the election leaders that each Observe call received with the leaders that it should have received.
     /// Call this method after the raft log has been replayed.
-    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+    pub(super) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         for observer in &self.open {
             let call = pass.evidence.run.call(observer.call);
             let Some((end, Outcome::Ok(reply))) = call.known_outcome() else {
@@ -95,7 +99,7 @@ impl ElectionObserveRpcChecker {
     }
 }
 
-impl TrackedElectionObserveRpc {
+impl OpenElectionObserveCall {
     fn find_violation(
         &self,
         call: &ClientCall<'_>,

@@ -24,7 +24,7 @@ pub(crate) struct TokenUse {
 /// State that the checker keeps while it replays the raft log. A replay applies each log entry in turn to the reference
 /// model.
 #[derive(Debug)]
-pub(crate) struct ReplayState<'e> {
+pub(crate) struct RaftLogReplayState<'e> {
     pub(crate) evidence: &'e IndexedHistory<'e>,
     /// Model state after the last replayed index.
     pub(crate) model: ReferenceModel,
@@ -40,9 +40,9 @@ pub(crate) struct ReplayState<'e> {
     pub(crate) stop_index: u64,
 }
 
-impl<'e> ReplayState<'e> {
+impl<'e> RaftLogReplayState<'e> {
     /// Creates the initial state of a log replay, in which no log entry has been applied yet.
-    pub(crate) fn new(evidence: &'e IndexedHistory<'e>) -> ReplayState<'e> {
+    pub(crate) fn new(evidence: &'e IndexedHistory<'e>) -> RaftLogReplayState<'e> {
         let mut model = ReferenceModel::with_rules(evidence.token_rules());
         // Register JWTs from logins too, because a member accepts a JWT before it has applied the login.
         let signed = evidence.run.signed.values();
@@ -51,7 +51,7 @@ impl<'e> ReplayState<'e> {
             model.register_certificate(*number, user);
         }
         model.set_initial_members(initial_members(evidence));
-        ReplayState {
+        RaftLogReplayState {
             evidence,
             model,
             changes: Vec::new(),

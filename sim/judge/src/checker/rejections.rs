@@ -5,7 +5,7 @@
 
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::is_inconclusive;
@@ -110,7 +110,7 @@ impl RejectedCallChecker {
     /// last of them and the error was correct in none, the method reports a violation.
     pub(super) fn visit_state(
         &mut self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
         findings: &mut CheckFindings,
     ) {
@@ -154,7 +154,7 @@ impl RejectedCallChecker {
 }
 
 /// Whether `refusal` is a correct error for `call` in the current model state.
-fn is_justified(pass: &ReplayState<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
+fn is_justified(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, refusal: Refusal) -> bool {
     let model = &pass.model;
     if let Op::Login { user, password } = call.op {
         return match refusal {
@@ -193,7 +193,7 @@ fn is_justified(pass: &ReplayState<'_>, call: &ClientCall<'_>, refusal: Refusal)
 }
 
 /// Whether the user named by the call's credential does not exist.
-fn is_user_deleted(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+fn is_user_deleted(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let user = pass.evidence.run.user_of(call);
     !user.is_empty() && pass.model.accounts().user(user).is_none()
 }
@@ -203,7 +203,11 @@ fn is_user_deleted(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
 ///
 /// Usually the member was lagging and did not wait until it had applied the login's log entry. In that case the text
 /// also gives the member's applied index.
-fn describe_valid_token(pass: &ReplayState<'_>, call: &ClientCall<'_>, login: u64) -> String {
+fn describe_valid_token(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    login: u64,
+) -> String {
     let valid = format!("the token from login call {login} was valid throughout the call");
     let Some((token, (end, _))) = pass.model.token(login).zip(call.returned) else {
         return valid;
@@ -223,7 +227,7 @@ fn describe_valid_token(pass: &ReplayState<'_>, call: &ClientCall<'_>, login: u6
 }
 
 fn report(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     refusal: Refusal,
     findings: &mut CheckFindings,

@@ -7,7 +7,7 @@
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::pass::{ReplayState, TokenUse};
+use super::pass::{RaftLogReplayState, TokenUse};
 use crate::model::IssuedToken;
 use crate::record::{TokenNote, TokenRules};
 use std::collections::BTreeMap;
@@ -60,7 +60,7 @@ pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
 /// Returns a violation if the `token-expire` log entry `entry` made a token expire too early. `login` is the call
 /// number of the login that issued the token.
 pub(super) fn expired_early(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     entry: &AgreedLogEntry<'_>,
     login: u64,
 ) -> Option<PropertyViolation> {
@@ -90,7 +90,7 @@ pub(super) fn expired_early(
 /// Checks each use of a simple token in `uses`. The token must not have been overdue for expiry when it was used, and a
 /// log entry must refresh the token soon after the use.
 pub(super) fn check<'u>(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     uses: impl Iterator<Item = &'u TokenUse>,
     findings: &mut CheckFindings,
 ) {
@@ -129,7 +129,7 @@ impl TokenTimeline {
     /// Returns a violation if the call used a simple token and no log entry refreshed that token in time.
     fn check_refreshed(
         &self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
     ) -> Option<PropertyViolation> {
         let login = call.token?;
@@ -166,7 +166,7 @@ impl TokenTimeline {
     /// Returns a violation if the call was accepted with a token that should have expired.
     fn check_not_overdue(
         &self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
         index: u64,
     ) -> Option<PropertyViolation> {
@@ -220,7 +220,7 @@ fn violation_at(
 /// Returns the times at which each simple token was issued and refreshed, in microseconds. The map's key is the call
 /// number of the login that issued the token. Each time is the moment at which the first member applied the login's or
 /// the refresh's log entry.
-fn refresh_times(pass: &ReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
+fn refresh_times(pass: &RaftLogReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
     let mut reports: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     let mut logins = BTreeMap::new();
     for entry in pass.evidence.log.entries() {

@@ -7,7 +7,7 @@
 use super::attribution::{self, ExpectedAndActualDecision, disclosure, responses};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::pass::{ReplayState, TokenUse};
+use super::pass::{RaftLogReplayState, TokenUse};
 use crate::model::Refusal;
 use crate::record::Outcome;
 use std::collections::BTreeMap;
@@ -127,7 +127,7 @@ impl ReadResponseChecker {
     /// second group should have seen this state, but were answered from an older one.
     pub(super) fn visit_state(
         &mut self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
         findings: &mut CheckFindings,
     ) {
@@ -160,7 +160,7 @@ impl ReadResponseChecker {
 
     /// Reports a violation for each stale linearizable read that has not been reported yet. A read is still unreported
     /// if the replay of the raft log stopped before the log index that the read should have seen.
-    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+    pub(super) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         for call in self
             .outdated
             .range(pass.stop_index..)
@@ -176,7 +176,7 @@ impl ReadResponseChecker {
     /// Checks the response of a call that was answered from the state at log index `index`, without a log entry.
     fn check_response(
         &mut self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         index: u64,
         call: &ClientCall<'_>,
         findings: &mut CheckFindings,
@@ -224,7 +224,10 @@ impl ReadResponseChecker {
 ///
 /// Returns the read together with the log index of that revocation. Returns `None` if the reference model's current
 /// state allows the read too.
-fn missed_revocation(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<ReadAfterRevocation> {
+fn missed_revocation(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+) -> Option<ReadAfterRevocation> {
     let low = pass.evidence.bounds.of_call(call.number).low;
     let since = match pass.model.decide(call.caller(), call.op) {
         Err(Refusal::InvalidToken) => {

@@ -29,20 +29,20 @@ pub struct JepsenHistory {
     pub format: HistoryFormat,
     /// The kind of data object that the history tests. It selects the model against which the history is checked.
     pub model: DataModel,
-    calls: Box<dyn CheckableCalls>,
+    calls: Box<dyn TypeErasedHistoryAndModel>,
     /// A line that lists the most frequent error codes in the history, if it has any.
     error_summary: Option<String>,
 }
 
 /// A history paired with the model that it is checked against. The trait hides the model's type, so that
 /// `JepsenHistory` needs no type parameter.
-trait CheckableCalls: Send + Sync + UnwindSafe + RefUnwindSafe {
+trait TypeErasedHistoryAndModel: Send + Sync + UnwindSafe + RefUnwindSafe {
     fn check(&self) -> Verdict;
     fn check_briefly(&self) -> VerdictKind;
     fn count(&self) -> usize;
 }
 
-impl<M: Model> CheckableCalls for (M, History<M>)
+impl<M: Model> TypeErasedHistoryAndModel for (M, History<M>)
 where
     Self: Send + Sync + UnwindSafe + RefUnwindSafe,
 {
@@ -146,7 +146,7 @@ fn parse(text: &str, model: Option<DataModel>) -> Result<JepsenHistory, JepsenPa
         }
     }
     let registers = RegisterEventDecoder(format);
-    let calls: Box<dyn CheckableCalls> = match model {
+    let calls: Box<dyn TypeErasedHistoryAndModel> = match model {
         DataModel::Register | DataModel::CasRegister if has_versions => {
             let decoder = VersionedRegisterEventDecoder(registers);
             Box::new((

@@ -11,7 +11,7 @@
 //! narrow. Otherwise the search returns to a checkpoint and tries again with a wider beam.
 
 use super::budget::Budget;
-use super::candidate_order::{CallSlotSet, CandidateOrder, CandidateOrderSet, keep_best};
+use super::candidate_order::{CandidateOrder, CandidateOrderSet, InProgressCallBitSet, keep_best};
 use super::model::Model;
 use super::partition::HistoryPartition;
 use super::search::HistoryPartitionSearchResult;
@@ -31,9 +31,9 @@ pub(super) struct BeamSearch<'p, 'h, M: Model> {
     part: &'p HistoryPartition<'h, M>,
     /// The calls that have an unknown outcome, in groups of identical calls. Each group is in the order of sending.
     groups: Vec<Vec<usize>>,
-    beam: Beam<M::State>,
+    beam: BeamSearchState<M::State>,
     /// Earlier copies of the beam, oldest first, from which the search can start again.
-    checkpoints: Vec<Beam<M::State>>,
+    checkpoints: Vec<BeamSearchState<M::State>>,
     /// Index of the latest history event at which the search reached a dead end, because none of its candidate orders
     /// could be extended.
     dead_end: usize,
@@ -45,7 +45,7 @@ pub(super) struct BeamSearch<'p, 'h, M: Model> {
 /// State of the beam search at one point of the history. It holds the candidate orders of the calls so far, and the
 /// calls that are in progress at that point.
 #[derive(Clone)]
-struct Beam<S> {
+struct BeamSearchState<S> {
     /// Index of the next event to process.
     event: usize,
     candidates: Vec<CandidateOrder<S>>,
@@ -56,29 +56,29 @@ struct Beam<S> {
     /// outcome from its invocation to its response, and is then reused.
     calls: Vec<usize>,
     /// The calls in progress that are read-only.
-    reads: CallSlotSet,
+    reads: InProgressCallBitSet,
     /// The calls in progress that are blind writes, whose result does not depend on the previous state.
-    writes: CallSlotSet,
+    writes: InProgressCallBitSet,
     /// The calls in progress that are neither read-only nor blind writes, such as a successful compare-and-set.
-    updates: CallSlotSet,
+    updates: InProgressCallBitSet,
 }
 
 impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// Creates a beam search for a linearization of the calls in `part`. Returns `None` if more calls are in progress
-    /// at once than a [`CallSlotSet`] can hold.
+    /// at once than a [`InProgressCallBitSet`] can hold.
     pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>) -> Option<Self> {
-        if part.concurrency() > CallSlotSet::CAPACITY {
+        if part.concurrency() > InProgressCallBitSet::CAPACITY {
             return None;
         }
         let groups = part.identical_optional_calls();
-        let beam = Beam {
+        let beam = BeamSearchState {
             event: 0,
             candidates: vec![CandidateOrder::initial(model.begin(), groups.len())],
             is_exhaustive: true,
             calls: Vec::new(),
-            reads: CallSlotSet::default(),
-            writes: CallSlotSet::default(),
-            updates: CallSlotSet::default(),
+            reads: InProgressCallBitSet::default(),
+            writes: InProgressCallBitSet::default(),
+            updates: InProgressCallBitSet::default(),
         };
         Some(BeamSearch {
             model,

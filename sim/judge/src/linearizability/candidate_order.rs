@@ -32,13 +32,13 @@ pub(super) struct CandidateOrder<S> {
     pub(super) state: S,
     state_hash: u128,
     /// Calls in progress that must be appended to the order before they return.
-    pub(super) required: CallSlotSet,
+    pub(super) required: InProgressCallBitSet,
     /// The calls in progress that may still be appended to the order. Reads are never in this set.
     ///
     /// A blind write (a write that does not depend on the previous state) can be optional: it is in this set, but not
     /// in `required`. Such a write may already have taken effect just before another blind write, which overwrote it
     /// before any read saw it.
-    pub(super) available: CallSlotSet,
+    pub(super) available: InProgressCallBitSet,
     /// Whether the order ends with a blind write or a call with an unknown outcome, with no read after it. Appending a
     /// blind write is then pointless, because it would erase the effect of that last call.
     pub(super) is_last_call_unobserved: bool,
@@ -56,8 +56,8 @@ impl<S: Hash> CandidateOrder<S> {
         CandidateOrder {
             state_hash: hash(&state),
             state,
-            required: CallSlotSet::default(),
-            available: CallSlotSet::default(),
+            required: InProgressCallBitSet::default(),
+            available: InProgressCallBitSet::default(),
             is_last_call_unobserved: false,
             used: vec![0; groups].into(),
             cost: 0,
@@ -120,17 +120,17 @@ fn hash(state: &impl Hash) -> u128 {
 pub(super) struct CandidateOrderSet<S> {
     /// The calls in progress that both read and change the state, such as a compare-and-set. One candidate order can
     /// make another redundant only if both still have to append the same calls from this set.
-    updates: CallSlotSet,
+    updates: InProgressCallBitSet,
     /// The candidate orders, grouped so that only orders in the same group need to be compared for redundancy. The
     /// map's key holds the hash of an order's state, and the read-modify-write calls (see `updates`) that must still be
     /// appended to the order.
-    buckets: BTreeMap<(u128, CallSlotSet), Vec<CandidateOrder<S>>>,
+    buckets: BTreeMap<(u128, InProgressCallBitSet), Vec<CandidateOrder<S>>>,
     size: usize,
 }
 
 impl<S> CandidateOrderSet<S> {
     /// Creates an empty set. `updates` holds the calls in progress that are neither read-only nor blind writes.
-    pub(super) fn new(updates: CallSlotSet) -> Self {
+    pub(super) fn new(updates: InProgressCallBitSet) -> Self {
         CandidateOrderSet {
             updates,
             buckets: BTreeMap::new(),
@@ -168,7 +168,7 @@ impl<S> CandidateOrderSet<S> {
 pub(super) fn keep_best<S>(
     candidates: &mut Vec<CandidateOrder<S>>,
     width: usize,
-    writes: CallSlotSet,
+    writes: InProgressCallBitSet,
 ) -> bool {
     if candidates.len() <= width {
         return true;
@@ -194,9 +194,9 @@ pub(super) fn keep_best<S>(
 /// A set of calls in progress, as a bit set. Each call is identified by its slot, a small number that is reused after
 /// the call has returned.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct CallSlotSet(u128);
+pub(super) struct InProgressCallBitSet(u128);
 
-impl CallSlotSet {
+impl InProgressCallBitSet {
     /// Maximum number of calls in the set. The beam search supports at most this many concurrent calls.
     pub(super) const CAPACITY: usize = u128::BITS as usize;
 
@@ -235,26 +235,26 @@ impl CallSlotSet {
     }
 }
 
-impl BitAnd for CallSlotSet {
-    type Output = CallSlotSet;
+impl BitAnd for InProgressCallBitSet {
+    type Output = InProgressCallBitSet;
 
-    fn bitand(self, other: CallSlotSet) -> CallSlotSet {
-        CallSlotSet(self.0 & other.0)
+    fn bitand(self, other: InProgressCallBitSet) -> InProgressCallBitSet {
+        InProgressCallBitSet(self.0 & other.0)
     }
 }
 
-impl BitOr for CallSlotSet {
-    type Output = CallSlotSet;
+impl BitOr for InProgressCallBitSet {
+    type Output = InProgressCallBitSet;
 
-    fn bitor(self, other: CallSlotSet) -> CallSlotSet {
-        CallSlotSet(self.0 | other.0)
+    fn bitor(self, other: InProgressCallBitSet) -> InProgressCallBitSet {
+        InProgressCallBitSet(self.0 | other.0)
     }
 }
 
-impl Sub for CallSlotSet {
-    type Output = CallSlotSet;
+impl Sub for InProgressCallBitSet {
+    type Output = InProgressCallBitSet;
 
-    fn sub(self, other: CallSlotSet) -> CallSlotSet {
-        CallSlotSet(self.0 & !other.0)
+    fn sub(self, other: InProgressCallBitSet) -> InProgressCallBitSet {
+        InProgressCallBitSet(self.0 & !other.0)
     }
 }

@@ -4,7 +4,7 @@
 //! states. The computed sets contain every state that a correct cluster can have had, and may contain others. A
 //! response that fits none of them is therefore certainly wrong.
 
-use super::calls::{Call, EventInterval, NEVER};
+use super::calls::{Call, HistoryIndexRange, NEVER};
 use crate::model::AuthAccounts;
 use crate::record::{Grant, GrantKind, Op};
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,12 +81,15 @@ impl AuthStateTimeline {
     }
 
     /// Returns whether the possible states are known for the whole of `interval`.
-    pub(super) fn cover(&self, interval: EventInterval) -> bool {
+    pub(super) fn cover(&self, interval: HistoryIndexRange) -> bool {
         interval.to <= self.known_until
     }
 
     /// Returns every state that was possible at some moment of `interval`, oldest first.
-    pub(super) fn during(&self, interval: EventInterval) -> impl Iterator<Item = &AuthAccounts> {
+    pub(super) fn during(
+        &self,
+        interval: HistoryIndexRange,
+    ) -> impl Iterator<Item = &AuthAccounts> {
         let first = self.periods.range(..=interval.from).next_back();
         let first = first.map_or(0, |(index, _)| *index);
         let periods = self.periods.range(first..interval.to.max(first + 1));

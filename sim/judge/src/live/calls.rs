@@ -12,7 +12,7 @@ pub(super) const NEVER: usize = usize::MAX;
 /// An interval of a history, given by two event indices. It starts just after the event `from` and ends just before the
 /// event `to`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct EventInterval {
+pub(super) struct HistoryIndexRange {
     pub(super) from: usize,
     pub(super) to: usize,
 }
@@ -102,9 +102,9 @@ impl<'h> Call<'h> {
 
     /// Returns the interval of the history in which the call was authorised or denied, and in which it took effect. If
     /// the outcome is unknown, the interval never ends, because the call can take effect after its client has given up.
-    pub(super) fn interval(&self) -> EventInterval {
+    pub(super) fn interval(&self) -> HistoryIndexRange {
         let is_definite = self.reply().is_some() || self.is_refused() || self.error().is_some();
-        EventInterval {
+        HistoryIndexRange {
             from: self.sent,
             to: if is_definite { self.ended } else { NEVER },
         }

@@ -4,12 +4,12 @@
 //!
 //! Because the calls are checked independently, one wrong decision does not hide another.
 
-use super::calls::{Call, EventInterval};
+use super::calls::{Call, HistoryIndexRange};
 use super::causes::{self, ViolationCause};
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
-use super::requirements::{self, CallCategory, RequiredPermission};
-use super::rules::Tolerance;
+use super::requirements::{self, CallAuthorisationCategory, RequiredPermission};
+use super::rules::ToleratedServerBehaviour;
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::{AuthAccounts, Refusal};
 use crate::record::{Op, Outcome};
@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Results of checking whether the server was right to allow or to deny each call. The linearization search, which runs
 /// afterwards, uses these results.
 #[derive(Default)]
-pub(super) struct AuthDecisionResults {
+pub(super) struct AuthorisationCheckResults {
     /// Numbers of the calls whose token and permissions the linearization search must not check. The server's decision
     /// to allow or deny such a call has already been reported as wrong, or the rule set may tolerate it.
     pub(super) settled: BTreeSet<u64>,
@@ -35,12 +35,12 @@ pub(super) struct AuthDecisionResults {
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
     findings: &mut FindingCollector,
-) -> AuthDecisionResults {
-    let mut decisions = AuthDecisionResults::default();
+) -> AuthorisationCheckResults {
+    let mut decisions = AuthorisationCheckResults::default();
     for call in indexed.calls.values() {
         let check = AuthDecisionCheck::new(indexed, call);
         if indexed.additive_grants.contains(&call.number) {
-            findings.tolerate(Tolerance::RepeatedGrantAdds);
+            findings.tolerate(ToleratedServerBehaviour::RepeatedGrantAdds);
         }
         if check.is_denied_outright() {
             decisions.denied_outright.insert(call.number);
@@ -68,16 +68,16 @@ enum DenialReason {
 struct AuthDecisionCheck<'e, 'h> {
     indexed: &'e IndexedHistory<'h>,
     call: &'e Call<'h>,
-    category: CallCategory,
+    category: CallAuthorisationCategory,
     /// The interval of the history that bounds how stale the member's auth state can be. If the member that handles the
     /// call lags, it may use any auth state that the cluster had during this interval.
-    lagging: EventInterval,
+    lagging: HistoryIndexRange,
     /// The interval of the history against which the call is authorised. Under both etcd's and Gatehouse's rules, the
     /// server may use any auth state that the cluster had during this interval.
     ///
     /// Normally the interval is the duration of the call. If a member answers the call from its local, possibly stale
     /// state, the interval starts earlier and equals the field `lagging`.
-    interval: EventInterval,
+    interval: HistoryIndexRange,
 }
 
 impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
@@ -91,7 +91,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         AuthDecisionCheck {
             indexed,
             call,
-            category: CallCategory::of(call.op),
+            category: CallAuthorisationCategory::of(call.op),
             lagging,
             interval,
         }
@@ -103,7 +103,9 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         let call = self.call;
         let is_in_search = matches!(
             self.category,
-            CallCategory::KeyValue | CallCategory::Auth | CallCategory::Unauthenticated
+            CallAuthorisationCategory::KeyValue
+                | CallAuthorisationCategory::Auth
+                | CallAuthorisationCategory::Unauthenticated
         );
         if let Some(Outcome::Refused { code, message }) = call.outcome
             && call.error().is_none()
@@ -121,7 +123,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
             return false;
         }
         if call.error() == Some(Refusal::OldRevision) {
-            if !findings.tolerate(Tolerance::OldAuthRevision) {
+            if !findings.tolerate(ToleratedServerBehaviour::OldAuthRevision) {
                 let objection = "that error is correct only for a JWT, never for a simple token";
                 findings.add_call(causes::OLD_AUTH_REVISION, call, objection, &[]);
             }
@@ -134,10 +136,10 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
             }
             return false;
         }
-        if self.category == CallCategory::Unauthenticated {
+        if self.category == CallAuthorisationCategory::Unauthenticated {
             return call.error() == Some(Refusal::AuthFailed)
                 && self.may_be_off(self.interval)
-                && findings.tolerate(Tolerance::LoginDuringAuthDisable);
+                && findings.tolerate(ToleratedServerBehaviour::LoginDuringAuthDisable);
         }
         match call.error() {
             Some(error) if self.is_denial(error) => self.check_denied(error, findings),
@@ -183,16 +185,19 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         let is_due_to_lag = error == Refusal::UserEmpty && self.may_be_off(self.lagging)
             || !is_about_token && !self.needs_current_state() && self.may_deny(self.lagging);
         let needs_root = error == Refusal::PermissionDenied
-            && self.category == CallCategory::ClusterInfo
+            && self.category == CallAuthorisationCategory::ClusterInfo
             && self
                 .states(self.lagging)
                 .any(|state| !state.is_admin(self.user()));
         let tolerances = [
-            (needs_root, Tolerance::ClusterInfoNeedsRoot),
-            (is_due_to_lag, Tolerance::CheckOnLaggingMember),
+            (needs_root, ToleratedServerBehaviour::ClusterInfoNeedsRoot),
+            (
+                is_due_to_lag,
+                ToleratedServerBehaviour::CheckOnLaggingMember,
+            ),
             (
                 indexed.has_restarted_since_login(call),
-                Tolerance::TokenLostAtRestart,
+                ToleratedServerBehaviour::TokenLostAtRestart,
             ),
         ];
         if tolerances
@@ -222,26 +227,30 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
             return false;
         }
         let mut interval = self.interval;
-        if findings.rules.tolerates(Tolerance::CheckOnLaggingMember) && !self.needs_current_state()
+        if findings
+            .rules
+            .tolerates(ToleratedServerBehaviour::CheckOnLaggingMember)
+            && !self.needs_current_state()
         {
             interval = self.lagging;
         }
         let Some((denial, state, needed)) = self.certain_denial(interval) else {
-            return findings.tolerate(Tolerance::CheckOnLaggingMember);
+            return findings.tolerate(ToleratedServerBehaviour::CheckOnLaggingMember);
         };
         let has_no_leaders = self.call.reply().is_some_and(|reply| reply.kvs.is_empty());
         let tolerances = [
             (
-                self.category == CallCategory::KeyValue && needed.is_empty(),
-                Tolerance::AnonymousEmptyTxn,
+                self.category == CallAuthorisationCategory::KeyValue && needed.is_empty(),
+                ToleratedServerBehaviour::AnonymousEmptyTxn,
             ),
             (
                 matches!(self.call.op, Op::Observe { .. }) && has_no_leaders,
-                Tolerance::ObserveDeniedSilently,
+                ToleratedServerBehaviour::ObserveDeniedSilently,
             ),
             (
-                self.category == CallCategory::Auth && self.is_allowed_with_lagging_token(&needed),
-                Tolerance::CheckOnLaggingMember,
+                self.category == CallAuthorisationCategory::Auth
+                    && self.is_allowed_with_lagging_token(&needed),
+                ToleratedServerBehaviour::CheckOnLaggingMember,
             ),
         ];
         if tolerances
@@ -285,17 +294,22 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
             .map(|number| indexed.calls[number]);
         let lists_root_role =
             matches!(call.op, Op::RoleGet { role } if role == "root") && call.reply().is_some();
-        is_token_in_doubt && findings.rules.tolerates(Tolerance::CheckOnLaggingMember)
-            || self.category != CallCategory::Unauthenticated
+        is_token_in_doubt
+            && findings
+                .rules
+                .tolerates(ToleratedServerBehaviour::CheckOnLaggingMember)
+            || self.category != CallAuthorisationCategory::Unauthenticated
                 && additive_grants.any(|grant| grant.sent < call.interval().to)
-            || lists_root_role && findings.tolerate(Tolerance::RootRoleListsStoredGrants)
+            || lists_root_role
+                && findings.tolerate(ToleratedServerBehaviour::RootRoleListsStoredGrants)
     }
 
     /// Returns whether this is a lock or election call that was denied before it could write its key. The result is
     /// true only if the call returned a denial, and the call is forbidden in every auth state that its member may have
     /// had.
     fn is_denied_outright(&self) -> bool {
-        if self.category != CallCategory::LockOrElection || !self.indexed.states.cover(self.lagging)
+        if self.category != CallAuthorisationCategory::LockOrElection
+            || !self.indexed.states.cover(self.lagging)
         {
             return false;
         }
@@ -309,7 +323,10 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
     /// Returns whether the server must check the call's permissions against the cluster's current auth state, even
     /// under etcd's rules. etcd may check other calls against the outdated state of a lagging member.
     fn needs_current_state(&self) -> bool {
-        matches!(self.category, CallCategory::KeyValue | CallCategory::Auth)
+        matches!(
+            self.category,
+            CallAuthorisationCategory::KeyValue | CallAuthorisationCategory::Auth
+        )
     }
 
     /// Returns whether the call is allowed if its token is checked against the outdated state of a lagging member. The
@@ -334,7 +351,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
     /// the call needs. Of all possible states, the one in which the caller passes the most checks is chosen.
     fn certain_denial(
         &self,
-        interval: EventInterval,
+        interval: HistoryIndexRange,
     ) -> Option<(DenialReason, &'e AuthAccounts, Vec<RequiredPermission<'h>>)> {
         let needed = requirements::of(
             self.call.op,
@@ -364,13 +381,13 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         denials.max().map(|denial| self.cause_of(denial, &needed))
     }
 
-    fn may_deny(&self, interval: EventInterval) -> bool {
+    fn may_deny(&self, interval: HistoryIndexRange) -> bool {
         let needed = requirements::of(self.call.op, &self.indexed.possibly_leased(self.call));
         self.states(interval)
             .any(|state| self.denial_in(state, &needed).is_some())
     }
 
-    fn may_be_off(&self, interval: EventInterval) -> bool {
+    fn may_be_off(&self, interval: HistoryIndexRange) -> bool {
         self.states(interval).any(|state| !state.is_enabled())
     }
 
@@ -403,9 +420,9 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
             .map_or(causes::KEY_PERMISSION, |first| first.cause);
         match (denial, self.category) {
             (DenialReason::Lacks(index), _) => needed[index].cause,
-            (_, CallCategory::Lease) => causes::LEASE_ANONYMOUS,
-            (_, CallCategory::ClusterInfo) => causes::CLUSTER_INFO_ANONYMOUS,
-            (_, CallCategory::Administration(cause)) => cause,
+            (_, CallAuthorisationCategory::Lease) => causes::LEASE_ANONYMOUS,
+            (_, CallAuthorisationCategory::ClusterInfo) => causes::CLUSTER_INFO_ANONYMOUS,
+            (_, CallAuthorisationCategory::Administration(cause)) => cause,
             _ if self.call.token.is_some() => ViolationCause {
                 impact: first.impact,
                 ..causes::INVALID_TOKEN_ACCEPTED
@@ -437,7 +454,7 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
 
     fn states(
         &self,
-        interval: EventInterval,
+        interval: HistoryIndexRange,
     ) -> impl Iterator<Item = &'e AuthAccounts> + use<'e, 'h> {
         self.indexed.states.during(interval)
     }

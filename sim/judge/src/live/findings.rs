@@ -2,8 +2,8 @@
 
 use super::calls::Call;
 use super::causes::{self, ViolationCause};
-use super::report::{Finding, Impact, Report};
-use super::rules::Tolerance;
+use super::report::{Finding, Report, ViolationImpact};
+use super::rules::ToleratedServerBehaviour;
 use crate::record::{Failure, History, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct FindingCollector {
     pub(super) rules: RuleSet,
     by_signature: BTreeMap<&'static str, Finding>,
-    tolerated: BTreeMap<Tolerance, u64>,
+    tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
     /// The verdict of the first check that could not decide.
     undecided: Option<Verdict>,
 }
@@ -28,7 +28,7 @@ impl FindingCollector {
     }
 
     /// Returns whether the rule set tolerates `behaviour`, and counts one occurrence if it does.
-    pub(super) fn tolerate(&mut self, behaviour: Tolerance) -> bool {
+    pub(super) fn tolerate(&mut self, behaviour: ToleratedServerBehaviour) -> bool {
         let is_tolerated = self.rules.tolerates(behaviour);
         if is_tolerated {
             *self.tolerated.entry(behaviour).or_default() += 1;
@@ -105,7 +105,7 @@ impl FindingCollector {
             root_causes.find(|cause| self.by_signature.contains_key(cause.signature))
         {
             self.by_signature.retain(|signature, finding| {
-                *signature == root.signature || finding.impact != Impact::StaleRead
+                *signature == root.signature || finding.impact != ViolationImpact::StaleRead
             });
         }
         let mut findings: Vec<Finding> = self.by_signature.into_values().collect();

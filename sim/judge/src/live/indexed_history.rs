@@ -1,9 +1,9 @@
 //! The facts that the checks derive from a history: its calls, writes, auth states, tokens and restarts.
 
 use super::auth_states::{AuthStateTimeline, repeated_grants};
-use super::calls::{self, Call, EventInterval, NEVER};
-use super::requirements::{CallCategory, LeasedKey};
-use super::rules::Tolerance;
+use super::calls::{self, Call, HistoryIndexRange, NEVER};
+use super::requirements::{CallAuthorisationCategory, LeasedKey};
+use super::rules::ToleratedServerBehaviour;
 use super::writes::PossibleWrites;
 use crate::model::{AuthAccounts, KeyRange};
 use crate::record::{History, Op, RuleSet, What};
@@ -17,13 +17,13 @@ pub(super) struct IndexedHistory<'h> {
     pub(super) states: AuthStateTimeline,
     pub(super) writes: PossibleWrites<'h>,
     /// Numbers of the GrantPermission calls that may have left the role's earlier permission for the same key range in
-    /// place. Only etcd's rules allow this; see [`Tolerance::RepeatedGrantAdds`].
+    /// place. Only etcd's rules allow this; see [`ToleratedServerBehaviour::RepeatedGrantAdds`].
     pub(super) additive_grants: BTreeSet<u64>,
     /// The tokens, by the call number of their login.
     tokens: BTreeMap<u64, SimpleToken<'h>>,
     /// The periods during which a member was down. Each tuple holds the member's number, and the interval from the
     /// event that killed the member to the event that restarted it.
-    outages: Vec<(u64, EventInterval)>,
+    outages: Vec<(u64, HistoryIndexRange)>,
 }
 
 /// One of etcd's simple auth tokens (as opposed to a JWT), with the login that issued it.
@@ -56,7 +56,7 @@ impl<'h> IndexedHistory<'h> {
     pub(super) fn of(history: &'h History, rules: RuleSet) -> IndexedHistory<'h> {
         let calls = calls::read(history);
         let mut additive_grants = BTreeSet::new();
-        if rules.tolerates(Tolerance::RepeatedGrantAdds) {
+        if rules.tolerates(ToleratedServerBehaviour::RepeatedGrantAdds) {
             additive_grants = repeated_grants(&calls);
         }
         let states = AuthStateTimeline::of(&calls, &additive_grants);
@@ -102,7 +102,7 @@ impl<'h> IndexedHistory<'h> {
     pub(super) fn may_have_invalid_token(&self, call: &Call<'_>) -> bool {
         self.token(call).is_some_and(|token| {
             let lifetime_us = self.history.header.tokens.ttl_ms.saturating_mul(1_000);
-            let since_login = EventInterval {
+            let since_login = HistoryIndexRange {
                 from: token.login.ended,
                 ..call.interval()
             };
@@ -119,7 +119,7 @@ impl<'h> IndexedHistory<'h> {
 
     /// Returns whether the caller of `call` has read permission for `key` in at least one of the auth states that were
     /// possible during `interval`.
-    pub(super) fn may_read(&self, call: &Call<'_>, key: &str, interval: EventInterval) -> bool {
+    pub(super) fn may_read(&self, call: &Call<'_>, key: &str, interval: HistoryIndexRange) -> bool {
         let (token, key) = (self.token(call), KeyRange::new(key, ""));
         self.states.during(interval).any(|state| {
             !state.is_enabled()
@@ -144,11 +144,14 @@ impl<'h> IndexedHistory<'h> {
     ///
     /// A member must catch up with the cluster to answer a linearizable call. The interval therefore starts at the send
     /// time of the latest linearizable call that the member answered before `call`. The interval ends with `call`.
-    pub(super) fn lagging_interval(&self, call: &Call<'_>) -> EventInterval {
+    pub(super) fn lagging_interval(&self, call: &Call<'_>) -> HistoryIndexRange {
         let is_linearizable = |op: &Op| {
-            let category = CallCategory::of(op);
+            let category = CallAuthorisationCategory::of(op);
             matches!(op, Op::Login { .. })
-                || matches!(category, CallCategory::KeyValue | CallCategory::Auth) && !op.is_local()
+                || matches!(
+                    category,
+                    CallAuthorisationCategory::KeyValue | CallAuthorisationCategory::Auth
+                ) && !op.is_local()
         };
         let earlier = self.calls.values().filter(|other| {
             other.member == call.member
@@ -156,7 +159,7 @@ impl<'h> IndexedHistory<'h> {
                 && other.reply().is_some()
                 && is_linearizable(other.op)
         });
-        EventInterval {
+        HistoryIndexRange {
             from: earlier.map(|other| other.sent).max().unwrap_or(0),
             ..call.interval()
         }
@@ -167,11 +170,11 @@ impl<'h> IndexedHistory<'h> {
     pub(super) fn certainly_leased(
         &self,
         call: &Call<'_>,
-        interval: EventInterval,
+        interval: HistoryIndexRange,
     ) -> Vec<LeasedKey> {
         let mut leased = Vec::new();
         for (put, key, _, lease) in self.writes.leased_puts() {
-            let since_put = EventInterval {
+            let since_put = HistoryIndexRange {
                 from: put.call.sent,
                 ..interval
             };
@@ -204,8 +207,8 @@ impl<'h> IndexedHistory<'h> {
 
 /// Returns the periods during which a member was down, each with the member's number. They are read from fault events
 /// such as `kill n2` and `restart n2`.
-fn outages(history: &History) -> Vec<(u64, EventInterval)> {
-    let mut outages: Vec<(u64, EventInterval)> = Vec::new();
+fn outages(history: &History) -> Vec<(u64, HistoryIndexRange)> {
+    let mut outages: Vec<(u64, HistoryIndexRange)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {
         let What::Fault { what } = &event.what else {
             continue;
@@ -214,7 +217,7 @@ fn outages(history: &History) -> Vec<(u64, EventInterval)> {
         if let Some(member) = member_after("kill n") {
             outages.push((
                 member,
-                EventInterval {
+                HistoryIndexRange {
                     from: index,
                     to: NEVER,
                 },

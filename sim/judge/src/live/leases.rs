@@ -1,11 +1,11 @@
 //! Checks the keys of leases, and the holders of locks and elections, whose keys are attached to leases.
 
-use super::calls::{Call, EventInterval};
+use super::calls::{Call, HistoryIndexRange};
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements;
-use super::writes::{PossibleWrite, WriteEffect};
+use super::writes::{KeyOrLeaseMutation, PossibleWrite};
 use crate::record::{Op, Pair, Reply, place_key};
 use crate::text::Text;
 use crate::words;
@@ -78,7 +78,7 @@ pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
 }
 
 fn has_lease(write: &PossibleWrite<'_>, wanted: i64) -> bool {
-    matches!(write.effect, WriteEffect::Put { lease, .. } if lease == wanted)
+    matches!(write.effect, KeyOrLeaseMutation::Put { lease, .. } if lease == wanted)
 }
 
 /// Checks that each key in the response to LeaseTimeToLive was attached to `lease`, and that the caller could read it.
@@ -139,7 +139,7 @@ fn check_not_revoked(
         return;
     };
     let revocation = indexed.writes.iter().find(|write| {
-        matches!(write.effect, WriteEffect::Revoke { lease } if has_lease(put, lease))
+        matches!(write.effect, KeyOrLeaseMutation::Revoke { lease } if has_lease(put, lease))
             && put.interval().to < write.call.sent
             && write.interval().to < call.sent
     });
@@ -165,7 +165,7 @@ fn check_sole_holder(
         let (Op::Lock { name, lease } | Op::Campaign { name, lease, .. }) = holder.op else {
             return None;
         };
-        let interval = EventInterval {
+        let interval = HistoryIndexRange {
             from: holder.sent,
             to: call.ended,
         };

@@ -3,7 +3,7 @@
 //! etcd and Gatehouse may do.
 //!
 //! ```
-//! use gatehouse_judge::live::{RuleSet, Tolerance, check};
+//! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour, check};
 //! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, What};
 //!
 //! let (code, message) = ("InvalidArgument".into(), "etcdserver: revision of auth store is old".into());
@@ -15,7 +15,7 @@
 //! let history = History { header: Header::new("example", 1), events };
 //!
 //! assert_eq!(check(&history, RuleSet::Gatehouse).findings[0].signature, "token/old-auth-revision");
-//! assert_eq!(check(&history, RuleSet::Etcd).tolerated[&Tolerance::OldAuthRevision], 1);
+//! assert_eq!(check(&history, RuleSet::Etcd).tolerated[&ToleratedServerBehaviour::OldAuthRevision], 1);
 //! ```
 
 // Rule sets and results.
@@ -41,8 +41,8 @@ mod watches;
 mod tests;
 
 pub use crate::record::RuleSet;
-pub use report::{Finding, Impact, Report};
-pub use rules::Tolerance;
+pub use report::{Finding, Report, ViolationImpact};
+pub use rules::ToleratedServerBehaviour;
 
 use crate::checker::ParsedHistory;
 use crate::record::{History, What};

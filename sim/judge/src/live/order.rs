@@ -6,13 +6,13 @@
 
 use super::calls::Call;
 use super::causes::{self, ViolationCause};
-use super::decisions::AuthDecisionResults;
+use super::decisions::AuthorisationCheckResults;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
-use super::requirements::CallCategory;
-use super::writes::WriteEffect;
+use super::requirements::CallAuthorisationCategory;
+use super::writes::KeyOrLeaseMutation;
 use crate::record::{Compare, Event, History, Op, Operand, Outcome, What};
-use crate::search::{self, Assumptions};
+use crate::search::{self, LinearizationSearchAssumptions};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
@@ -21,19 +21,21 @@ use std::collections::BTreeSet;
 /// or tolerated, that decision is not checked again.
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
-    decisions: &AuthDecisionResults,
+    decisions: &AuthorisationCheckResults,
     findings: &mut FindingCollector,
 ) {
-    let mut assumptions = Assumptions {
+    let mut assumptions = LinearizationSearchAssumptions {
         authorised: decisions.settled.clone(),
-        ..Assumptions::default()
+        ..LinearizationSearchAssumptions::default()
     };
     let mut events = Vec::new();
     for call in indexed.calls.values() {
         let is_settled = decisions.settled.contains(&call.number);
         let is_supported = matches!(
-            CallCategory::of(call.op),
-            CallCategory::KeyValue | CallCategory::Auth | CallCategory::Unauthenticated
+            CallAuthorisationCategory::of(call.op),
+            CallAuthorisationCategory::KeyValue
+                | CallAuthorisationCategory::Auth
+                | CallAuthorisationCategory::Unauthenticated
         );
         if !is_supported {
             assumptions.authorised.insert(call.number);
@@ -151,15 +153,15 @@ fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
         .iter()
         .filter(|write| write.call.number == call.number);
     let stand_ins = writes.map(|write| match &write.effect {
-        WriteEffect::Put { key, value, .. } => Op::Put {
+        KeyOrLeaseMutation::Put { key, value, .. } => Op::Put {
             key: key.clone(),
             value: value.clone(),
             prev_kv: false,
             lease: 0,
         },
-        WriteEffect::Delete { key, range_end } => delete(key, range_end.clone()),
+        KeyOrLeaseMutation::Delete { key, range_end } => delete(key, range_end.clone()),
         // A revocation deletes each key whose current value was written with the lease.
-        WriteEffect::Revoke { lease } => {
+        KeyOrLeaseMutation::Revoke { lease } => {
             let puts = indexed
                 .writes
                 .leased_puts()
@@ -188,8 +190,8 @@ fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
 /// change or lost its response.
 fn blame_suspect(
     history: &History,
-    assumptions: &Assumptions,
-    decisions: &AuthDecisionResults,
+    assumptions: &LinearizationSearchAssumptions,
+    decisions: &AuthorisationCheckResults,
 ) -> Option<ViolationCause> {
     let mut lenient = assumptions.clone();
     for (suspect, cause) in &decisions.suspects {

@@ -1,6 +1,6 @@
 //! The result of checking the history of a real cluster: findings, and counts of tolerated behaviour.
 
-use super::rules::Tolerance;
+use super::rules::ToleratedServerBehaviour;
 use crate::verdict::Verdict;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// For each deviation that the rule set tolerates, the number of calls that showed it. Deviations that no call
     /// showed are left out.
-    pub tolerated: BTreeMap<Tolerance, u64>,
+    pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
 }
 
 impl Report {
@@ -39,7 +39,7 @@ pub struct Finding {
     pub signature: String,
     /// The kind of harm that this violation did, such as disclosing data. Violations with the same cause can differ in
     /// impact, because one missing check may let a caller read in one history and write in another.
-    pub impact: Impact,
+    pub impact: ViolationImpact,
     /// One-line description of the violation's cause. It is the same for all findings with the same `signature`.
     pub headline: String,
     /// The verdict on one occurrence of this violation in the history. It holds the violated property, a description,
@@ -49,7 +49,12 @@ pub struct Finding {
 
 impl Finding {
     /// Creates a finding from its fields.
-    pub fn new(signature: &str, impact: Impact, headline: &str, verdict: Verdict) -> Finding {
+    pub fn new(
+        signature: &str,
+        impact: ViolationImpact,
+        headline: &str,
+        verdict: Verdict,
+    ) -> Finding {
         Finding {
             signature: signature.to_owned(),
             impact,
@@ -63,7 +68,7 @@ impl Finding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Impact {
+pub enum ViolationImpact {
     /// A caller could read data without the permission to do so.
     DataDisclosed,
     /// A caller could change data or the cluster without the permission to do so.
@@ -76,14 +81,14 @@ pub enum Impact {
     WrongRefusal,
 }
 
-impl fmt::Display for Impact {
+impl fmt::Display for ViolationImpact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Impact::DataDisclosed => "data disclosed",
-            Impact::UnauthorisedWrite => "unauthorised write",
-            Impact::MembersDisagree => "members disagree",
-            Impact::StaleRead => "stale read",
-            Impact::WrongRefusal => "wrong refusal",
+            ViolationImpact::DataDisclosed => "data disclosed",
+            ViolationImpact::UnauthorisedWrite => "unauthorised write",
+            ViolationImpact::MembersDisagree => "members disagree",
+            ViolationImpact::StaleRead => "stale read",
+            ViolationImpact::WrongRefusal => "wrong refusal",
         })
     }
 }

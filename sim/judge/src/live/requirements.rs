@@ -10,7 +10,7 @@ use std::fmt;
 
 /// Category of a call. A server authorises all calls of one category in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CallCategory {
+pub(super) enum CallAuthorisationCategory {
     KeyValue,
     Watch,
     Lease,
@@ -27,35 +27,37 @@ pub(super) enum CallCategory {
     Unauthenticated,
 }
 
-impl CallCategory {
-    pub(super) fn of(op: &Op) -> CallCategory {
+impl CallAuthorisationCategory {
+    pub(super) fn of(op: &Op) -> CallAuthorisationCategory {
         match op {
-            _ if op.is_data() => CallCategory::KeyValue,
-            Op::Watch { .. } | Op::WatchWith { .. } => CallCategory::Watch,
+            _ if op.is_data() => CallAuthorisationCategory::KeyValue,
+            Op::Watch { .. } | Op::WatchWith { .. } => CallAuthorisationCategory::Watch,
             Op::Lock { .. }
             | Op::Unlock { .. }
             | Op::Campaign { .. }
             | Op::Proclaim { .. }
             | Op::Resign { .. }
             | Op::Leader { .. }
-            | Op::Observe { .. } => CallCategory::LockOrElection,
-            _ if op.is_about_leases() => CallCategory::Lease,
-            Op::Status {} | Op::MemberList { .. } | Op::Alarms {} => CallCategory::ClusterInfo,
-            Op::Compact { .. } => CallCategory::Administration(causes::COMPACT),
+            | Op::Observe { .. } => CallAuthorisationCategory::LockOrElection,
+            _ if op.is_about_leases() => CallAuthorisationCategory::Lease,
+            Op::Status {} | Op::MemberList { .. } | Op::Alarms {} => {
+                CallAuthorisationCategory::ClusterInfo
+            }
+            Op::Compact { .. } => CallAuthorisationCategory::Administration(causes::COMPACT),
             Op::AlarmRaise { .. } | Op::AlarmDisarm { .. } => {
-                CallCategory::Administration(causes::ALARM)
+                CallAuthorisationCategory::Administration(causes::ALARM)
             }
             Op::MemberAdd { .. } | Op::MemberRemove { .. } | Op::MemberPromote { .. } => {
-                CallCategory::Administration(causes::MEMBERSHIP)
+                CallAuthorisationCategory::Administration(causes::MEMBERSHIP)
             }
-            Op::Snapshot {} => CallCategory::Administration(causes::SNAPSHOT),
+            Op::Snapshot {} => CallAuthorisationCategory::Administration(causes::SNAPSHOT),
             Op::Defragment {} | Op::Hash {} | Op::HashKv {} | Op::MoveLeader { .. } => {
-                CallCategory::Administration(causes::MAINTENANCE)
+                CallAuthorisationCategory::Administration(causes::MAINTENANCE)
             }
             Op::Login { .. } | Op::AuthStatus {} | Op::Health { .. } | Op::V2 { .. } => {
-                CallCategory::Unauthenticated
+                CallAuthorisationCategory::Unauthenticated
             }
-            _ => CallCategory::Auth,
+            _ => CallAuthorisationCategory::Auth,
         }
     }
 }
@@ -153,13 +155,15 @@ pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<RequiredPermission
         attached_by: None,
         permission: Permission::Role(op),
     };
-    match CallCategory::of(op) {
-        CallCategory::KeyValue => list.add_key_value(op, 0),
-        CallCategory::Watch | CallCategory::Lease => list.add_watch_or_lease(op),
-        CallCategory::LockOrElection => list.add_queue(op),
-        CallCategory::Administration(cause) => return vec![by_role(cause)],
-        CallCategory::Auth => return vec![by_role(causes::AUTH_PERMISSION)],
-        CallCategory::ClusterInfo | CallCategory::Unauthenticated => {}
+    match CallAuthorisationCategory::of(op) {
+        CallAuthorisationCategory::KeyValue => list.add_key_value(op, 0),
+        CallAuthorisationCategory::Watch | CallAuthorisationCategory::Lease => {
+            list.add_watch_or_lease(op)
+        }
+        CallAuthorisationCategory::LockOrElection => list.add_queue(op),
+        CallAuthorisationCategory::Administration(cause) => return vec![by_role(cause)],
+        CallAuthorisationCategory::Auth => return vec![by_role(causes::AUTH_PERMISSION)],
+        CallAuthorisationCategory::ClusterInfo | CallAuthorisationCategory::Unauthenticated => {}
     }
     list.requirements
         .sort_by_key(|RequiredPermission { cause, .. }| {

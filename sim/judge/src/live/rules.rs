@@ -10,7 +10,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Tolerance {
+pub enum ToleratedServerBehaviour {
     /// A call with a simple token is rejected with `revision of auth store is old`.
     OldAuthRevision,
     /// A member that has restarted rejects the tokens that were issued before the restart.
@@ -38,54 +38,54 @@ pub enum Tolerance {
 
 /// The definition of the rule sets. Each row holds a server behaviour, the rule sets that tolerate this behaviour, and
 /// a description of the behaviour for users.
-const TABLE: [(Tolerance, &[RuleSet], &str); 10] = [
+const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 10] = [
     (
-        Tolerance::OldAuthRevision,
+        ToleratedServerBehaviour::OldAuthRevision,
         &[RuleSet::Etcd],
         "rejected with `revision of auth store is old`",
     ),
     (
-        Tolerance::TokenLostAtRestart,
+        ToleratedServerBehaviour::TokenLostAtRestart,
         &[RuleSet::Etcd],
         "token lost at a restart",
     ),
     (
-        Tolerance::WatchOutlivesPermission,
+        ToleratedServerBehaviour::WatchOutlivesPermission,
         &[RuleSet::Etcd],
         "watch outlived its permission",
     ),
     (
-        Tolerance::CheckOnLaggingMember,
+        ToleratedServerBehaviour::CheckOnLaggingMember,
         &[RuleSet::Etcd],
         "checked on the state of a lagging member",
     ),
     (
-        Tolerance::LoginDuringAuthDisable,
+        ToleratedServerBehaviour::LoginDuringAuthDisable,
         &[RuleSet::Etcd],
         "login failed while authentication was being disabled",
     ),
     (
-        Tolerance::RepeatedGrantAdds,
+        ToleratedServerBehaviour::RepeatedGrantAdds,
         &[RuleSet::Etcd],
         "repeated grant may have kept the earlier permission",
     ),
     (
-        Tolerance::AnonymousEmptyTxn,
+        ToleratedServerBehaviour::AnonymousEmptyTxn,
         &[RuleSet::Etcd],
         "empty transaction accepted without a token",
     ),
     (
-        Tolerance::ObserveDeniedSilently,
+        ToleratedServerBehaviour::ObserveDeniedSilently,
         &[RuleSet::Etcd],
         "Observe denied without an error",
     ),
     (
-        Tolerance::ClusterInfoNeedsRoot,
+        ToleratedServerBehaviour::ClusterInfoNeedsRoot,
         &[RuleSet::Etcd],
         "Status, MemberList or the list of alarms needed the role root",
     ),
     (
-        Tolerance::RootRoleListsStoredGrants,
+        ToleratedServerBehaviour::RootRoleListsStoredGrants,
         &[RuleSet::Etcd],
         "RoleGet of root listed its stored permissions",
     ),
@@ -93,13 +93,13 @@ const TABLE: [(Tolerance, &[RuleSet], &str); 10] = [
 
 impl RuleSet {
     /// Returns whether `behaviour` is correct under this rule set.
-    pub fn tolerates(self, behaviour: Tolerance) -> bool {
+    pub fn tolerates(self, behaviour: ToleratedServerBehaviour) -> bool {
         let mut rows = TABLE.iter();
         rows.any(|(row, rule_sets, _)| *row == behaviour && rule_sets.contains(&self))
     }
 }
 
-impl fmt::Display for Tolerance {
+impl fmt::Display for ToleratedServerBehaviour {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rows = TABLE.iter().filter(|(row, ..)| row == self);
         rows.try_for_each(|(.., description)| f.write_str(description))

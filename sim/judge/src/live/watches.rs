@@ -2,12 +2,12 @@
 //! be readable by the watch's user. Events that are missing at the end are no violation, because the client may have
 //! closed the watch before they arrived.
 
-use super::calls::{Call, EventInterval};
+use super::calls::{Call, HistoryIndexRange};
 use super::causes;
 use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
-use super::rules::Tolerance;
-use super::writes::{PossibleWrite, WriteEffect};
+use super::rules::ToleratedServerBehaviour;
+use super::writes::{KeyOrLeaseMutation, PossibleWrite};
 use crate::model::KeyRange;
 use crate::record::{Change, Op};
 use crate::words;
@@ -113,7 +113,8 @@ impl<'e, 'h> Watch<'e, 'h> {
             requested => requested,
         };
         for write in self.indexed.writes.iter() {
-            if let (WriteEffect::Put { key, .. }, Some(revision)) = (&write.effect, write.revision)
+            if let (KeyOrLeaseMutation::Put { key, .. }, Some(revision)) =
+                (&write.effect, write.revision)
                 && (first..=last.revision).contains(&revision)
                 && self.range.contains(key)
                 && !self
@@ -152,11 +153,11 @@ impl<'e, 'h> Watch<'e, 'h> {
         {
             let sources = self.sources(event);
             let may_read_during = |write: &&PossibleWrite<'h>| {
-                let EventInterval { from, to } = write.interval();
+                let HistoryIndexRange { from, to } = write.interval();
                 indexed.may_read(
                     call,
                     &event.key,
-                    EventInterval {
+                    HistoryIndexRange {
                         from,
                         to: to.min(call.ended),
                     },
@@ -169,7 +170,7 @@ impl<'e, 'h> Watch<'e, 'h> {
             {
                 continue;
             }
-            if !findings.tolerate(Tolerance::WatchOutlivesPermission) {
+            if !findings.tolerate(ToleratedServerBehaviour::WatchOutlivesPermission) {
                 let objection = format!(
                     "it delivered {}, which was written when its user could not read the key",
                     words::change(event)

@@ -2,7 +2,7 @@
 //!
 //! This module assumes that no lease expires during the history.
 
-use super::calls::{Call, EventInterval, NEVER};
+use super::calls::{Call, HistoryIndexRange, NEVER};
 use crate::model::KeyRange;
 use crate::record::{Op, Reply, place_key};
 use crate::text::Text;
@@ -11,13 +11,13 @@ use std::collections::BTreeMap;
 /// One write that a call made or may have made: a put, a delete or the revocation of a lease.
 pub(super) struct PossibleWrite<'h> {
     pub(super) call: Call<'h>,
-    pub(super) effect: WriteEffect,
+    pub(super) effect: KeyOrLeaseMutation,
     /// The revision that the write created. It is `None` unless the response proves that the write happened.
     pub(super) revision: Option<i64>,
 }
 
 /// The change that a write makes.
-pub(super) enum WriteEffect {
+pub(super) enum KeyOrLeaseMutation {
     Put { key: Text, value: Text, lease: i64 },
     Delete { key: Text, range_end: Text },
     Revoke { lease: i64 },
@@ -56,7 +56,7 @@ impl<'h> PossibleWrites<'h> {
         &self,
     ) -> impl Iterator<Item = (&PossibleWrite<'h>, &Text, &Text, i64)> {
         self.iter().filter_map(|write| match &write.effect {
-            WriteEffect::Put { key, value, lease } if *lease != 0 => {
+            KeyOrLeaseMutation::Put { key, value, lease } if *lease != 0 => {
                 Some((write, key, value, *lease))
             }
             _ => None,
@@ -67,7 +67,7 @@ impl<'h> PossibleWrites<'h> {
     pub(super) fn sources(&self, key: &str, value: Option<&Text>) -> Vec<&PossibleWrite<'h>> {
         let is_source = |write: &&PossibleWrite<'h>| match (&write.effect, value) {
             (
-                WriteEffect::Put {
+                KeyOrLeaseMutation::Put {
                     key: written,
                     value: stored,
                     ..
@@ -75,13 +75,13 @@ impl<'h> PossibleWrites<'h> {
                 Some(value),
             ) => written == key && stored == value,
             (
-                WriteEffect::Delete {
+                KeyOrLeaseMutation::Delete {
                     key: first,
                     range_end,
                 },
                 None,
             ) => KeyRange::new(first, range_end).contains(key),
-            (WriteEffect::Revoke { lease }, None) => {
+            (KeyOrLeaseMutation::Revoke { lease }, None) => {
                 let mut puts = self.leased_puts();
                 puts.any(|(_, written, _, attached_to)| written == key && attached_to == *lease)
             }
@@ -96,22 +96,22 @@ impl<'h> PossibleWrites<'h> {
         &self,
         key: &str,
         lease: i64,
-        interval: EventInterval,
+        interval: HistoryIndexRange,
         except: u64,
     ) -> bool {
         let mut others = self.iter().filter(|write| write.call.number != except);
         others.any(|write| {
             let detaches = match &write.effect {
-                WriteEffect::Put {
+                KeyOrLeaseMutation::Put {
                     key: written,
                     lease: other,
                     ..
                 } => written == key && *other != lease,
-                WriteEffect::Delete {
+                KeyOrLeaseMutation::Delete {
                     key: first,
                     range_end,
                 } => KeyRange::new(first, range_end).contains(key),
-                WriteEffect::Revoke { lease: revoked } => *revoked == lease,
+                KeyOrLeaseMutation::Revoke { lease: revoked } => *revoked == lease,
             };
             let during = write.interval();
             detaches && during.from < interval.to && interval.from < during.to
@@ -123,8 +123,8 @@ impl PossibleWrite<'_> {
     /// Returns the interval of the history in which the write may have happened. The interval ends with the call's
     /// response only if the call succeeded, and otherwise never ends. For example, a member deletes the key of a failed
     /// Lock or Campaign call in the background, after the call has returned.
-    pub(super) fn interval(&self) -> EventInterval {
-        EventInterval {
+    pub(super) fn interval(&self) -> HistoryIndexRange {
+        HistoryIndexRange {
             from: self.call.sent,
             to: self.call.reply().map_or(NEVER, |_| self.call.ended),
         }
@@ -133,7 +133,7 @@ impl PossibleWrite<'_> {
 
 /// Appends to `effects` the writes that `op` makes, if it is a key-value call or a LeaseRevoke. If `reply` is `None`,
 /// it is unknown which branch of a transaction ran, so the writes of both branches are appended.
-fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<WriteEffect>) {
+fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<KeyOrLeaseMutation>) {
     match op {
         Op::Put {
             key, value, lease, ..
@@ -141,19 +141,19 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<WriteEffect>) {
         | Op::PutWith {
             key, value, lease, ..
         } => {
-            effects.push(WriteEffect::Put {
+            effects.push(KeyOrLeaseMutation::Put {
                 key: key.clone(),
                 value: value.clone(),
                 lease: *lease,
             });
         }
         Op::Delete { key, range_end, .. } if reply.is_none_or(|reply| reply.count > 0) => {
-            effects.push(WriteEffect::Delete {
+            effects.push(KeyOrLeaseMutation::Delete {
                 key: key.clone(),
                 range_end: range_end.clone(),
             });
         }
-        Op::LeaseRevoke { lease } => effects.push(WriteEffect::Revoke { lease: *lease }),
+        Op::LeaseRevoke { lease } => effects.push(KeyOrLeaseMutation::Revoke { lease: *lease }),
         Op::Txn {
             success, failure, ..
         } => match reply {
@@ -180,7 +180,7 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<WriteEffect>) {
 /// Returns the writes that a lock or election call may have made to the key that represents its caller in the queue of
 /// waiters. A Lock or Campaign call can be rejected after it has written that key, so such a call may have written even
 /// if it was rejected.
-fn queue_effects(call: &Call<'_>) -> Vec<WriteEffect> {
+fn queue_effects(call: &Call<'_>) -> Vec<KeyOrLeaseMutation> {
     let (name, lease, value) = match call.op {
         Op::Lock { name, lease } | Op::Unlock { name, lease } | Op::Resign { name, lease, .. } => {
             (name, *lease, Text::default())
@@ -192,12 +192,12 @@ fn queue_effects(call: &Call<'_>) -> Vec<WriteEffect> {
         _ => return Vec::new(),
     };
     let key = Text::from(place_key(name, lease));
-    let put = WriteEffect::Put {
+    let put = KeyOrLeaseMutation::Put {
         key: key.clone(),
         value,
         lease,
     };
-    let delete = WriteEffect::Delete {
+    let delete = KeyOrLeaseMutation::Delete {
         key,
         range_end: Text::default(),
     };

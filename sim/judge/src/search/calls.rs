@@ -156,7 +156,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
 
 /// Facts about calls that the search takes as given, because another check has established them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Assumptions {
+pub(crate) struct LinearizationSearchAssumptions {
     /// Numbers of the calls whose tokens and permissions the search does not check.
     pub(crate) authorised: BTreeSet<u64>,
     /// Maps the call number of a write with an unknown outcome to the highest key-value revision that the write can
@@ -164,7 +164,7 @@ pub(crate) struct Assumptions {
     pub(crate) revision_max: BTreeMap<u64, i64>,
 }
 
-impl Assumptions {
+impl LinearizationSearchAssumptions {
     pub(super) fn apply_to(&self, calls: &mut [ObservedCall<'_>]) {
         for call in calls {
             call.is_assumed_authorised = self.authorised.contains(&call.number);

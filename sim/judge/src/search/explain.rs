@@ -5,10 +5,10 @@ use super::calls::{CallResult, NEVER, ObservedCall};
 use super::minimise::{
     self, CounterexampleMinimiser, MinimisedCounterexample, NonLinearizabilityEvidence,
 };
-use super::order::{LinearizationSearch, SingleSearchResult};
+use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
 use super::solve::NonLinearizabilityProof;
-use super::state::{CallExecutionResult, SearchScope, SearchState};
+use super::state::{CallExecutionResult, LinearizationSearchScope, SearchState};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
 use crate::record::{Op, TokenRules};
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// Report for the user that says why a history is not linearizable, with a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NoOrderExplanation {
+pub struct NonLinearizabilityExplanation {
     /// Id of the violated correctness property. It is a specific id, such as `P2`, if the calls show which rule was
     /// broken. Otherwise it is `LIN`, which stands for linearizability in general.
     pub property: &'static str,
@@ -55,7 +55,7 @@ pub(super) fn explain<'h>(
     rules: TokenRules,
     proof: &NonLinearizabilityProof<'h>,
     budget: Budget,
-) -> NoOrderExplanation {
+) -> NonLinearizabilityExplanation {
     let part = match proof {
         NonLinearizabilityProof::Whole => minimise::find_slice_without_order(calls, budget),
         _ => None,
@@ -73,7 +73,7 @@ pub(super) fn explain<'h>(
     };
     let mut lines = list_counterexample(calls, &minimised);
     lines.extend(reason);
-    NoOrderExplanation {
+    NonLinearizabilityExplanation {
         property,
         sentence: format!("no order of the calls explains the responses: {sentence}"),
         calls: minimised.set.iter().map(|id| calls[*id].number).collect(),
@@ -197,17 +197,17 @@ fn longest_prefix(
     shown: &BTreeSet<usize>,
 ) -> Option<LongestPartialLinearization> {
     let constraints = CallOrderConstraints::new(calls, |_| true).ok()?;
-    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
     let best = match LinearizationSearch::new(&whole, &[], PREFIX_BUDGET).run() {
-        SingleSearchResult::Order(_) => return None,
-        SingleSearchResult::NoOrder(best) | SingleSearchResult::OverBudget(best) => best,
+        DepthFirstSearchResult::Order(_) => return None,
+        DepthFirstSearchResult::NoOrder(best) | DepthFirstSearchResult::OverBudget(best) => best,
     };
     let mut state = SearchState::default();
     for id in &best {
         let step = if whole.is_required(*id) && !matches!(calls[*id].result, CallResult::Unknown) {
-            state.step(&calls[*id], SearchScope::Whole)
+            state.step(&calls[*id], LinearizationSearchScope::Whole)
         } else {
-            state.step_unknown(&calls[*id], SearchScope::Whole)
+            state.step_unknown(&calls[*id], LinearizationSearchScope::Whole)
         };
         if let CallExecutionResult::Changed(next) = step {
             state = next;
@@ -247,7 +247,7 @@ fn classify_violation(
     state: &SearchState,
 ) -> (&'static str, String) {
     let response = describe_result(next);
-    let expected = state.expected_decision(next, SearchScope::Whole);
+    let expected = state.expected_decision(next, LinearizationSearchScope::Whole);
     let name = describe_call(next);
     let expected_text = match &expected {
         Ok(()) => "allowed".to_owned(),

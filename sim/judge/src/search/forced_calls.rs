@@ -5,10 +5,10 @@
 //! If a slice then has no valid order, the change must have taken effect. This leaves fewer calls that may or may not
 //! have taken effect, which are the main cost of the search.
 
-use super::order::{LinearizationSearch, SingleSearchResult};
+use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput};
 use super::slice::CallsOnOneUserOrRole;
-use super::state::SearchScope;
+use super::state::LinearizationSearchScope;
 use crate::linearizability::Budget;
 
 /// Step limit for one trial search. Each trial tests whether a linearization exists without one particular auth change
@@ -28,14 +28,17 @@ impl InferredCallOutcomes {
         slices: &[CallsOnOneUserOrRole<'h>],
     ) -> InferredCallOutcomes {
         let mut forced = InferredCallOutcomes::default();
-        let whole = LinearizationSearchInput::new(constraints, SearchScope::Whole);
+        let whole = LinearizationSearchInput::new(constraints, LinearizationSearchScope::Whole);
         for id in &whole.optional {
             let op = whole.call(*id).op;
             if whole.previous_identical[*id].is_some() {
                 continue; // The call is tried only after its identical predecessor.
             }
             for slice in slices.iter().filter(|slice| slice.is_affected_by(op)) {
-                let part = LinearizationSearchInput::new(constraints, SearchScope::Slice(slice));
+                let part = LinearizationSearchInput::new(
+                    constraints,
+                    LinearizationSearchScope::Slice(slice),
+                );
                 if let Some(by) = forced.needed_by(part, *id) {
                     let known = forced.by.entry(*id).or_insert(by);
                     *known = by.min(*known);
@@ -92,6 +95,6 @@ impl InferredCallOutcomes {
         let mut search = LinearizationSearch::new(part, &[], TRIAL_BUDGET);
         let found = search.run();
         self.steps += search.steps();
-        !matches!(found, SingleSearchResult::NoOrder(_))
+        !matches!(found, DepthFirstSearchResult::NoOrder(_))
     }
 }

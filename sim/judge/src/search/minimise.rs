@@ -9,11 +9,11 @@
 //! If every such removal allows an order, the set is minimal, although a different, smaller set may exist.
 
 use super::calls::{CallResult, ObservedCall, with_answers_of};
-use super::order::{LinearizationSearch, SingleSearchResult};
+use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{CallOrderConstraints, LinearizationSearchInput, ResponseContradiction};
 use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
-use super::state::SearchScope;
+use super::state::LinearizationSearchScope;
 use crate::linearizability::Budget;
 use crate::record::{Op, TokenRules};
 use std::collections::BTreeSet;
@@ -63,7 +63,7 @@ pub(super) struct MinimisedCounterexample {
 pub(super) struct CounterexampleMinimiser<'c, 's, 'h> {
     calls: &'c [ObservedCall<'h>],
     rules: TokenRules,
-    scope: SearchScope<'s, 'h>,
+    scope: LinearizationSearchScope<'s, 'h>,
     budget: Budget,
     /// Number of search steps that the minimiser may still spend, in total, on its remaining trial searches.
     steps_left: u64,
@@ -95,10 +95,11 @@ pub(super) fn find_slice_without_order<'h>(
         ..budget
     };
     let has_no_order = |slice: &CallsOnOneUserOrRole<'h>| {
-        let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
+        let part =
+            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice));
         matches!(
             LinearizationSearch::new(&part, &[], trial_budget).run(),
-            SingleSearchResult::NoOrder(_)
+            DepthFirstSearchResult::NoOrder(_)
         )
     };
     CallsOnOneUserOrRole::all(calls)
@@ -117,16 +118,17 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     ) -> CounterexampleMinimiser<'c, 's, 'h> {
         let (scope, refutation) = match proof {
             NonLinearizabilityProof::Contradiction(found) => (
-                SearchScope::Whole,
+                LinearizationSearchScope::Whole,
                 NonLinearizabilityEvidence::Contradiction(found.clone()),
             ),
             NonLinearizabilityProof::Slice(slice) => (
-                SearchScope::Slice(slice),
+                LinearizationSearchScope::Slice(slice),
                 NonLinearizabilityEvidence::Proved,
             ),
-            NonLinearizabilityProof::Whole => {
-                (SearchScope::Whole, NonLinearizabilityEvidence::Proved)
-            }
+            NonLinearizabilityProof::Whole => (
+                LinearizationSearchScope::Whole,
+                NonLinearizabilityEvidence::Proved,
+            ),
         };
         CounterexampleMinimiser {
             calls,
@@ -185,30 +187,32 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     /// not linearizable, the minimiser starts from them instead of from all calls.
     fn suspects(&self) -> BTreeSet<usize> {
         let answered = self.answered();
-        let is_suspect =
-            |id: &usize| match (&self.refutation, self.scope) {
-                (
-                    NonLinearizabilityEvidence::Contradiction(
-                        ResponseContradiction::UnwrittenPair { reader, key, .. },
-                    ),
-                    _,
-                ) => id == reader || may_put(self.calls[*id].op, key),
-                (
-                    NonLinearizabilityEvidence::Contradiction(
-                        ResponseContradiction::SameRevision { first, second },
-                    ),
-                    _,
-                )
-                | (
-                    NonLinearizabilityEvidence::Contradiction(ResponseContradiction::Backwards {
-                        first,
-                        second,
-                    }),
-                    _,
-                ) => id == first || id == second,
-                (_, SearchScope::Slice(slice)) => slice.includes(&self.calls[*id], false),
-                (_, SearchScope::Whole) => true,
-            };
+        let is_suspect = |id: &usize| match (&self.refutation, self.scope) {
+            (
+                NonLinearizabilityEvidence::Contradiction(ResponseContradiction::UnwrittenPair {
+                    reader,
+                    key,
+                    ..
+                }),
+                _,
+            ) => id == reader || may_put(self.calls[*id].op, key),
+            (
+                NonLinearizabilityEvidence::Contradiction(ResponseContradiction::SameRevision {
+                    first,
+                    second,
+                }),
+                _,
+            )
+            | (
+                NonLinearizabilityEvidence::Contradiction(ResponseContradiction::Backwards {
+                    first,
+                    second,
+                }),
+                _,
+            ) => id == first || id == second,
+            (_, LinearizationSearchScope::Slice(slice)) => slice.includes(&self.calls[*id], false),
+            (_, LinearizationSearchScope::Whole) => true,
+        };
         answered.into_iter().filter(is_suspect).collect()
     }
 
@@ -248,10 +252,11 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         for id in set.clone() {
             let mut smaller = set.clone();
             smaller.remove(&id);
-            match self.trial(&smaller, SearchScope::Whole) {
+            match self.trial(&smaller, LinearizationSearchScope::Whole) {
                 MinimisationTrialResult::Order => {}
                 MinimisationTrialResult::NoOrder(refutation) => {
-                    (set, self.scope, self.refutation) = (smaller, SearchScope::Whole, refutation);
+                    (set, self.scope, self.refutation) =
+                        (smaller, LinearizationSearchScope::Whole, refutation);
                 }
                 MinimisationTrialResult::OverBudget => is_minimal &= self.has_order(&smaller),
             }
@@ -269,8 +274,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     fn login_of(&self, id: usize) -> Option<usize> {
         let call = &self.calls[id];
         let knows = match self.scope {
-            SearchScope::Whole => true,
-            SearchScope::Slice(slice) => slice.tracks_caller(call),
+            LinearizationSearchScope::Whole => true,
+            LinearizationSearchScope::Slice(slice) => slice.tracks_caller(call),
         };
         let login = call.token.filter(|_| knows)?;
         let is_issuer = |call: &ObservedCall<'_>| {
@@ -341,7 +346,7 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     fn trial(
         &mut self,
         set: &BTreeSet<usize>,
-        scope: SearchScope<'s, 'h>,
+        scope: LinearizationSearchScope<'s, 'h>,
     ) -> MinimisationTrialResult {
         // Charge for building the problem as well.
         self.steps_left = self.steps_left.saturating_sub(self.calls.len() as u64);
@@ -359,11 +364,11 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         let found = search.run();
         self.steps_left = self.steps_left.saturating_sub(search.steps());
         match found {
-            SingleSearchResult::NoOrder(deepest) => {
+            DepthFirstSearchResult::NoOrder(deepest) => {
                 MinimisationTrialResult::NoOrder(NonLinearizabilityEvidence::Search { deepest })
             }
-            SingleSearchResult::Order(_) => MinimisationTrialResult::Order,
-            SingleSearchResult::OverBudget(_) => MinimisationTrialResult::OverBudget,
+            DepthFirstSearchResult::Order(_) => MinimisationTrialResult::Order,
+            DepthFirstSearchResult::OverBudget(_) => MinimisationTrialResult::OverBudget,
         }
     }
 }

@@ -33,8 +33,8 @@ mod tests;
 
 pub mod workload;
 
-pub(crate) use calls::Assumptions;
-pub use explain::NoOrderExplanation;
+pub(crate) use calls::LinearizationSearchAssumptions;
+pub use explain::NonLinearizabilityExplanation;
 pub(crate) use verdicts::{
     check_client_only, check_order, cross_check, finds_order_quickly, is_client_only,
 };
@@ -62,7 +62,7 @@ pub enum SearchOutcome {
         sentence: String,
     },
     /// No order of the calls explains all responses, so the history is not linearizable.
-    Impossible(NoOrderExplanation),
+    Impossible(NonLinearizabilityExplanation),
     /// The question of linearizability remains open, because the search reached its limit on steps or on stored states.
     Open {
         /// Largest number of calls that the search managed to put in a valid order. A complete linearization needs the
@@ -85,14 +85,14 @@ pub enum SearchOutcome {
 /// Searches for a linearization of `history`, which is an order of its calls that explains all responses. The caller
 /// must already have checked that the history is well formed.
 pub fn find_order(history: &History, budget: Budget) -> SearchOutcome {
-    find_order_assuming(history, &Assumptions::default(), budget)
+    find_order_assuming(history, &LinearizationSearchAssumptions::default(), budget)
 }
 
 /// Searches for a linearization like [`find_order`], but relies on the facts about calls in `assumptions` without
 /// checking them.
 fn find_order_assuming(
     history: &History,
-    assumptions: &Assumptions,
+    assumptions: &LinearizationSearchAssumptions,
     budget: Budget,
 ) -> SearchOutcome {
     let mut calls = match calls::read(history) {

@@ -7,8 +7,8 @@
 //! exists.
 
 use super::calls::{CallResult, NEVER, ObservedCall};
-use super::facts::{CallResponseRevision, InferredKeyFacts, KeyValuePairWithUnknownWriter};
-use super::state::SearchScope;
+use super::facts::{CallExecutionRevision, InferredKeyFacts, KeyValuePairWithUnknownWriter};
+use super::state::LinearizationSearchScope;
 use crate::record::{Op, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ pub(super) struct CallOrderConstraints<'c, 'h> {
     ended: Vec<usize>,
     /// For each call, the key-value revision at which the call executed, and whether the call created the next
     /// revision. The element is `None` if this is not known.
-    positions: Vec<Option<CallResponseRevision>>,
+    positions: Vec<Option<CallExecutionRevision>>,
     facts: InferredKeyFacts<'h>,
     /// For each call, whether the call certainly took effect even though its client got no response. The responses to
     /// other calls can prove this.
@@ -45,7 +45,7 @@ pub(super) struct CallOrderConstraints<'c, 'h> {
 #[derive(Debug)]
 pub(super) struct LinearizationSearchInput<'g, 'c, 'h> {
     pub(super) constraints: &'g CallOrderConstraints<'c, 'h>,
-    pub(super) scope: SearchScope<'g, 'h>,
+    pub(super) scope: LinearizationSearchScope<'g, 'h>,
     /// Indices of the calls that the linearization must include. They are sorted by the earliest time at which each
     /// call can take effect.
     pub(super) required: Vec<usize>,
@@ -156,7 +156,7 @@ impl<'c, 'h> CallOrderConstraints<'c, 'h> {
             revision: orphan.revision,
         })?;
         for (id, revision) in &pinned {
-            self.positions[*id] = Some(CallResponseRevision {
+            self.positions[*id] = Some(CallExecutionRevision {
                 revision: revision.saturating_sub(1),
                 writes: true,
             });
@@ -262,11 +262,11 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
     /// Builds the search input from the calls that `scope` covers: all calls, or those of one user or role.
     pub(super) fn new(
         constraints: &'g CallOrderConstraints<'c, 'h>,
-        scope: SearchScope<'g, 'h>,
+        scope: LinearizationSearchScope<'g, 'h>,
     ) -> LinearizationSearchInput<'g, 'c, 'h> {
         let is_within = |id: &&usize| match scope {
-            SearchScope::Whole => true,
-            SearchScope::Slice(slice) => {
+            LinearizationSearchScope::Whole => true,
+            LinearizationSearchScope::Slice(slice) => {
                 slice.includes(&constraints.calls[**id], constraints.certain[**id])
             }
         };
@@ -361,7 +361,7 @@ impl<'g, 'c, 'h> LinearizationSearchInput<'g, 'c, 'h> {
 
     /// Returns the key-value revision at which the call `id` executed, and whether the call created the next revision.
     /// Returns `None` if this is not known.
-    pub(super) fn position(&self, id: usize) -> Option<CallResponseRevision> {
+    pub(super) fn position(&self, id: usize) -> Option<CallExecutionRevision> {
         self.constraints.positions[id]
     }
 
@@ -400,14 +400,14 @@ fn can_matter(call: &ObservedCall<'_>) -> bool {
 
 /// Works out from the response `reply` at which key-value revision the call executed, and whether the call created the
 /// next revision. Returns `None` if the response does not show this.
-fn position_from_reply(op: &Op, reply: &Reply) -> Option<CallResponseRevision> {
+fn position_from_reply(op: &Op, reply: &Reply) -> Option<CallExecutionRevision> {
     // A login reads the state at two points, and the model does not define which of them its response header reflects.
     if matches!(op, Op::Login { .. }) || (!op.is_data() && reply.revision == 0) {
         return None;
     }
     let writes = changed(op, reply);
     let revision = reply.revision.saturating_sub(i64::from(writes));
-    Some(CallResponseRevision { revision, writes })
+    Some(CallExecutionRevision { revision, writes })
 }
 
 /// Returns whether the key-value operation `op` changed any key, judging by its response `reply`.

@@ -2,12 +2,12 @@
 //! it searches the calls of each user and role separately, and then searches the whole history repeatedly.
 
 use super::calls::ObservedCall;
-use super::order::{LinearizationSearch, SingleSearchResult};
+use super::order::{DepthFirstSearchResult, LinearizationSearch};
 use super::problem::{
     CallOrderConstraints, InferredCallOutcomes, LinearizationSearchInput, ResponseContradiction,
 };
 use super::slice::CallsOnOneUserOrRole;
-use super::state::SearchScope;
+use super::state::LinearizationSearchScope;
 use crate::linearizability::Budget;
 
 /// Step limit of the first full-length linearization search of the whole history. If that search reaches the limit, it
@@ -69,13 +69,13 @@ pub(super) fn solve<'h>(
         }
     };
     // The short search decides most histories.
-    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
     match LinearizationSearch::new(&whole, &[], QUICK_BUDGET).run() {
-        SingleSearchResult::Order(order) => LinearizationResult::Order(order),
-        SingleSearchResult::NoOrder(_) => {
+        DepthFirstSearchResult::Order(order) => LinearizationResult::Order(order),
+        DepthFirstSearchResult::NoOrder(_) => {
             LinearizationResult::NoOrder(NonLinearizabilityProof::Whole)
         }
-        SingleSearchResult::OverBudget(_) => solve_with_slices(calls, constraints, budget),
+        DepthFirstSearchResult::OverBudget(_) => solve_with_slices(calls, constraints, budget),
     }
 }
 
@@ -91,8 +91,9 @@ pub(super) fn solve_with_slices<'h>(
 ) -> LinearizationResult<'h> {
     let slices = CallsOnOneUserOrRole::all(calls);
     for slice in &slices {
-        let part = LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice));
-        if let SingleSearchResult::NoOrder(_) =
+        let part =
+            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice));
+        if let DepthFirstSearchResult::NoOrder(_) =
             LinearizationSearch::new(&part, &[], SLICE_BUDGET).run()
         {
             return LinearizationResult::NoOrder(NonLinearizabilityProof::Slice(slice.clone()));
@@ -102,9 +103,11 @@ pub(super) fn solve_with_slices<'h>(
     constraints.apply_forced(&forced);
     let parts: Vec<LinearizationSearchInput<'_, '_, '_>> = slices
         .iter()
-        .map(|slice| LinearizationSearchInput::new(&constraints, SearchScope::Slice(slice)))
+        .map(|slice| {
+            LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Slice(slice))
+        })
         .collect();
-    let whole = LinearizationSearchInput::new(&constraints, SearchScope::Whole);
+    let whole = LinearizationSearchInput::new(&constraints, LinearizationSearchScope::Whole);
     search_with_restarts(&whole, &parts, budget)
 }
 
@@ -129,11 +132,11 @@ fn search_with_restarts<'h>(
         let mut search =
             LinearizationSearch::new(whole, parts, Budget { steps, ..budget }).randomised(attempt);
         match search.run() {
-            SingleSearchResult::Order(order) => return LinearizationResult::Order(order),
-            SingleSearchResult::NoOrder(_) => {
+            DepthFirstSearchResult::Order(order) => return LinearizationResult::Order(order),
+            DepthFirstSearchResult::NoOrder(_) => {
                 return LinearizationResult::NoOrder(NonLinearizabilityProof::Whole);
             }
-            SingleSearchResult::OverBudget(best) => {
+            DepthFirstSearchResult::OverBudget(best) => {
                 let required = best.iter().filter(|id| whole.is_required(**id)).count();
                 ordered = ordered.max(required);
             }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// Selects the calls that a linearization search checks: either all calls of the history, or only the calls that
 /// concern one user or one role.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum SearchScope<'s, 'h> {
+pub(super) enum LinearizationSearchScope<'s, 'h> {
     /// The search covers the whole history. It checks every response in full, including the revisions in the response.
     Whole,
     /// The search covers only the calls that concern one user or role, which the field selects. It checks only the auth
@@ -20,11 +20,11 @@ pub(super) enum SearchScope<'s, 'h> {
     Slice(&'s CallsOnOneUserOrRole<'h>),
 }
 
-impl SearchScope<'_, '_> {
+impl LinearizationSearchScope<'_, '_> {
     fn tracks_permissions(self, op: &Op) -> bool {
         match self {
-            SearchScope::Whole => true,
-            SearchScope::Slice(slice) => slice.tracks_permissions(op),
+            LinearizationSearchScope::Whole => true,
+            LinearizationSearchScope::Slice(slice) => slice.tracks_permissions(op),
         }
     }
 }
@@ -68,13 +68,13 @@ impl SearchState {
     ///
     /// If two states have the same hash, they are equivalent for the calls that `scope` covers: any sequence of those
     /// calls is valid in both states or in neither.
-    pub(super) fn fingerprint(&self, scope: SearchScope<'_, '_>) -> u128 {
+    pub(super) fn fingerprint(&self, scope: LinearizationSearchScope<'_, '_>) -> u128 {
         match scope {
-            SearchScope::Whole => {
+            LinearizationSearchScope::Whole => {
                 let accounts = self.model.accounts().fingerprint();
                 accounts ^ self.model.keys().fingerprint() ^ self.fingerprint_of_tokens()
             }
-            SearchScope::Slice(slice) => self.fingerprint_of_slice(slice),
+            LinearizationSearchScope::Slice(slice) => self.fingerprint_of_slice(slice),
         }
     }
 
@@ -138,7 +138,7 @@ impl SearchState {
     pub(super) fn step_unknown(
         &self,
         call: &ObservedCall<'_>,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> CallExecutionResult {
         self.execute(call, None, scope)
     }
@@ -147,7 +147,7 @@ impl SearchState {
     pub(super) fn step(
         &self,
         call: &ObservedCall<'_>,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> CallExecutionResult {
         match call.result {
             CallResult::NoEffect => CallExecutionResult::Unchanged,
@@ -168,7 +168,7 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         refusal: Refusal,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> bool {
         let accounts = self.model.accounts();
         if let Op::Login { user, password } = call.op {
@@ -180,8 +180,8 @@ impl SearchState {
         }
         let binding = call.token.and_then(|login| self.tokens.get(&login));
         let tracks_caller = match scope {
-            SearchScope::Whole => true,
-            SearchScope::Slice(slice) => slice.tracks_caller(call),
+            LinearizationSearchScope::Whole => true,
+            LinearizationSearchScope::Slice(slice) => slice.tracks_caller(call),
         };
         match refusal {
             Refusal::InvalidToken | Refusal::UserEmpty | Refusal::PermissionDenied
@@ -231,14 +231,14 @@ impl SearchState {
     fn check_preconditions(
         &self,
         call: &ObservedCall<'_>,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> Option<Result<(), Refusal>> {
         match scope {
-            SearchScope::Whole => Some(self.model.check(call.op)),
-            SearchScope::Slice(slice) if slice.tracks_preconditions(call.op) => {
+            LinearizationSearchScope::Whole => Some(self.model.check(call.op)),
+            LinearizationSearchScope::Slice(slice) if slice.tracks_preconditions(call.op) => {
                 Some(self.model.accounts().check(call.op))
             }
-            SearchScope::Slice(_) => None,
+            LinearizationSearchScope::Slice(_) => None,
         }
     }
 
@@ -247,7 +247,7 @@ impl SearchState {
     pub(super) fn expected_decision(
         &self,
         call: &ObservedCall<'_>,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> Result<(), Refusal> {
         if let Op::Login { user, password } = call.op {
             return if !self.model.accounts().is_enabled() {
@@ -259,7 +259,7 @@ impl SearchState {
             };
         }
         match scope {
-            SearchScope::Slice(slice) if !slice.tracks_caller(call) => {}
+            LinearizationSearchScope::Slice(slice) if !slice.tracks_caller(call) => {}
             _ => self.authorise(call, scope)?,
         }
         self.check_preconditions(call, scope).unwrap_or(Ok(()))
@@ -267,9 +267,9 @@ impl SearchState {
 
     /// Returns whether the caller is authorised to make the call, and the call's preconditions hold. If `scope` limits
     /// the search to one user or role, checks that need any other state are skipped.
-    fn accepts(&self, call: &ObservedCall<'_>, scope: SearchScope<'_, '_>) -> bool {
+    fn accepts(&self, call: &ObservedCall<'_>, scope: LinearizationSearchScope<'_, '_>) -> bool {
         let is_authorised = match scope {
-            SearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
+            LinearizationSearchScope::Slice(slice) if !slice.tracks_caller(call) => true,
             _ => self.authorise(call, scope).is_ok(),
         };
         is_authorised
@@ -283,7 +283,7 @@ impl SearchState {
     fn authorise(
         &self,
         call: &ObservedCall<'_>,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> Result<(), Refusal> {
         let accounts = self.model.accounts();
         if !accounts.is_enabled()
@@ -316,14 +316,14 @@ impl SearchState {
         &self,
         call: &ObservedCall<'_>,
         response: Option<&Reply>,
-        scope: SearchScope<'_, '_>,
+        scope: LinearizationSearchScope<'_, '_>,
     ) -> CallExecutionResult {
         if let Op::Login { user, password } = call.op {
             return self.log_in(call, user, password);
         }
         // This check is cheap, and rejects nearly all candidates in a long history.
         let revision = self.model.kv_revision();
-        if let (SearchScope::Whole, Some(response)) = (scope, response)
+        if let (LinearizationSearchScope::Whole, Some(response)) = (scope, response)
             && (response.revision != 0 || call.op.is_data())
             && response.revision != revision
             && response.revision != revision.saturating_add(1)
@@ -333,7 +333,7 @@ impl SearchState {
         if revision >= call.revision_max || !self.accepts(call, scope) {
             return CallExecutionResult::Invalid;
         }
-        if let SearchScope::Slice(slice) = scope {
+        if let LinearizationSearchScope::Slice(slice) = scope {
             return self.execute_in_slice(call, response, slice);
         }
         let mut after = self.model.clone();

@@ -4,7 +4,8 @@
 
 use super::solve::{LinearizationResult, solve};
 use super::{
-    Assumptions, Budget, NoOrderExplanation, SearchOutcome, calls, find_order, find_order_assuming,
+    Budget, LinearizationSearchAssumptions, NonLinearizabilityExplanation, SearchOutcome, calls,
+    find_order, find_order_assuming,
 };
 use crate::model::Refusal;
 use crate::record::{History, Outcome, What};
@@ -53,12 +54,15 @@ pub(crate) fn check_client_only(history: &History) -> Verdict {
     if let Some(verdict) = find_old_revision_rejection(history) {
         return verdict;
     }
-    check_order(history, &Assumptions::default())
+    check_order(history, &LinearizationSearchAssumptions::default())
 }
 
 /// Returns whether a short search finds a linearization of `history` under `assumptions`. Serializable reads are
 /// ignored.
-pub(crate) fn finds_order_quickly(history: &History, assumptions: &Assumptions) -> bool {
+pub(crate) fn finds_order_quickly(
+    history: &History,
+    assumptions: &LinearizationSearchAssumptions,
+) -> bool {
     calls::read(history).is_ok_and(|mut calls| {
         assumptions.apply_to(&mut calls);
         matches!(
@@ -69,7 +73,10 @@ pub(crate) fn finds_order_quickly(history: &History, assumptions: &Assumptions) 
 }
 
 /// Searches for a linearization of `history` under `assumptions`, and returns the result as a verdict.
-pub(crate) fn check_order(history: &History, assumptions: &Assumptions) -> Verdict {
+pub(crate) fn check_order(
+    history: &History,
+    assumptions: &LinearizationSearchAssumptions,
+) -> Verdict {
     match find_order_assuming(history, assumptions, FULL_BUDGET) {
         SearchOutcome::Ordered => Verdict::ok(),
         SearchOutcome::Impossible(explanation) => violation(explanation),
@@ -205,7 +212,7 @@ fn confirm_pass(history: &History, verdict: Verdict) -> Verdict {
     }
 }
 
-fn violation(counterexample: NoOrderExplanation) -> Verdict {
+fn violation(counterexample: NonLinearizabilityExplanation) -> Verdict {
     let sentence = format!("{} [{}]", counterexample.sentence, counterexample.property);
     Verdict {
         explanation: counterexample.lines,

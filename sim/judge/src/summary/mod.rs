@@ -16,7 +16,7 @@ const CALL_LINES_MAX: usize = 12;
 /// A verdict, split into a headline and labelled details. `Display` prints the details indented below the headline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Summary {
+pub struct VerdictSummary {
     /// First line of the summary, such as `violation P7: n3 rejected alice's valid token`.
     pub headline: String,
     /// The lines below the headline, as `(label, text)` pairs. The first labels are `property`, `expected` and
@@ -26,14 +26,14 @@ pub struct Summary {
     pub details: Vec<(String, String)>,
 }
 
-impl Summary {
+impl VerdictSummary {
     /// Builds the summary of `verdict`. The verdict names calls by number, and `history` provides the details of those
     /// calls.
-    pub fn new(verdict: &Verdict, history: &History) -> Summary {
+    pub fn new(verdict: &Verdict, history: &History) -> VerdictSummary {
         let has_failed = matches!(verdict.kind, VerdictKind::Violation | VerdictKind::Stuck);
         let property = verdict.property.as_deref().and_then(properties::property);
         let Some(property) = property.filter(|_| has_failed) else {
-            return Summary {
+            return VerdictSummary {
                 headline: verdict.to_string(),
                 details: Vec::new(),
             };
@@ -62,14 +62,14 @@ impl Summary {
             let more = involved.iter().skip(CALL_LINES_MAX).map(u64::to_string);
             details.push(("also".to_owned(), more.collect::<Vec<_>>().join(", ")));
         }
-        Summary {
+        VerdictSummary {
             headline: format!("{} {id}: {headline}", verdict.kind.word()),
             details,
         }
     }
 }
 
-impl fmt::Display for Summary {
+impl fmt::Display for VerdictSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.headline)?;
         for (label, text) in &self.details {
@@ -209,14 +209,17 @@ violation P7: n3 rejected alice's valid token
     observed: call 2 failed after call 1
     call 1:   alice put a(b) on n3 at 0.001 s, never answered
     call 2:   alice put a(b) on n3 at 0.002 s, refused at 0.009 s";
-        assert_eq!(Summary::new(&verdict, &history).to_string(), expected);
+        assert_eq!(
+            VerdictSummary::new(&verdict, &history).to_string(),
+            expected
+        );
     }
 
     #[test]
     fn summary_falls_back_to_a_default_headline() {
         let sentence = "n1 and n2 differ at index 4 for call 1: call 2 was applied";
         let verdict = Verdict::violation("P9", sentence.to_owned(), (1..=14).collect());
-        let summary = Summary::new(&verdict, &puts("k", 14));
+        let summary = VerdictSummary::new(&verdict, &puts("k", 14));
         assert_eq!(summary.headline, "violation P9: members disagree");
         assert_eq!(summary.details[2].1, sentence);
         assert_eq!(summary.details.last().unwrap().1, "13, 14");
@@ -230,7 +233,7 @@ violation P7: n3 rejected alice's valid token
         };
         for verdict in [Verdict::ok(), undecided] {
             assert_eq!(
-                Summary::new(&verdict, &puts("k", 1)).to_string(),
+                VerdictSummary::new(&verdict, &puts("k", 1)).to_string(),
                 verdict.to_string()
             );
         }

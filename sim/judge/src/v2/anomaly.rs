@@ -1,7 +1,7 @@
 //! Anomalies that occur when each member decides on its own copy of users and roles, as etcd does. They are used to
 //! name the cause of a wrong response.
 
-use super::auth::V2Auth;
+use super::auth::V2AuthState;
 use super::call::{V2Call, V2Response};
 use super::state::V2State;
 use crate::record::V2Ask;
@@ -90,7 +90,7 @@ impl ToleratedAnomalies {
         if stale && answer.is_some() && answer != Some(expected) && call.request.is_read() {
             return execute_permitted(state, call, answer, true);
         }
-        let refuses = |auth: &V2Auth| {
+        let refuses = |auth: &V2AuthState| {
             let mut stale_state = V2State {
                 auth: auth.clone(),
                 ..V2State::default()
@@ -124,8 +124,8 @@ impl ToleratedAnomalies {
     /// decision: true if the member permitted the call, and false if the member denied it.
     fn cause(&self, state: &V2State, call: &V2Call, permits: bool) -> Option<V2Anomaly> {
         let context = call.context.as_ref()?;
-        let stale_views: Vec<&V2Auth> = state.auth_history.stale_states(context).collect();
-        let cause_in = |auth: &&V2Auth| {
+        let stale_views: Vec<&V2AuthState> = state.auth_history.stale_states(context).collect();
+        let cause_in = |auth: &&V2AuthState| {
             (auth.permits(call) == permits).then(|| classify_staleness(auth, &state.auth, call))
         };
         let causes = stale_views.iter().filter_map(cause_in);
@@ -154,8 +154,9 @@ impl ToleratedAnomalies {
 
 /// Returns the kind of anomaly that occurs if a member authorises `call` with outdated users and roles. `before` is the
 /// outdated auth state that the member uses, and `now` is the current auth state.
-fn classify_staleness(before: &V2Auth, now: &V2Auth, call: &V2Call) -> V2Anomaly {
-    let password = |auth: &V2Auth| auth.users.get(&call.user).map(|user| user.password.clone());
+fn classify_staleness(before: &V2AuthState, now: &V2AuthState, call: &V2Call) -> V2Anomaly {
+    let password =
+        |auth: &V2AuthState| auth.users.get(&call.user).map(|user| user.password.clone());
     let passwords = password(before).zip(password(now));
     if before.enabled != now.enabled || call.user.is_empty() {
         V2Anomaly::StaleAuthSetting

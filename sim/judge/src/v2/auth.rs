@@ -21,14 +21,14 @@ pub(super) struct V2User {
 
 /// Auth state of the v2 API. It holds the users, the roles, and whether auth is enabled.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct V2Auth {
+pub(super) struct V2AuthState {
     pub(super) enabled: bool,
     pub(super) users: BTreeMap<Text, V2User>,
     pub(super) roles: BTreeMap<Text, V2Role>,
 }
 
 /// Access level of a v2 caller.
-pub(super) enum CallerAccess {
+pub(super) enum V2CallerAccessLevel {
     /// The caller has full access, as an administrator.
     Admin,
     /// The caller has only the permissions of the roles with these names.
@@ -37,34 +37,34 @@ pub(super) enum CallerAccess {
     Unauthenticated,
 }
 
-impl V2Auth {
+impl V2AuthState {
     /// Returns the access level of the user who makes `call`. A call without a user name gets the access of the role
     /// `guest`.
-    pub(super) fn access_of(&self, call: &V2Call) -> CallerAccess {
+    pub(super) fn access_of(&self, call: &V2Call) -> V2CallerAccessLevel {
         if !self.enabled {
-            return CallerAccess::Admin;
+            return V2CallerAccessLevel::Admin;
         }
         if call.user.is_empty() {
-            return CallerAccess::Roles(BTreeSet::from(["guest".into()]));
+            return V2CallerAccessLevel::Roles(BTreeSet::from(["guest".into()]));
         }
         match self.users.get(&call.user) {
             Some(user) if user.password == call.password => {
                 let is_admin = call.user.as_str() == "root" || user.roles.contains("root");
                 match is_admin {
-                    true => CallerAccess::Admin,
-                    false => CallerAccess::Roles(user.roles.clone()),
+                    true => V2CallerAccessLevel::Admin,
+                    false => V2CallerAccessLevel::Roles(user.roles.clone()),
                 }
             }
-            _ => CallerAccess::Unauthenticated,
+            _ => V2CallerAccessLevel::Unauthenticated,
         }
     }
 
     /// Returns whether an access level is sufficient for a request.
-    pub(super) fn allows(&self, access: &CallerAccess, request: &V2Ask) -> bool {
+    pub(super) fn allows(&self, access: &V2CallerAccessLevel, request: &V2Ask) -> bool {
         let names = match access {
-            CallerAccess::Admin => return true,
-            CallerAccess::Unauthenticated => return false,
-            CallerAccess::Roles(names) => names,
+            V2CallerAccessLevel::Admin => return true,
+            V2CallerAccessLevel::Unauthenticated => return false,
+            V2CallerAccessLevel::Roles(names) => names,
         };
         let (key, writes) = match request {
             V2Ask::Put { key, .. } => (key, true),
@@ -85,7 +85,7 @@ impl V2Auth {
     }
 }
 
-impl V2Auth {
+impl V2AuthState {
     /// Creates, changes or deletes a user. Returns `None` if the request is invalid in this state.
     pub(super) fn change_user(&mut self, request: &V2Ask) -> Option<()> {
         match request {

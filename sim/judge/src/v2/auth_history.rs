@@ -4,8 +4,8 @@
 //! that the member itself has acknowledged. In addition, a change reads a whole user or role and writes it back, so it
 //! can undo a concurrent change.
 
-use super::auth::V2Auth;
-use super::call::CompletedAuthChanges;
+use super::auth::V2AuthState;
+use super::call::AuthChangesCompletedBeforeCall;
 use crate::text::Text;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -36,7 +36,7 @@ enum GrantRecipientKind {
 struct V2AuthStateBeforeChange {
     /// Number of the call that made the change.
     change: u64,
-    auth: Arc<V2Auth>,
+    auth: Arc<V2AuthState>,
 }
 
 /// Equality compares only the number of the call that made the change. Comparing the auth states is unnecessary,
@@ -55,7 +55,12 @@ impl Hash for V2AuthStateBeforeChange {
 
 impl V2AuthHistory {
     /// Records that a call changed the auth state from `before` to `after`.
-    pub(super) fn add(&mut self, before: &V2Auth, after: &V2Auth, context: &CompletedAuthChanges) {
+    pub(super) fn add(
+        &mut self,
+        before: &V2AuthState,
+        after: &V2AuthState,
+        context: &AuthChangesCompletedBeforeCall,
+    ) {
         let own = differences(before, after);
         let touched: BTreeSet<_> = own.iter().map(|(kind, name, _)| (*kind, name)).collect();
         let mut uncertain = BTreeSet::new();
@@ -83,8 +88,8 @@ impl V2AuthHistory {
     /// returned.
     pub(super) fn stale_states(
         &self,
-        context: &CompletedAuthChanges,
-    ) -> impl Iterator<Item = &V2Auth> {
+        context: &AuthChangesCompletedBeforeCall,
+    ) -> impl Iterator<Item = &V2AuthState> {
         let mut moments = self.snapshots.iter();
         let known = moments.rposition(|snapshot| context.on_member.contains(&snapshot.change));
         let from = known.map_or(0, |known| known + 1);
@@ -98,7 +103,11 @@ impl V2AuthHistory {
     ///
     /// A grant is uncertain if a concurrent change to the same user or role may have overwritten it. Returns `None` if
     /// there are no uncertain grants.
-    pub(super) fn with_uncertain_grants(&self, now: &V2Auth, has_all: bool) -> Option<V2Auth> {
+    pub(super) fn with_uncertain_grants(
+        &self,
+        now: &V2AuthState,
+        has_all: bool,
+    ) -> Option<V2AuthState> {
         let mut auth = (!self.uncertain.is_empty()).then(|| now.clone())?;
         for (kind, name, item) in &self.uncertain {
             let lists = match kind {
@@ -123,8 +132,8 @@ impl V2AuthHistory {
 
 /// Returns the grants in which two auth states differ. Each returned grant exists in either `one` or `other`, but not
 /// in both.
-fn differences(one: &V2Auth, other: &V2Auth) -> BTreeSet<GrantEntry> {
-    let items = |auth: &V2Auth| -> BTreeSet<GrantEntry> {
+fn differences(one: &V2AuthState, other: &V2AuthState) -> BTreeSet<GrantEntry> {
+    let items = |auth: &V2AuthState| -> BTreeSet<GrantEntry> {
         let users = auth.users.iter().flat_map(|(name, user)| {
             let roles = user.roles.iter();
             roles.map(|role| (GrantRecipientKind::User, name.clone(), role.clone()))

@@ -12,13 +12,13 @@ pub(super) struct V2Call {
     pub(super) request: V2Ask,
     /// The auth changes that had completed before this call was sent. This is set only while the checker looks for the
     /// cause of a violation.
-    pub(super) context: Option<CompletedAuthChanges>,
+    pub(super) context: Option<AuthChangesCompletedBeforeCall>,
 }
 
 /// The changes to the v2 API's users and roles that had already completed at the moment when one particular call was
 /// sent.
 #[derive(PartialEq)]
-pub(super) struct CompletedAuthChanges {
+pub(super) struct AuthChangesCompletedBeforeCall {
     /// Number of the call for which the completed auth changes were collected. They had all completed before this call
     /// was sent.
     pub(super) call: u64,

@@ -17,7 +17,7 @@ mod tests;
 use crate::linearizability::{History as Calls, Pending, check};
 use crate::record::{Event, History, Op, Outcome, V2Ask, What};
 use crate::verdict::{Verdict, VerdictKind};
-use call::{CompletedAuthChanges, V2Call, V2Response};
+use call::{AuthChangesCompletedBeforeCall, V2Call, V2Response};
 use model::V2Model;
 use std::collections::BTreeMap;
 
@@ -100,7 +100,7 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
                         let known = changes.iter().filter(|(_, at)| !here || at == member);
                         known.map(|(change, _)| *change).collect()
                     };
-                    let context = with_context.then(|| CompletedAuthChanges {
+                    let context = with_context.then(|| AuthChangesCompletedBeforeCall {
                         call: *call,
                         on_member: known(true),
                         anywhere: known(false),

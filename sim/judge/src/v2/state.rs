@@ -1,6 +1,6 @@
 //! State of the v2 model, and the effect of an authorised call on it.
 
-use super::auth::{V2Auth, V2Role};
+use super::auth::{V2AuthState, V2Role};
 use super::auth_history::V2AuthHistory;
 use super::call::{V2Call, V2Response};
 use crate::record::V2Ask;
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Complete state of the v2 API between two calls.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub(super) struct V2State {
-    pub(super) auth: V2Auth,
+    pub(super) auth: V2AuthState,
     /// All values that each key has had, newest last. Older values are kept because a watch may return them.
     pub(super) keys: BTreeMap<Text, Vec<Text>>,
     /// Earlier states of the users and roles, which a lagging member may still be using. This is filled in only while

@@ -11,7 +11,7 @@ use crate::cli::results_file::{FuzzResultsFile, StoredRunResult, deduplicate};
 use gatehouse_judge::assess;
 use gatehouse_judge::history_file::load_history;
 use gatehouse_judge::record::History;
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::plan::scenarios;
 use gatehouse_sim::report;
@@ -80,7 +80,7 @@ fn report_history(
             },
         )?,
         OutputFormat::Text => {
-            let summary = Summary::new(verdict, history);
+            let summary = VerdictSummary::new(verdict, history);
             writeln!(
                 out,
                 "{} seed {}: {summary}",

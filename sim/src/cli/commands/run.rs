@@ -7,7 +7,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{ResultsTable, RunSummary, format_hash, json_run, print_explanation};
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
 use gatehouse_sim::run::{COMMIT, FinishedRun, RunSpec, run_all};
@@ -266,7 +266,7 @@ pub(super) fn describe_run(
     history: Option<&Path>,
     args: &ValidatedArgs,
 ) -> io::Result<()> {
-    let summary = Summary::new(&run.verdict, &run.history);
+    let summary = VerdictSummary::new(&run.verdict, &run.history);
     writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
     print_explanation(out, &run.verdict)?;
     if args.details {

@@ -3,7 +3,7 @@
 use super::CommandError;
 use crate::cli::args::PlanSelectionArgs;
 use crate::cli::checked_args::ValidatedArgs;
-use crate::cli::run_name::SeedWithVariation;
+use crate::cli::run_name::SimulationRunId;
 use gatehouse::planted::Bug;
 use gatehouse_sim::fuzz::{self, FuzzProfile};
 use gatehouse_sim::plan::Plan;
@@ -30,7 +30,7 @@ pub(crate) enum PlanSource {
 }
 
 impl SelectedRun {
-    fn new(plan: &Plan, name: SeedWithVariation, source: PlanSource) -> SelectedRun {
+    fn new(plan: &Plan, name: SimulationRunId, source: PlanSource) -> SelectedRun {
         let mut plan = plan.clone();
         if !name.variation.is_empty() {
             plan.variation = name.variation;
@@ -42,9 +42,9 @@ impl SelectedRun {
         }
     }
 
-    fn of_scenario(scenario: Scenario, name: Option<SeedWithVariation>) -> SelectedRun {
+    fn of_scenario(scenario: Scenario, name: Option<SimulationRunId>) -> SelectedRun {
         let first_seed = scenario.plan.seeds.first().copied().unwrap_or(1);
-        let name = name.unwrap_or_else(|| SeedWithVariation::from(first_seed));
+        let name = name.unwrap_or_else(|| SimulationRunId::from(first_seed));
         SelectedRun::new(&scenario.plan, name, PlanSource::File(scenario.file))
     }
 
@@ -76,7 +76,7 @@ impl SelectedRun {
 pub(crate) fn select_run(plan_args: &PlanSelectionArgs) -> Result<SelectedRun, CommandError> {
     let usage = |problem: &str| Err(CommandError::Usage(problem.to_owned()));
     match (
-        plan_args.what.parse::<SeedWithVariation>(),
+        plan_args.what.parse::<SimulationRunId>(),
         &plan_args.scenario,
     ) {
         (Ok(_), _) if plan_args.seed.is_some() => {

@@ -9,7 +9,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::json_line;
 use crate::cli::progress::{ProgressDisplay, print_stderr};
 use crate::cli::report_directory::ReportDirectory;
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words::seconds;
 use gatehouse_sim::run::{FinishedRun, run};
@@ -122,7 +122,7 @@ fn print_explanation(
     explanation: &FailureExplanation,
     replay: &str,
 ) -> io::Result<()> {
-    let summary = Summary::new(&run.verdict, &run.history);
+    let summary = VerdictSummary::new(&run.verdict, &run.history);
     writeln!(out, "{} seed {}: {summary}", run.scenario, run.name())?;
     let share = |event: usize| {
         let sample = explanation

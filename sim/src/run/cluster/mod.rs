@@ -10,7 +10,7 @@ use crate::run::credentials::key_files::SimulatedJwtKeys;
 use crate::run::credentials::tls;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
 use gatehouse::config::{
-    AuditConfig, Config, CorruptionCheckConfig, ExtraConfig, Retention, V2Auth,
+    AuditConfig, Config, CorruptionCheckConfig, OptionalMemberConfig, Retention, V2Auth,
 };
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
@@ -525,8 +525,8 @@ fn retention(planned: record::Retention) -> Retention {
     }
 }
 
-fn extras(plan: &Plan) -> ExtraConfig {
-    let mut extras = ExtraConfig::default();
+fn extras(plan: &Plan) -> OptionalMemberConfig {
+    let mut extras = OptionalMemberConfig::default();
     extras.http.v2 = Some(V2Auth::Apply);
     extras.audit = plan
         .cluster

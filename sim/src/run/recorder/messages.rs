@@ -7,7 +7,7 @@
 //! lost with the connection.
 
 use super::members::MembershipTracker;
-use gatehouse::message_hooks::{MessageDeliveryDecision, MessageInfo};
+use gatehouse::message_hooks::{MessageDeliveryDecision, RaftMessageSummary};
 use gatehouse::node::PEER_KEEPALIVE;
 use gatehouse_judge::record::{self, MessageEnd, What};
 use std::collections::{BTreeMap, VecDeque};
@@ -57,7 +57,7 @@ struct SentRaftMessage {
     /// Whether the simulator deliberately dropped this one message before it was written to a connection. This is false
     /// for a message that was lost through an outage.
     is_dropped: bool,
-    info: MessageInfo,
+    info: RaftMessageSummary,
 }
 
 impl RaftMessageLog {
@@ -65,7 +65,7 @@ impl RaftMessageLog {
     pub(super) fn sent(
         &mut self,
         at_us: u64,
-        info: MessageInfo,
+        info: RaftMessageSummary,
         fate: MessageDeliveryDecision,
     ) -> u64 {
         if self.sent.len() == MESSAGES_MAX {
@@ -202,8 +202,8 @@ impl RaftMessageLog {
 mod tests {
     use super::*;
 
-    fn append_message(from: u64, to: u64) -> MessageInfo {
-        MessageInfo {
+    fn append_message(from: u64, to: u64) -> RaftMessageSummary {
+        RaftMessageSummary {
             from,
             to,
             kind: "app",

@@ -17,7 +17,9 @@ pub(crate) use messages::LinkOrMemberOutage;
 pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
-use gatehouse::message_hooks::{self, MessageDeliveryDecision, MessageInfo, MessageObserver};
+use gatehouse::message_hooks::{
+    self, MessageDeliveryDecision, MessageObserver, RaftMessageSummary,
+};
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta, TokenKey};
 use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
@@ -256,7 +258,7 @@ impl RecordedRun {
 }
 
 impl MessageObserver for HistoryRecorder {
-    fn sent(&mut self, message: MessageInfo, fate: MessageDeliveryDecision) -> u64 {
+    fn sent(&mut self, message: RaftMessageSummary, fate: MessageDeliveryDecision) -> u64 {
         let mut record = self.record();
         let messages = record.messages.get_or_insert_default();
         messages.sent(now_us(), message, fate)

@@ -1,7 +1,7 @@
 //! A gateway request that is ready to be forwarded to a gRPC service.
 
 use super::codec::DynamicMessageCodec;
-use crate::audit::{CallOrigin, CallProtocol};
+use crate::audit::{CallProtocol, ClientAddressAndProtocol};
 use crate::platform::ClientAddress;
 use axum::Router;
 use http::uri::PathAndQuery;
@@ -54,7 +54,7 @@ impl JsonGatewayCall {
         let mut extensions = Extensions::default();
         if client.is_some() {
             let protocol = CallProtocol::Json;
-            extensions.insert(CallOrigin { client, protocol });
+            extensions.insert(ClientAddressAndProtocol { client, protocol });
         }
         JsonGatewayCall {
             method,

@@ -2,7 +2,7 @@
 
 use crate::api::service::Api;
 use crate::state::v2::{
-    NodeListing, Path, Role, V2EventAction, V2KeyEvent, V2NodeContent, V2TreeNode, text,
+    Path, Role, V2EventAction, V2KeyEvent, V2KeyOrDirectoryListing, V2NodeContent, V2TreeNode, text,
 };
 use crate::state::{RoleName, UserName};
 use axum::response::{IntoResponse as _, Response};
@@ -42,11 +42,11 @@ pub(super) fn action_name(action: V2EventAction) -> &'static str {
 }
 
 /// Encodes the result of a v2 GET request as JSON. The result is either a single key or a directory tree.
-pub(super) fn get_result(api: &Api, tree: &NodeListing) -> Value {
+pub(super) fn get_result(api: &Api, tree: &V2KeyOrDirectoryListing) -> Value {
     json!({ "action": "get", "node": listing(api, tree) })
 }
 
-fn listing(api: &Api, tree: &NodeListing) -> Value {
+fn listing(api: &Api, tree: &V2KeyOrDirectoryListing) -> Value {
     let mut listed = node(api, &tree.path, &tree.node, false);
     if !tree.nodes.is_empty() {
         let nodes = tree.nodes.iter().map(|node| listing(api, node));

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 type NextChunk = Result<Option<pb::SnapshotResponse>, ApiError>;
 
 /// The responses of one Snapshot RPC.
-pub(in crate::api) enum SnapshotResponses {
+pub(in crate::api) enum SnapshotRpcResponseStream {
     /// A backup whose permission is not checked again while it is sent, as in etcd. This applies if the caller is an
     /// administrator, or if auth was disabled when the backup began.
     Unchecked(Box<BackupChunkStream>),
@@ -25,7 +25,7 @@ pub(in crate::api) enum SnapshotResponses {
     Revocable(mpsc::Receiver<NextChunk>),
 }
 
-impl SnapshotResponses {
+impl SnapshotRpcResponseStream {
     /// Returns a stream of the backup `chunks` that ends with an error if `caller` loses the permission to take
     /// backups. A background task forwards the chunks. `call_id` is the request id of the Snapshot call.
     pub(super) fn revocable(
@@ -33,7 +33,7 @@ impl SnapshotResponses {
         node: Node,
         caller: Caller,
         call_id: String,
-    ) -> SnapshotResponses {
+    ) -> SnapshotRpcResponseStream {
         let (sender, receiver) = mpsc::channel(1);
         tokio::spawn(async move {
             let error = tokio::select! {
@@ -45,14 +45,14 @@ impl SnapshotResponses {
             drop(node);
             let _ = sender.send(Err(error)).await;
         });
-        SnapshotResponses::Revocable(receiver)
+        SnapshotRpcResponseStream::Revocable(receiver)
     }
 
     /// Returns the next chunk of the backup, or `None` at the end.
     pub(in crate::api) async fn next(&mut self) -> NextChunk {
         match self {
-            SnapshotResponses::Unchecked(chunks) => chunks.next().await,
-            SnapshotResponses::Revocable(chunks) => {
+            SnapshotRpcResponseStream::Unchecked(chunks) => chunks.next().await,
+            SnapshotRpcResponseStream::Revocable(chunks) => {
                 chunks.recv().await.ok_or(NodeError::Stopped)?
             }
         }

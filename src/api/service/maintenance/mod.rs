@@ -15,7 +15,7 @@ use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
 use crate::state::{ApplyError, AuthRequirement, Version};
 use alarm::active_alarms;
-use backup_access::SnapshotResponses;
+use backup_access::SnapshotRpcResponseStream;
 use backup_chunks::BackupChunkStream;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -147,7 +147,7 @@ impl Api {
         &self,
         call: &CallContext,
         pb::SnapshotRequest {}: pb::SnapshotRequest,
-    ) -> Result<SnapshotResponses, ApiError> {
+    ) -> Result<SnapshotRpcResponseStream, ApiError> {
         loop {
             if let Some(chunks) = self.try_snapshot(call).await? {
                 return Ok(chunks);
@@ -163,7 +163,7 @@ impl Api {
     async fn try_snapshot(
         &self,
         call: &CallContext,
-    ) -> Result<Option<SnapshotResponses>, ApiError> {
+    ) -> Result<Option<SnapshotRpcResponseStream>, ApiError> {
         let view = self.view_for_backup(call).await?;
         let ResolvedCaller { caller, view } = self.resolve(call, view).await?;
         self.report_served(call, &view);
@@ -190,9 +190,14 @@ impl Api {
             _permit: permit,
         };
         Ok(Some(if state.check_admin(&caller).is_ok() {
-            SnapshotResponses::Unchecked(Box::new(chunks))
+            SnapshotRpcResponseStream::Unchecked(Box::new(chunks))
         } else {
-            SnapshotResponses::revocable(chunks, self.node.clone(), caller, call.id().to_owned())
+            SnapshotRpcResponseStream::revocable(
+                chunks,
+                self.node.clone(),
+                caller,
+                call.id().to_owned(),
+            )
         }))
     }
 

@@ -1,9 +1,9 @@
 //! Metrics of the audit log. They are 0 while it is off.
 
-use crate::audit::AuditCounts;
+use crate::audit::AuditLogStats;
 use crate::metrics::MetricsResponse;
 
-pub(super) fn add_audit_metrics(page: &mut MetricsResponse, counts: AuditCounts) {
+pub(super) fn add_audit_metrics(page: &mut MetricsResponse, counts: AuditLogStats) {
     page.counter(
         "gatehouse_audit_records_total",
         "Audit records that were accepted for writing.",

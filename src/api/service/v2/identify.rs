@@ -4,7 +4,7 @@ use super::request::{V2Credentials, V2Error, V2RequestContext};
 use crate::api::service::Api;
 use crate::node::ReadView;
 use crate::state::v2::{Caller, V2Rejection};
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 
 impl Api {
     /// Determines which user is making a v2 request. The request's credentials are compared with the users in `view`, a
@@ -47,7 +47,7 @@ impl Api {
             .matches(password.clone(), hash.as_ref(), context.deadline);
         let matches = compared.await?;
         window::pass(
-            DelayWindow::PasswordCheckedToProposed,
+            ServerDelayPoint::PasswordCheckedToProposed,
             self.node.member_id(),
         )
         .await;

@@ -15,20 +15,20 @@ pub(in crate::api) mod statistics;
 pub(in crate::api) mod watch;
 
 use super::Api;
-use crate::audit::{CallOrigin, CallProtocol, RequestTargets, v2_call_name};
+use crate::audit::{CallProtocol, ClientAddressAndProtocol, RequestTargets, v2_call_name};
 use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::{ClientAddress, rfc3339};
 use crate::state::v2::Caller as V2Caller;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{
-    AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, NodeListing, Op as V2Op,
-    V2KeyEvent, V2KeyScope, V2Rejection, V2Response, V2State,
+    AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, Op as V2Op, V2KeyEvent,
+    V2KeyOrDirectoryListing, V2KeyScope, V2Rejection, V2Response, V2State,
 };
 use crate::state::{
     ApplyResponse, Caller, Command, MemberRecord, Op, PasswordHash, PermissionKind,
 };
-use crate::window::{self, DelayWindow};
+use crate::window::{self, ServerDelayPoint};
 pub(in crate::api) use request::{
     V2Credentials, V2Error, V2RequestContext, V2ResponseHeaderValues,
 };
@@ -61,7 +61,7 @@ impl Api {
             // Requests other than queries of users and roles rename their record.
             audit: self
                 .audit
-                .begin_call("V2AuthGet", CallOrigin { client, protocol }),
+                .begin_call("V2AuthGet", ClientAddressAndProtocol { client, protocol }),
         }
     }
 
@@ -109,7 +109,7 @@ impl Api {
         context: &V2RequestContext,
         scope: &V2KeyScope,
         quorum: bool,
-    ) -> Result<(NodeListing, V2ResponseHeaderValues), V2Error> {
+    ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
         context.audit.rename("V2Get");
         context
             .audit
@@ -123,7 +123,7 @@ impl Api {
         context: &V2RequestContext,
         scope: &V2KeyScope,
         quorum: bool,
-    ) -> Result<(NodeListing, V2ResponseHeaderValues), V2Error> {
+    ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
         let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
         if context.auth == V2Auth::Receiver {
             view = match quorum {
@@ -273,7 +273,11 @@ impl Api {
             }
         };
         drop(view);
-        window::pass(DelayWindow::TokenResolvedToProposed, self.node.member_id()).await;
+        window::pass(
+            ServerDelayPoint::TokenResolvedToProposed,
+            self.node.member_id(),
+        )
+        .await;
         let request_id = self.node.next_request_id();
         self.node.observer().observe(ObservedEvent::Proposed {
             call: &context.id,

@@ -5,7 +5,7 @@ use super::request::{V2Error, V2RequestContext, V2ResponseHeaderValues};
 use crate::api::service::Api;
 use crate::audit::RequestTargets;
 use crate::node::Node;
-use crate::platform::WatchedValue;
+use crate::platform::WatchChannelReceiver;
 use crate::state::PermissionKind;
 use crate::state::v2::V2Auth;
 use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
@@ -20,7 +20,7 @@ pub(in crate::api) struct V2Watch {
     /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch
     /// has not examined yet.
     next: u64,
-    closing: WatchedValue<bool>,
+    closing: WatchChannelReceiver<bool>,
 }
 
 impl Api {

@@ -19,7 +19,7 @@ use std::io;
 /// The file keeps two copies of the counter, which are called slots. They are written alternately, so that a crash can
 /// damage at most one of them. The handle is valid until the member stops or crashes.
 #[derive(Debug)]
-pub struct CommitRegister(pub(super) RealOrSimulatedCommitCounterFile);
+pub struct CommitCounterFileHandle(pub(super) RealOrSimulatedCommitCounterFile);
 
 #[derive(Debug)]
 pub(super) enum RealOrSimulatedCommitCounterFile {
@@ -31,7 +31,7 @@ pub(super) enum RealOrSimulatedCommitCounterFile {
     },
 }
 
-impl CommitRegister {
+impl CommitCounterFileHandle {
     /// Reads the file that counts the store's database commits, and returns both copies of the count. Returns `None` if
     /// the file has never been created. If the file is too short, the missing bytes are read as zeros.
     ///
@@ -49,7 +49,7 @@ impl CommitRegister {
 
     /// Replaces the file that counts the store's database commits. The file holds two copies of the count, and both are
     /// set to `content`. The replacement is atomic and durable. Call this once each time the member starts, before the
-    /// first call of [`CommitRegister::set`].
+    /// first call of [`CommitCounterFileHandle::set`].
     ///
     /// # Errors
     /// Returns an I/O error that names the file.

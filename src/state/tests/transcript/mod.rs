@@ -42,9 +42,9 @@ impl TranscriptRunner {
             peer_urls: vec!["http://p1".to_owned()],
             ..MemberRecord::default()
         };
-        let image = StateImage {
+        let image = PersistedStateRecords {
             members: BTreeMap::from([(1, first)]),
-            ..StateImage::default()
+            ..PersistedStateRecords::default()
         };
         TranscriptRunner {
             state: State::restore(image.clone()),
@@ -243,7 +243,7 @@ impl TranscriptRunner {
                 "a rejected entry changed the state"
             );
         }
-        let auth_changed = applied.events.contains(&StateEvent::AuthChanged);
+        let auth_changed = applied.events.contains(&KeyOrAuthChangeEvent::AuthChanged);
         assert_eq!(auth_changed, meta.generation != before.meta().generation);
         assert_eq!(
             self.state,

@@ -45,11 +45,11 @@ pub(super) fn response(response: &ApplyResponse, state: &State, events: &str) ->
 
 /// Formats the put and delete events in `events` as text. The caller appends this text to a formatted response. Returns
 /// an empty string if there is no put or delete event.
-pub(super) fn events(events: &[StateEvent]) -> String {
-    let show = |event: &StateEvent| match event {
-        StateEvent::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
-        StateEvent::Delete(key, revision) => Some(format!("-{}@{revision}", escape(key))),
-        StateEvent::AuthChanged => None,
+pub(super) fn events(events: &[KeyOrAuthChangeEvent]) -> String {
+    let show = |event: &KeyOrAuthChangeEvent| match event {
+        KeyOrAuthChangeEvent::Put(kv) => Some(format!("{}@{}", pair(kv), kv.mod_revision)),
+        KeyOrAuthChangeEvent::Delete(key, revision) => Some(format!("-{}@{revision}", escape(key))),
+        KeyOrAuthChangeEvent::AuthChanged => None,
     };
     let shown: Vec<String> = events.iter().filter_map(show).collect();
     if shown.is_empty() {

@@ -4,7 +4,7 @@ use super::admin::AdminCallGenerator;
 use super::auth::{auth_edge_case, auth_query, permission_change};
 use super::requests::{RequestGenerator, lease_call};
 use crate::fuzz::choices::WeightedChoices;
-use crate::fuzz::focused_builder::{ANONYMOUS, FocusedPlanBuilder};
+use crate::fuzz::focused_builder::{ANONYMOUS, SingleFeaturePlanBuilder};
 use crate::fuzz::initial_state::LEASES;
 use crate::fuzz::ops::{grant_permission, grant_role, login_as};
 use crate::rng::Rng;
@@ -57,7 +57,7 @@ impl WorkloadGenerator {
     /// root's changes late.
     pub(in crate::fuzz) fn add(
         &mut self,
-        builder: &mut FocusedPlanBuilder,
+        builder: &mut SingleFeaturePlanBuilder,
         user: &str,
         count: u64,
         mix: &[(u64, WorkloadCallKind)],
@@ -84,7 +84,7 @@ impl WorkloadGenerator {
     /// Adds two clients that log in as users who are not admins. Sometimes also adds an anonymous client.
     pub(in crate::fuzz) fn add_users(
         &mut self,
-        builder: &mut FocusedPlanBuilder,
+        builder: &mut SingleFeaturePlanBuilder,
         count: u64,
         mix: &[(u64, WorkloadCallKind)],
         rng: &mut Rng,
@@ -123,7 +123,7 @@ impl WorkloadGenerator {
 
 /// Adds set-up steps that grant each lease in [`LEASES`], except the first lease in that list. The leases get the TTL
 /// `ttl`.
-pub(in crate::fuzz) fn grant_leases(builder: &mut FocusedPlanBuilder, ttl: i64) {
+pub(in crate::fuzz) fn grant_leases(builder: &mut SingleFeaturePlanBuilder, ttl: i64) {
     for lease in LEASES.into_iter().skip(1) {
         builder.add_setup_step(Op::LeaseGrant { lease, ttl });
     }

@@ -24,7 +24,7 @@ const ELECTION: &str = "b";
 
 /// The kind of a generated v3 API call. Some kinds, such as `Lock`, produce a short sequence of calls.
 #[derive(Clone, Copy)]
-enum WholeApiCallKind {
+enum V3ApiCallKind {
     KeyValue,
     Put,
     /// A single key-value operation inside one to three nested transactions. One permission check then decides whether
@@ -41,24 +41,24 @@ enum WholeApiCallKind {
 }
 
 /// Relative weight of each kind of call.
-const KIND_WEIGHTS: [(u64, WholeApiCallKind); 11] = [
-    (4, WholeApiCallKind::KeyValue),
-    (4, WholeApiCallKind::Put),
-    (6, WholeApiCallKind::Wrapped),
-    (3, WholeApiCallKind::Watch),
-    (6, WholeApiCallKind::Lease),
-    (1, WholeApiCallKind::Lock),
-    (1, WholeApiCallKind::Election),
-    (1, WholeApiCallKind::ClusterInfo),
-    (1, WholeApiCallKind::Auth),
-    (2, WholeApiCallKind::Maintenance),
-    (1, WholeApiCallKind::Membership),
+const KIND_WEIGHTS: [(u64, V3ApiCallKind); 11] = [
+    (4, V3ApiCallKind::KeyValue),
+    (4, V3ApiCallKind::Put),
+    (6, V3ApiCallKind::Wrapped),
+    (3, V3ApiCallKind::Watch),
+    (6, V3ApiCallKind::Lease),
+    (1, V3ApiCallKind::Lock),
+    (1, V3ApiCallKind::Election),
+    (1, V3ApiCallKind::ClusterInfo),
+    (1, V3ApiCallKind::Auth),
+    (2, V3ApiCallKind::Maintenance),
+    (1, V3ApiCallKind::Membership),
 ];
 
 /// Generator of random calls from the whole v3 API, for one test plan. Each generator picks a random subset of the
 /// kinds of calls when it is created, and produces only those kinds.
-pub(in crate::fuzz) struct WholeApiCallGenerator {
-    kinds: WeightedChoices<WholeApiCallKind>,
+pub(in crate::fuzz) struct V3ApiCallGenerator {
+    kinds: WeightedChoices<V3ApiCallKind>,
     key_value: KeyValueCallGenerator,
     admin: AdminCallGenerator,
     /// Member number of a machine that is not in the cluster. Generated calls such as MemberRemove target this machine
@@ -67,9 +67,9 @@ pub(in crate::fuzz) struct WholeApiCallGenerator {
     proclaimed_values: u64,
 }
 
-impl WholeApiCallGenerator {
-    pub(in crate::fuzz) fn new(spare: u64, rng: &mut Rng) -> WholeApiCallGenerator {
-        WholeApiCallGenerator {
+impl V3ApiCallGenerator {
+    pub(in crate::fuzz) fn new(spare: u64, rng: &mut Rng) -> V3ApiCallGenerator {
+        V3ApiCallGenerator {
             kinds: WeightedChoices::random_subset(&KIND_WEIGHTS, rng),
             key_value: KeyValueCallGenerator::new(rng),
             admin: AdminCallGenerator::new(rng),
@@ -81,17 +81,17 @@ impl WholeApiCallGenerator {
     /// Generates one call, or a few calls that belong together.
     pub(in crate::fuzz) fn generate(&mut self, rng: &mut Rng) -> Vec<Op> {
         vec![match self.kinds.choose(rng) {
-            WholeApiCallKind::KeyValue => self.key_value.generate(rng),
-            WholeApiCallKind::Put => self.put(rng),
-            WholeApiCallKind::Wrapped => self.wrapped(rng),
-            WholeApiCallKind::Watch => watch(rng),
-            WholeApiCallKind::Lease => lease_call(rng),
-            WholeApiCallKind::Lock => return lock_calls(rng),
-            WholeApiCallKind::Election => return self.election_calls(rng),
-            WholeApiCallKind::ClusterInfo => cluster_info(rng),
-            WholeApiCallKind::Auth => return self.auth_calls(rng),
-            WholeApiCallKind::Maintenance => self.maintenance(rng),
-            WholeApiCallKind::Membership => self.membership(rng),
+            V3ApiCallKind::KeyValue => self.key_value.generate(rng),
+            V3ApiCallKind::Put => self.put(rng),
+            V3ApiCallKind::Wrapped => self.wrapped(rng),
+            V3ApiCallKind::Watch => watch(rng),
+            V3ApiCallKind::Lease => lease_call(rng),
+            V3ApiCallKind::Lock => return lock_calls(rng),
+            V3ApiCallKind::Election => return self.election_calls(rng),
+            V3ApiCallKind::ClusterInfo => cluster_info(rng),
+            V3ApiCallKind::Auth => return self.auth_calls(rng),
+            V3ApiCallKind::Maintenance => self.maintenance(rng),
+            V3ApiCallKind::Membership => self.membership(rng),
         }]
     }
 

@@ -132,7 +132,7 @@ pub(super) fn replaced_snapshot(plan: &mut Plan, rng: &mut Rng) {
         0,
         1_700,
     );
-    let name = gatehouse::window::DelayWindow::SnapshotPartToNext.name();
+    let name = gatehouse::window::ServerDelayPoint::SnapshotPartToNext.name();
     set_delay(&mut plan.windows, name, None, up_to(200, 2));
 }
 

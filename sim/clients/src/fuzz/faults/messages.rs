@@ -1,6 +1,6 @@
 //! Message faults: for a while, individual messages between members are lost, delayed or duplicated.
 
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::steps::exactly;
 use crate::plan::{ClusterSpec, Fault, FaultKind, FaultTime, MessageFaultRates, RandomRange};
 use crate::rng::Rng;
@@ -48,7 +48,7 @@ pub(in crate::fuzz) fn add_broad(faults: &mut Vec<Fault>, cluster: &ClusterSpec,
 
 /// Adds a fault that delays and reorders messages for the whole duration of a focused plan (a short generated test plan
 /// with one workload). In some plans, the fault also drops or duplicates messages.
-pub(super) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(super) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let fates = MessageFaultRates {
         lost: rng.one_of(&[0.0, 0.1]),
         twice: rng.one_of(&[0.0, 0.3]),

@@ -3,7 +3,7 @@
 use super::messages;
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::config;
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{LEADER, after, set_delay};
 use crate::fuzz::topics::membership;
@@ -54,7 +54,7 @@ impl Nemesis {
         WeightedChoices::all_of(&weighted).choose(rng)
     }
 
-    pub(in crate::fuzz) fn apply(self, builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+    pub(in crate::fuzz) fn apply(self, builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
         let cluster = &mut builder.plan.cluster;
         (cluster.heartbeat_ms, cluster.election_ms) = (60, 360);
         (cluster.members, builder.duration_ms) = match self {
@@ -81,7 +81,7 @@ impl Nemesis {
     }
 }
 
-fn restarts(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+fn restarts(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     for round in 0..rng.between(1, 3) {
         let kill = FaultKind::Kill {
             member: MemberSelector::One(1),
@@ -100,7 +100,7 @@ fn restarts(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     }
 }
 
-fn outage(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+fn outage(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let (first, at_ms) = (rng.between(1, 3), rng.between(200, 700));
     for member in 1..=3 {
         let for_ms = if member == first {
@@ -119,7 +119,7 @@ fn outage(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     builder.starting_member = Some(first);
 }
 
-fn snapshot(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+fn snapshot(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let lagging_member = rng.between(1, 3);
     builder.lagging_member = Some(lagging_member);
     let (member, direction) = (MemberSelector::One(lagging_member), LinkDirection::Both);
@@ -163,12 +163,12 @@ fn snapshot(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
 /// `lagging_member` or the leader loses power. `back_ms` is the time at which `lagging_member` restarts and begins to
 /// catch up.
 fn interrupt_transfer(
-    builder: &mut FocusedPlanBuilder,
+    builder: &mut SingleFeaturePlanBuilder,
     lagging_member: u64,
     back_ms: u64,
     rng: &mut Rng,
 ) {
-    let name = gatehouse::window::DelayWindow::SnapshotPartToNext.name();
+    let name = gatehouse::window::ServerDelayPoint::SnapshotPartToNext.name();
     builder.plan.cluster.snapshot_part_bytes = 300;
     set_delay(
         &mut builder.plan.windows,
@@ -190,7 +190,7 @@ fn interrupt_transfer(
     builder.duration_ms += downtime_ms;
 }
 
-fn lag(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+fn lag(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let lagging_member = rng.between(1, 3);
     builder.lagging_member = Some(lagging_member);
     let slow = FaultKind::SlowLink {
@@ -205,7 +205,7 @@ fn lag(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
     builder.add_fault(slow, rng.between(0, 200), builder.duration_ms);
 }
 
-fn elections(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+fn elections(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let candidates = rng.between(2, 3);
     let moves = (0..10).map(|turn| Op::MoveLeader {
         to: turn % candidates + 1,

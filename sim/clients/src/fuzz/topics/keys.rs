@@ -4,7 +4,7 @@ use crate::fuzz::calls::mix::WorkloadCallKind::{
     Compact, Delete, Get, PermissionChange, Put, ShortWatch, Txn,
 };
 use crate::fuzz::calls::mix::{WorkloadGenerator, grant_leases};
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{plain_get, range_get};
 use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
 use crate::plan::{ClientSpec, PlanStep};
@@ -117,7 +117,7 @@ fn own_user_reads(user: &str) -> Vec<Op> {
 }
 
 /// Adds reads, writes and transactions, interleaved with compactions.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     grant_leases(builder, 60);
     let mut workload = WorkloadGenerator::new(0.2, rng);
     let mix = [

@@ -5,7 +5,7 @@
 use crate::fuzz::calls::mix::WorkloadCallKind::{Delete, Get, Lease, PermissionChange, Put, Txn};
 use crate::fuzz::calls::mix::{OVERDUE_MS, WorkloadGenerator, grant_leases};
 use crate::fuzz::choices::WeightedChoices;
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::LEASES;
 use crate::fuzz::steps::after;
 use crate::plan::{ClientSpec, MemberSelector, PlanStep, RandomRange, StepOptions};
@@ -140,7 +140,7 @@ fn attach_leases(op: &mut Op, rng: &mut Rng) {
 
 /// Adds clients that use leases. Users with different permissions share the same leases, and the leases expire during
 /// the run.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     grant_leases(builder, rng.between_i64(1, 2));
     let mut workload = WorkloadGenerator::new(0.7, rng);
     let mix = [
@@ -181,7 +181,10 @@ const KEEP_ALIVE_TTL_S: i64 = 5;
 const RENEWAL_INTERVAL_MS: u64 = 1_600;
 
 /// Adds a client that renews many leases over one keep-alive stream, as etcd's clients do.
-pub(in crate::fuzz) fn add_focused_keep_alives(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused_keep_alives(
+    builder: &mut SingleFeaturePlanBuilder,
+    rng: &mut Rng,
+) {
     let cluster = &mut builder.plan.cluster;
     (cluster.members, cluster.heartbeat_ms, cluster.election_ms) = (3, 100, 1_000);
     let low = rng.one_of(&[5, 20, 30]);

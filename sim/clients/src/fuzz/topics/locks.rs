@@ -1,7 +1,7 @@
 //! Workloads in which clients compete for one lock or one election of etcd's Lock and Election services. In focused
 //! plans, root also revokes the leases, keys and permissions of the waiting clients.
 
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{grant_permission, grant_role};
 use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
 use crate::plan::{ClientSpec, PlanStep};
@@ -121,7 +121,7 @@ const WAITERS: [(&str, i64); 4] = [("alice", 1), ("bob", 2), ("boss", 3), ("boss
 /// Adds clients that wait for a lock, or for leadership of an election in etcd's Election service. Also adds a `root`
 /// client that interferes with the waiting clients: it revokes their leases, deletes their keys and changes their
 /// permissions.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     builder.add_setup_step(Op::RoleAdd { role: name() });
     builder.add_setup_step(grant_queue_permission(GrantKind::Readwrite));
     for user in ["alice", "bob"] {

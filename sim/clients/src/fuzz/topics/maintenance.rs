@@ -4,7 +4,7 @@
 
 use crate::fuzz::calls::requests::{RequestGenerator, lease_call};
 use crate::fuzz::choices::WeightedChoices;
-use crate::fuzz::focused_builder::{ANONYMOUS, FocusedPlanBuilder};
+use crate::fuzz::focused_builder::{ANONYMOUS, SingleFeaturePlanBuilder};
 use crate::fuzz::initial_state::USERS;
 use crate::fuzz::steps::{ANY_MEMBER, LEADER, after_pause, login_step, new_client};
 use crate::plan::{ClientSpec, ClusterSpec, MemberSelector, PlanStep, RandomRange};
@@ -100,7 +100,7 @@ fn op(kind: MaintenanceCallKind, cluster: &ClusterSpec, rng: &mut Rng) -> Op {
 
 /// Adds clients that make maintenance and membership calls to a plan with a single member. The clients add learners to
 /// the cluster, but those learners never start. The single member therefore remains a quorum on its own.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     builder.plan.cluster.spares = 2;
     let learner = |new| Op::MemberAdd { new, learner: true };
     let calls = [

@@ -2,7 +2,7 @@
 //! calls. Only focused plans have this workload. Three users make maintenance calls, and also calls that no maintenance
 //! role allows. Meanwhile, root grants, revokes, deletes and recreates their roles.
 
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{add_user, grant_role, plain_get, plain_put, revoke_role};
 use crate::fuzz::steps::{LEADER, after, login_step};
 use crate::plan::{MemberRole, MemberSelector, PlanStep};
@@ -24,7 +24,7 @@ const ROUNDS: u64 = 5;
 /// Adds the workload for the maintenance roles: three users who each have one such role, a client for each user, and a
 /// `root` client that revokes and grants the roles. Another `root` client writes a key, so that there are revisions to
 /// compact.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let members = builder.plan.cluster.members;
     for (user, role) in HOLDERS {
         builder.add_setup_step(add_user(user));
@@ -47,7 +47,7 @@ pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut R
 /// Adds a client that revokes and grants maintenance roles as `root`, through the leader. Right after each change, the
 /// client makes a maintenance call as the affected user, through another member if there is one. That member must
 /// already allow or deny the call according to the change.
-fn add_role_changes(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+fn add_role_changes(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let other_member = match (builder.lagging_member, builder.plan.cluster.members) {
         (Some(member), _) | (None, member @ 1) => MemberSelector::One(member),
         (None, _) => MemberSelector::Named(MemberRole::Follower),

@@ -4,7 +4,7 @@
 //! permission also tries to remove members. Only one member changes at a time, so that the others keep a quorum. In a
 //! focused plan, a member joins while another workload runs.
 
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::profile::FuzzProfile;
 use crate::fuzz::steps::{ANY_MEMBER, LEADER, after, exactly, login_step, new_client};
 use crate::plan::{ClientSpec, ClusterSpec, Fault, FaultKind, FaultTime, MemberSelector, PlanStep};
@@ -146,7 +146,7 @@ fn client(name: &str, steps: Vec<PlanStep>) -> ClientSpec {
 }
 
 /// Makes a fourth member join the three-member cluster. In some plans, the new member restarts while it catches up.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let (new, learner) = (4, rng.chance(0.5));
     let label = || Some("added".to_owned());
     builder.plan.cluster.spares = 1;

@@ -1,7 +1,7 @@
 //! Generates clients that poll one member with calls that the member serves from its local state, such as serializable
 //! reads and health checks. The member may be running, starting or joining.
 
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::KEYS;
 use crate::fuzz::ops::{serializable_get, watch_with_progress};
 use crate::fuzz::steps::{LEADER, after, login_step, new_client};
@@ -41,7 +41,7 @@ pub(in crate::fuzz) fn add_broad(
 
 /// Adds a client that polls `builder.starting_member`, the member that restarts or joins. Does nothing if there is no
 /// such member.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     if let Some(member) = builder.starting_member {
         builder
             .plan

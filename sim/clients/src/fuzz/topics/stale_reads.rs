@@ -4,7 +4,7 @@ use crate::fuzz::calls::mix::WorkloadCallKind::{
     AuthQuery, Get, Lease, PermissionChange, Put, Txn,
 };
 use crate::fuzz::calls::mix::WorkloadGenerator;
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{add_user, login_as, plain_put, serializable_get};
 use crate::fuzz::steps::{LEADER, after};
 use crate::plan::{MemberRole, MemberSelector, PlanStep};
@@ -13,7 +13,7 @@ use gatehouse_judge::record::Op;
 
 /// Adds clients that detect stale reads. They send reads of every kind shortly after other clients have written through
 /// other members.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let mut workload = WorkloadGenerator::new(0.0, rng);
     for _ in 0..2 {
         workload.add(
@@ -34,7 +34,7 @@ const ROUNDS: u64 = 5;
 
 /// Adds a client that makes a change through one member. The client then immediately calls another member, whose
 /// response must reflect the change.
-pub(in crate::fuzz) fn add_dependent_calls(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_dependent_calls(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let lagging_member = builder.lagging_member.map_or(
         MemberSelector::Named(MemberRole::Follower),
         MemberSelector::One,

@@ -1,7 +1,7 @@
 //! Workloads for the expiry and eviction of simple tokens.
 
 use crate::fuzz::calls::admin::AdminCallGenerator;
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::ops::{login_as, plain_put, serializable_get};
 use crate::fuzz::steps::{ANY_MEMBER, after, after_pause, new_client};
 use crate::plan::{ClientSpec, RandomRange, SimpleTokenConfig};
@@ -72,7 +72,7 @@ const FOCUSED_TTL_MS: u64 = 1_000;
 
 /// Adds users with several short-lived tokens each. Some tokens stay in use, some expire unused, and some are
 /// evicted by newer ones.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     let tokens = &mut builder.plan.tokens;
     tokens.ttl_ms = FOCUSED_TTL_MS;
     if rng.chance(0.5) {

@@ -6,7 +6,7 @@ use crate::fuzz::calls::mix::WorkloadCallKind::{
     Admin, Compact, Delete, PermissionChange, Put, ShortWatch, Txn,
 };
 use crate::fuzz::calls::mix::{OVERDUE_MS, WorkloadGenerator, grant_leases};
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::fuzz::initial_state::{ORDINARY_USERS, RANGES};
 use crate::fuzz::ops::watch_with_progress;
 use crate::fuzz::steps::{ANY_MEMBER, after, new_client};
@@ -73,7 +73,7 @@ fn watch(rng: &mut Rng) -> Op {
 }
 
 /// Adds watches that stay open during writes, permission changes and compactions.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     grant_leases(builder, rng.between_i64(1, 3));
     let mut workload = WorkloadGenerator::new(0.15, rng);
     let mix = [

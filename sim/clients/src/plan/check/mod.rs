@@ -21,7 +21,7 @@ pub use value::PlanError;
 use super::suggestions::no_such_bug;
 use super::{ClientSpec, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
 use gatehouse::planted::Bug;
-use gatehouse::window::DelayWindow;
+use gatehouse::window::ServerDelayPoint;
 use gatehouse_judge::marks::Mark;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
@@ -183,14 +183,14 @@ impl Plan {
 
     fn check_windows(&self) -> CheckResult {
         let known = |name: &str| {
-            DelayWindow::ALL
+            ServerDelayPoint::ALL
                 .into_iter()
                 .any(|window| window.name() == name)
         };
         for (at, window) in self.windows.iter().enumerate() {
             let field = format!("window {}", at + 1);
             if !known(&window.name) {
-                let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
+                let names = ServerDelayPoint::ALL.map(ServerDelayPoint::name).join(", ");
                 return invalid(
                     format!("{field}, name"),
                     format!(
@@ -209,7 +209,7 @@ impl Plan {
         let unknown = |name: &&String| !known(name) && !is_mark(name);
         match self.expect.marks.keys().find(unknown) {
             Some(name) => {
-                let names = DelayWindow::ALL.map(DelayWindow::name).join(", ");
+                let names = ServerDelayPoint::ALL.map(ServerDelayPoint::name).join(", ");
                 let marks = Mark::ALL.map(Mark::name).join(", ");
                 let problem = format!(
                     "unknown delay window or coverage point \"{name}\"; expected one of {names}, {marks}"

@@ -2,14 +2,14 @@
 
 use crate::checker::evidence::ClientCall;
 use crate::checker::findings::PropertyViolation;
-use crate::checker::pass::ReplayState;
+use crate::checker::pass::RaftLogReplayState;
 use crate::model::Refusal;
 use crate::record::{Outcome, Reply};
 
 /// Returns `violation`, with an added remark if the serializable read `call` returned data that was written after the
 /// caller had lost access.
 pub(crate) fn annotate(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     violation: PropertyViolation,
 ) -> PropertyViolation {

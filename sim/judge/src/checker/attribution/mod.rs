@@ -12,7 +12,7 @@ pub(crate) mod responses;
 
 use super::evidence::{ClientCall, EventPosition, describe};
 use super::findings::PropertyViolation;
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::Refusal;
 use crate::record::{Op, Outcome};
@@ -34,7 +34,7 @@ pub(crate) struct ExpectedAndActualDecision {
 /// Builds the violation for a call that was wrongly accepted, wrongly rejected or rejected with the wrong error.
 /// `detected_at` is the history event that reveals the violation.
 pub(crate) fn wrong_decision(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     detected_at: EventPosition,
     decision: ExpectedAndActualDecision,
@@ -99,7 +99,7 @@ pub(crate) fn wrong_decision(
 /// `expected` says whether the reference model accepts the read in the oldest state that the read was allowed to see.
 /// It is `None` if the replay of the raft log did not reach that state.
 pub(crate) fn outdated_read(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     expected: Option<Result<(), Refusal>>,
 ) -> Option<PropertyViolation> {
@@ -145,7 +145,7 @@ pub(crate) fn outdated_read(
 /// Classifies a call that was allowed although the caller lacked permission. Returns the id of the violated property,
 /// such as `P2`, and an explanation.
 fn wrongly_allowed(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     decision: ExpectedAndActualDecision,
 ) -> (&'static str, ViolationReason) {
@@ -192,7 +192,7 @@ fn wrongly_allowed(
 /// Classifies a call that was denied although the caller had permission. Returns the id of the violated property, such
 /// as `P3`, and an explanation.
 fn wrongly_refused(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
     refusal: Refusal,
@@ -228,7 +228,7 @@ fn wrongly_refused(
 /// that succeeded although one of its preconditions failed. Returns the id of the violated property, such as `P1`, and
 /// an explanation.
 fn other_wrong_decision(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     decision: ExpectedAndActualDecision,
 ) -> (&'static str, ViolationReason) {
@@ -267,7 +267,7 @@ fn other_wrong_decision(
 }
 
 /// Whether the member that handled `call` had applied log index `index` before the call was sent.
-fn had_applied(pass: &ReplayState<'_>, call: &ClientCall<'_>, index: u64) -> bool {
+fn had_applied(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>, index: u64) -> bool {
     pass.evidence
         .applied_indices
         .of_member(call.member, call.invoked.event)

@@ -3,7 +3,7 @@
 //! A user or role that is deleted and recreated must not inherit anything from its predecessor. To recognise that bug,
 //! this module computes the permissions that users would have if deletions did not remove role assignments.
 
-use crate::checker::pass::{AuthChange, ReplayState};
+use crate::checker::pass::{AuthChange, RaftLogReplayState};
 use crate::model::AuthAccounts;
 use crate::record::Op;
 use crate::text::Text;
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A role assignment that was removed because its user or its role was deleted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct LostRoleAssignment {
+pub(crate) struct RoleAssignmentRemovedByDeletion {
     pub(crate) deleted: AuthChange,
     /// The auth change that later created a user or role with the same name as the deleted one, if any.
     pub(crate) recreated: Option<AuthChange>,
@@ -19,18 +19,18 @@ pub(crate) struct LostRoleAssignment {
 
 /// The role assignments that were removed because a user or a role was deleted. The map's key is the pair of the user
 /// name and the role name.
-type LostRoleAssignments = BTreeMap<(Text, Text), LostRoleAssignment>;
+type LostRoleAssignments = BTreeMap<(Text, Text), RoleAssignmentRemovedByDeletion>;
 
 /// Tests whether a particular bug would explain why `user` was wrongly allowed to execute `op` at log index `index`.
 ///
 /// With this bug, a user or role that is deleted and then recreated gets its old role assignments back. If `op` would
 /// be allowed with the bug, the function returns one of the restored assignments. Otherwise it returns `None`.
 pub(crate) fn inherited_role(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     op: &Op,
     index: u64,
-) -> Option<LostRoleAssignment> {
+) -> Option<RoleAssignmentRemovedByDeletion> {
     let (accounts, losses) = accounts_with_inheritance(pass, index);
     if losses.is_empty() || !accounts.may(user, op) {
         return None;
@@ -46,11 +46,11 @@ pub(crate) fn inherited_role(
 /// Returns `None` if there was no such deletion. Also returns `None` if a later call granted the role to the user or
 /// revoked it.
 pub(crate) fn lost_role(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     role: &str,
     index: u64,
-) -> Option<LostRoleAssignment> {
+) -> Option<RoleAssignmentRemovedByDeletion> {
     let (_, losses) = accounts_with_inheritance(pass, index);
     losses.get(&(user.into(), role.into())).copied()
 }
@@ -60,7 +60,7 @@ pub(crate) fn lost_role(
 ///
 /// Returns those users and roles. Also returns the role assignments that were removed by deleting a user or a role.
 fn accounts_with_inheritance(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     index: u64,
 ) -> (AuthAccounts, LostRoleAssignments) {
     let mut accounts = AuthAccounts::default();
@@ -73,7 +73,7 @@ fn accounts_with_inheritance(
         for pair in removed {
             let deleted = *change;
             let recreated = None;
-            losses.insert(pair, LostRoleAssignment { deleted, recreated });
+            losses.insert(pair, RoleAssignmentRemovedByDeletion { deleted, recreated });
         }
         match op {
             Op::GrantRole { user, role } | Op::RevokeRole { user, role } => {

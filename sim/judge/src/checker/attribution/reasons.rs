@@ -2,7 +2,7 @@
 //! granted or revoked it.
 
 use crate::checker::evidence::{ClientCall, describe};
-use crate::checker::pass::{AuthChange, ReplayState};
+use crate::checker::pass::{AuthChange, RaftLogReplayState};
 use crate::model::TokenInvalidationCause;
 use crate::record::{Op, Signed};
 use crate::words;
@@ -15,7 +15,7 @@ pub(crate) type ViolationReason = (String, Vec<u64>);
 
 /// Builds the part of a violation message which explains why the call's token was invalid at log index `index`.
 pub(crate) fn invalid_token(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
 ) -> ViolationReason {
@@ -55,7 +55,7 @@ pub(crate) fn invalid_token(
 
 /// Builds the part of a violation message which explains why a JWT was invalid at log index `index`. `login` is the
 /// number of the call that issued the JWT.
-fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReason {
+fn invalid_jwt(pass: &RaftLogReplayState<'_>, login: u64, index: u64) -> ViolationReason {
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
     if claim == Signed::NO_REVISION {
@@ -98,7 +98,7 @@ fn invalid_jwt(pass: &ReplayState<'_>, login: u64, index: u64) -> ViolationReaso
 ///
 /// A token is evicted by a later login. In that case, the second value of the result is the call number of this later
 /// login.
-fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Option<u64>)> {
+fn expired_or_evicted(pass: &RaftLogReplayState<'_>, login: u64) -> Option<(String, Option<u64>)> {
     let token = pass.model.token(login)?;
     let end = token.invalidation?;
     match end.cause {
@@ -124,7 +124,7 @@ fn expired_or_evicted(pass: &ReplayState<'_>, login: u64) -> Option<(String, Opt
 ///
 /// If the change `recreated` created the same name again, the text adds that this does not restore the role.
 pub(crate) fn role_lost_by_deletion(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     deleted: AuthChange,
     recreated: Option<AuthChange>,
@@ -143,7 +143,7 @@ pub(crate) fn role_lost_by_deletion(
 /// Builds the part of a violation message which says that `user` had no permission. `revocation` is the auth change
 /// that removed the permission. It is `None` if the user never had the permission.
 pub(crate) fn no_permission(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     revocation: Option<AuthChange>,
 ) -> ViolationReason {
@@ -168,7 +168,7 @@ pub(crate) fn no_permission(
 /// that gave the permission, if there was one. If there was none and `user` is empty (an anonymous caller), the text
 /// says that the call needs no permission.
 pub(crate) fn has_permission(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     grant: Option<AuthChange>,
 ) -> ViolationReason {
@@ -186,7 +186,7 @@ pub(crate) fn has_permission(
 
 /// Explains why the call should not have been rejected with etcd's "revision of auth store is old" error.
 pub(crate) fn revision_not_stale(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
 ) -> ViolationReason {
@@ -207,7 +207,7 @@ pub(crate) fn revision_not_stale(
 /// old". That error is correct only for a JWT. The text says that no auth change justifies the error, and names the
 /// last auth change up to log index `index`.
 fn unrelated_auth_change(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
 ) -> ViolationReason {
@@ -230,7 +230,7 @@ fn unrelated_auth_change(
 
 /// Formats the permissions of `user` as a list for a violation message. The list shows at most `GRANTS_SHOWN`
 /// permissions.
-pub(crate) fn describe_grants(pass: &ReplayState<'_>, user: &str) -> String {
+pub(crate) fn describe_grants(pass: &RaftLogReplayState<'_>, user: &str) -> String {
     let grants = pass.model.accounts().grants_of(user);
     let more = grants.len() > GRANTS_SHOWN;
     let shown = grants.into_iter().take(GRANTS_SHOWN).map(words::grant);

@@ -4,7 +4,7 @@ use super::name_reuse;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::findings::PropertyViolation;
-use crate::checker::pass::ReplayState;
+use crate::checker::pass::RaftLogReplayState;
 use crate::model::Refusal;
 use crate::record::{Op, Outcome, Reply};
 use crate::reply_comparison::replies_match;
@@ -12,7 +12,7 @@ use crate::words;
 
 /// Returns a violation if the call's response differs from `expected`. An unknown outcome matches anything.
 pub(crate) fn compare(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
     expected: &Result<Reply, Refusal>,
@@ -82,7 +82,7 @@ pub(crate) fn compare(
 
 /// Whether the UserGet response `actual` lists a role that the user should no longer have, because either the user or
 /// the role was deleted earlier.
-fn shows_lost_role(pass: &ReplayState<'_>, op: &Op, actual: &Reply, index: u64) -> bool {
+fn shows_lost_role(pass: &RaftLogReplayState<'_>, op: &Op, actual: &Reply, index: u64) -> bool {
     let Op::UserGet { user } = op else {
         return false;
     };

@@ -65,7 +65,7 @@ pub(crate) struct LinearizationPoint {
 /// The highest log indices that have been applied, served and acknowledged up to some point of a history. The checker
 /// updates them event by event, while it computes which log indices each call may have seen.
 #[derive(Default)]
-struct ObservedLogIndexMaxima {
+struct LogIndexHighWaterMarks {
     /// Of the calls that have returned so far, the one that comes last in the linearization order. The tuple holds the
     /// call's position in this order and its call number.
     answered: Option<(LinearizationPoint, u64)>,
@@ -92,7 +92,7 @@ impl LogIndexBoundsByCall {
         findings: &mut CheckFindings,
     ) -> LogIndexBoundsByCall {
         let mut bounds = LogIndexBoundsByCall::default();
-        let mut progress = ObservedLogIndexMaxima::default();
+        let mut progress = LogIndexHighWaterMarks::default();
         for event in &history.events {
             match &event.what {
                 What::Invoke { call, .. } => {
@@ -137,7 +137,7 @@ impl LogIndexBoundsByCall {
         &mut self,
         call: &ClientCall<'_>,
         log: &AgreedLog<'_>,
-        progress: &ObservedLogIndexMaxima,
+        progress: &LogIndexHighWaterMarks,
         findings: &mut CheckFindings,
     ) {
         let low = progress.acknowledged();
@@ -176,7 +176,7 @@ impl LogIndexBoundsByCall {
     }
 }
 
-impl ObservedLogIndexMaxima {
+impl LogIndexHighWaterMarks {
     /// Returns the highest log index that has been acknowledged to a client so far. This is the highest log index among
     /// the calls that have returned.
     fn acknowledged(&self) -> u64 {

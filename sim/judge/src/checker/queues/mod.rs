@@ -9,7 +9,7 @@
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::Keyspace;
@@ -88,7 +88,7 @@ impl LockQueueChecker {
     /// indices.
     pub(super) fn visit_state(
         &mut self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
         findings: &mut CheckFindings,
     ) {
@@ -161,7 +161,7 @@ impl LockQueueChecker {
     /// `indices`. `pass.model` must hold the state that the cluster had at these indices.
     fn check_abandoned(
         &self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         indices: RangeInclusive<u64>,
         findings: &mut CheckFindings,
     ) {
@@ -201,7 +201,12 @@ fn is_unknown_to_member(outcome: &Outcome) -> bool {
 /// Whether a Lock or Campaign call with an unknown outcome may in fact have succeeded. This is the case if the call's
 /// key `own` was first in the queue when the client stopped waiting. A success response may have been in flight at that
 /// time.
-fn may_be_granted(pass: &ReplayState<'_>, call: &ClientCall<'_>, name: &str, own: &Pair) -> bool {
+fn may_be_granted(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+    name: &str,
+    own: &Pair,
+) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;
     };
@@ -229,7 +234,7 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
 ///
 /// Two calls write the same key if they have the same lock or election name and the same lease. If another call may
 /// have written the key, the function returns `false`.
-fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+fn has_own_key(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;
     };
@@ -248,7 +253,7 @@ fn has_own_key(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
 
 /// Whether the user that sent a waiting Lock or Campaign call still has the permissions for that call. The user must be
 /// allowed to read the queue of waiters, and to write the call's own key in this queue.
-fn may_acquire(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+fn may_acquire(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let (accounts, user) = (pass.model.accounts(), pass.evidence.run.user_of(call));
     let place = acquire_target(call.op).and_then(|_| call.op.place());
     !accounts.is_enabled() || place.is_none_or(|place| accounts.may(user, &place))
@@ -303,7 +308,7 @@ fn is_explained(keys: &Keyspace, call: &ClientCall<'_>) -> bool {
 /// - The key had just reached the front of the queue.
 /// - The key existed before the call.
 /// - The client has made another call for the same key.
-fn is_key_leaked(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> bool {
+fn is_key_leaked(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some((name, lease)) = acquire_target(call.op) else {
         return false;
     };

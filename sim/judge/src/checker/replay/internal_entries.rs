@@ -4,7 +4,7 @@
 use super::step::{ModelDivergence, ReplayResult};
 use crate::checker::evidence::{AgreedLogEntry, INTERNAL_KINDS};
 use crate::checker::findings::CheckFindings;
-use crate::checker::pass::ReplayState;
+use crate::checker::pass::RaftLogReplayState;
 use crate::checker::token_lifetimes;
 use crate::model::Refusal;
 use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
@@ -12,7 +12,7 @@ use crate::record::{FORCE_NEW_CLUSTER_KIND, Op};
 /// Replays an internal log entry, which is an entry that no client proposed, such as a token expiry. The function
 /// applies the entry to the reference model, and checks the result that the members recorded for it.
 pub(super) fn apply(
-    pass: &mut ReplayState<'_>,
+    pass: &mut RaftLogReplayState<'_>,
     findings: &mut CheckFindings,
     entry: &AgreedLogEntry<'_>,
 ) -> ReplayResult {
@@ -64,7 +64,7 @@ pub(super) fn apply(
 /// compaction, and it must equal the model's result. The `retention` module later checks whether the compaction
 /// happened at the right time.
 fn compact(
-    pass: &mut ReplayState<'_>,
+    pass: &mut RaftLogReplayState<'_>,
     findings: &mut CheckFindings,
     entry: &AgreedLogEntry<'_>,
     reported: Result<(), Refusal>,

@@ -7,7 +7,7 @@ use super::step::{ModelDivergence, ReplayResult, report_unknown_decision};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::checker::evidence::{AgreedLogEntry, CallLogIndexBounds, ClientCall, describe};
 use crate::checker::findings::CheckFindings;
-use crate::checker::pass::ReplayState;
+use crate::checker::pass::RaftLogReplayState;
 use crate::model::Refusal;
 use crate::record::Outcome;
 
@@ -17,7 +17,7 @@ type LoginViolation = (&'static str, String);
 
 /// Checks the log entry of a login and applies it to the model.
 pub(super) fn apply_login(
-    pass: &mut ReplayState<'_>,
+    pass: &mut RaftLogReplayState<'_>,
     findings: &mut CheckFindings,
     entry: &AgreedLogEntry<'_>,
     call: &ClientCall<'_>,
@@ -98,7 +98,7 @@ fn wrong_password(user: &str, password: &str) -> LoginViolation {
 /// A JWT that claims an older auth revision would be rejected at once. A JWT that claims a newer auth revision would
 /// survive auth changes that should invalidate it.
 fn check_jwt_login(
-    pass: &mut ReplayState<'_>,
+    pass: &mut RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     index: u64,
     window: CallLogIndexBounds,
@@ -125,7 +125,7 @@ fn check_jwt_login(
 /// A retry is valid if one of these changes happened during the call: the user was created, the user was deleted, the
 /// user's password changed, or auth was disabled.
 fn check_retry(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     index: u64,
     window: CallLogIndexBounds,
@@ -141,7 +141,7 @@ fn check_retry(
 /// Checks a login that was rejected because of a wrong password. Returns a violation if the password was in fact
 /// correct throughout the call.
 fn check_rejected_password(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     user: &str,
     password: &str,
     index: u64,

@@ -12,7 +12,7 @@ mod step;
 use super::attribution::{self, ExpectedAndActualDecision, responses};
 use super::evidence::{AgreedLogEntry, ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
-use super::pass::{AuthChange, ReplayState, TokenUse};
+use super::pass::{AuthChange, RaftLogReplayState, TokenUse};
 use super::{jwt_expiry, key_rotation};
 use crate::model::{Caller, Refusal};
 use crate::record::{Op, Reply, Signed};
@@ -26,9 +26,9 @@ use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 pub(super) fn replay<'e>(
     evidence: &'e IndexedHistory<'e>,
     findings: &mut CheckFindings,
-    look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
-) -> ReplayState<'e> {
-    let pass = ReplayState::new(evidence);
+    look: impl FnMut(&RaftLogReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
+) -> RaftLogReplayState<'e> {
+    let pass = RaftLogReplayState::new(evidence);
     let mut replay = LogReplayer { pass, findings };
     replay.pass.stop_index = replay.walk(look);
     replay.pass
@@ -37,7 +37,7 @@ pub(super) fn replay<'e>(
 /// Applies the raft log entries to the reference model one by one. Whenever the cluster's recorded behaviour differs
 /// from the model's, it reports the difference to `findings`.
 struct LogReplayer<'f, 'e> {
-    pass: ReplayState<'e>,
+    pass: RaftLogReplayState<'e>,
     findings: &'f mut CheckFindings,
 }
 
@@ -46,7 +46,7 @@ impl<'e> LogReplayer<'_, 'e> {
     /// that was not replayed.
     fn walk(
         &mut self,
-        mut look: impl FnMut(&ReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
+        mut look: impl FnMut(&RaftLogReplayState<'e>, RangeInclusive<u64>, &mut CheckFindings),
     ) -> u64 {
         let log = &self.pass.evidence.log;
         // Every index before the first entry has the empty state.

@@ -4,13 +4,13 @@ use super::step::{ModelDivergence, ReplayResult};
 use crate::checker::attribution::name_reuse;
 use crate::checker::evidence::{AgreedLogEntry, describe};
 use crate::checker::findings::CheckFindings;
-use crate::checker::pass::ReplayState;
+use crate::checker::pass::RaftLogReplayState;
 use crate::record::Op;
 
 /// Compares the state that the members reported after applying `entry` with the state of the reference model. Three
 /// values must be equal: the auth revision, the key-value revision, and whether auth is enabled.
 pub(super) fn compare(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     findings: &mut CheckFindings,
     entry: &AgreedLogEntry<'_>,
 ) -> ReplayResult {

@@ -6,7 +6,7 @@
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{AgreedLogEntry, EventPosition, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
 use crate::record::{Op, Retention, TokenRules};
 
@@ -23,7 +23,7 @@ const REVISION_MODE_INTERVAL_US: u64 = 300_000_000;
 
 /// Checks that the cluster's automatic compactions obey the configured retention. A compaction must come neither too
 /// early nor too late. Only the part of the raft log that was replayed is checked.
-pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+pub(super) fn check(pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
     let Some(retention) = pass.evidence.history.header.retention else {
         let mut known = accepted_entries(pass);
         if let Some(entry) = known.find(|entry| is_auto_compaction(entry)) {
@@ -41,7 +41,7 @@ pub(super) fn check(pass: &ReplayState<'_>, findings: &mut CheckFindings) {
 
 /// Returns the replayed log entries that were accepted and took effect.
 fn accepted_entries<'p, 'e>(
-    pass: &'p ReplayState<'e>,
+    pass: &'p RaftLogReplayState<'e>,
 ) -> impl Iterator<Item = &'p AgreedLogEntry<'e>> {
     let entries = pass.evidence.log.entries();
     let known = entries.take_while(|entry| entry.applied.index < pass.stop_index);
@@ -67,7 +67,7 @@ fn too_early(entry: &AgreedLogEntry<'_>, why: &str) -> PropertyViolation {
 
 /// Records when each key-value revision was written during a simulation run, and when each compaction happened.
 struct RevisionTimeline<'p, 'e> {
-    pass: &'p ReplayState<'e>,
+    pass: &'p RaftLogReplayState<'e>,
     /// Each key-value revision and the log entry that created it.
     written: Vec<(i64, &'p AgreedLogEntry<'e>)>,
     /// One element for each compaction. It holds the history event in which a member first applied the compaction, and
@@ -82,7 +82,7 @@ struct RevisionTimeline<'p, 'e> {
 }
 
 impl<'p, 'e> RevisionTimeline<'p, 'e> {
-    fn of(pass: &'p ReplayState<'e>) -> RevisionTimeline<'p, 'e> {
+    fn of(pass: &'p RaftLogReplayState<'e>) -> RevisionTimeline<'p, 'e> {
         let log = &pass.evidence.log;
         let unknown = log
             .entries()

@@ -12,7 +12,7 @@ mod options;
 use super::disturbances::{ClusterInstabilityPeriods, SLACK_US};
 use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
-use super::pass::ReplayState;
+use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::{Refusal, WatcherIdentity};
@@ -100,7 +100,11 @@ impl WatchChecker {
     ///
     /// The method checks again whether each open watch still has its permission. It then starts to track the watches
     /// that were created in this state.
-    pub(super) fn visit_state(&mut self, pass: &ReplayState<'_>, indices: RangeInclusive<u64>) {
+    pub(super) fn visit_state(
+        &mut self,
+        pass: &RaftLogReplayState<'_>,
+        indices: RangeInclusive<u64>,
+    ) {
         let index = *indices.end();
         let generation = pass.model.accounts().generation();
         let compacted = pass.model.keys().compacted();
@@ -141,7 +145,7 @@ impl WatchChecker {
 
     /// Checks what each watch received: its events and, if the member cancelled it, the cancellation. Call this method
     /// after the raft log has been replayed.
-    pub(super) fn finish(&self, pass: &ReplayState<'_>, findings: &mut CheckFindings) {
+    pub(super) fn finish(&self, pass: &RaftLogReplayState<'_>, findings: &mut CheckFindings) {
         let is_complete = pass.stop_index > pass.evidence.log.end;
         for watch in &self.open {
             let call = pass.evidence.run.call(watch.call);
@@ -188,7 +192,7 @@ impl WatchChecker {
     /// past revision.
     fn is_behind_compaction(
         &self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
         watched: &Watched,
     ) -> bool {
@@ -215,7 +219,7 @@ impl WatchChecker {
     /// never arrived. The response can be a watch event, or the cancellation that must follow a lost permission.
     fn check_missed(
         &self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         watch: &OpenWatch,
         watched: &Watched,
     ) -> Option<WatchViolation> {
@@ -275,7 +279,12 @@ type WatchViolation = (&'static str, String, Option<u64>);
 impl OpenWatch {
     /// Checks whether the watch still has its permission after the auth change at log index `index`. If it does not,
     /// the method records the loss. `skips` lists the log entries that members skipped by installing snapshots.
-    fn recheck(&mut self, pass: &ReplayState<'_>, skips: &[EntriesSkippedBySnapshot], index: u64) {
+    fn recheck(
+        &mut self,
+        pass: &RaftLogReplayState<'_>,
+        skips: &[EntriesSkippedBySnapshot],
+        index: u64,
+    ) {
         let call = pass.evidence.run.call(self.call);
         let end = call.returned.map_or(usize::MAX, |(end, _)| end.event);
         let during = call.invoked.event..end;
@@ -310,7 +319,7 @@ impl OpenWatch {
     /// compacted.
     fn check_end(
         &self,
-        pass: &ReplayState<'_>,
+        pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
         watched: &Watched,
         too_late: bool,
@@ -351,7 +360,10 @@ impl OpenWatch {
 
 /// Describes how a watch lost its permission. Returns the text and, if it is known, the number of the call that revoked
 /// the permission.
-fn describe_loss(pass: &ReplayState<'_>, lost: WatchPermissionLoss) -> (String, Option<u64>) {
+fn describe_loss(
+    pass: &RaftLogReplayState<'_>,
+    lost: WatchPermissionLoss,
+) -> (String, Option<u64>) {
     let WatchPermissionLoss { index, refusal, .. } = lost;
     let by = pass.changes.iter().find(|change| change.index == index);
     let by = by.map(|change| change.call);
@@ -372,7 +384,7 @@ fn describe_loss(pass: &ReplayState<'_>, lost: WatchPermissionLoss) -> (String, 
 /// `is_complete` is false if the replay of the raft log stopped early. In that case, only events up to the reference
 /// model's current revision are checked.
 fn check_changes(
-    pass: &ReplayState<'_>,
+    pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     watched: &Watched,
     is_complete: bool,
@@ -404,7 +416,7 @@ fn check_changes(
 
 /// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass
 /// the watch's filters, and are not older than its start revision.
-fn expected_changes(pass: &ReplayState<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
+fn expected_changes(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
     };

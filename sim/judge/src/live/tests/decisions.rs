@@ -4,7 +4,7 @@ use super::script::{
     ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, found, get, put, revoke_alices_role, txn,
     txn_reply, watch,
 };
-use crate::live::{Impact, RuleSet};
+use crate::live::{RuleSet, ViolationImpact};
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
 
@@ -143,7 +143,7 @@ fn report_lists_one_violation_per_cause_in_order_of_severity() {
     ]);
     assert_eq!(
         script.report(RuleSet::Etcd).findings[0].impact,
-        Impact::DataDisclosed
+        ViolationImpact::DataDisclosed
     );
 }
 

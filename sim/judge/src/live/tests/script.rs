@@ -1,6 +1,6 @@
 //! Builds histories call by call. Requests and responses are written as in a history file.
 
-use crate::live::{Report, RuleSet, Tolerance, check};
+use crate::live::{Report, RuleSet, ToleratedServerBehaviour, check};
 use crate::record::{Event, Header, History, Outcome, What};
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
@@ -155,7 +155,7 @@ impl HistoryBuilder {
     /// Asserts that the history passes under etcd's rules, with exactly one tolerated occurrence of `behaviour`. Also
     /// asserts that under Gatehouse's rules it has one violation, whose cause identifier is `signature`.
     #[track_caller]
-    pub(super) fn assert_tolerated(&self, behaviour: Tolerance, signature: &str) {
+    pub(super) fn assert_tolerated(&self, behaviour: ToleratedServerBehaviour, signature: &str) {
         let (etcd, gatehouse) = (self.report(RuleSet::Etcd), self.report(RuleSet::Gatehouse));
         assert_eq!(etcd.verdict.kind, VerdictKind::Ok, "{etcd:#?}");
         assert_eq!(etcd.tolerated, BTreeMap::from([(behaviour, 1)]));

@@ -5,7 +5,7 @@ use super::script::{
     ANONYMOUS, DENIED, HistoryBuilder, INVALID_TOKEN, events, get, grant, put, revoke_alices_role,
     watch,
 };
-use crate::live::Tolerance;
+use crate::live::ToleratedServerBehaviour;
 use crate::record::What;
 use serde_json::json;
 
@@ -13,7 +13,10 @@ use serde_json::json;
 fn etcd_may_reject_a_call_because_of_an_old_auth_revision() {
     HistoryBuilder::new()
         .refused("alice", &put("a", "1"), "revision of auth store is old")
-        .assert_tolerated(Tolerance::OldAuthRevision, "token/old-auth-revision");
+        .assert_tolerated(
+            ToleratedServerBehaviour::OldAuthRevision,
+            "token/old-auth-revision",
+        );
 }
 
 #[test]
@@ -27,7 +30,10 @@ fn etcd_member_may_reject_tokens_issued_before_the_member_restarted() {
     let (mut other_member, mut new_token) = (script.clone(), script.clone());
     script
         .refused("alice", &get("a"), INVALID_TOKEN)
-        .assert_tolerated(Tolerance::TokenLostAtRestart, "token/valid-rejected");
+        .assert_tolerated(
+            ToleratedServerBehaviour::TokenLostAtRestart,
+            "token/valid-rejected",
+        );
     other_member.member = 2;
     new_token.log_in("alice");
     for mut script in [other_member, new_token] {
@@ -44,14 +50,14 @@ fn etcd_may_deliver_watch_events_after_the_permission_is_revoked() {
     script.change(&revoke_alices_role()).write("a", "1", 3);
     script.answer(call, &events(&[(3, "a", "1")]));
     script.assert_tolerated(
-        Tolerance::WatchOutlivesPermission,
+        ToleratedServerBehaviour::WatchOutlivesPermission,
         "watch/outlives-permission",
     );
 }
 
 #[test]
 fn lagging_etcd_member_may_use_stale_auth_state_except_for_write_permissions() {
-    let lagging = Tolerance::CheckOnLaggingMember;
+    let lagging = ToleratedServerBehaviour::CheckOnLaggingMember;
     let mut script = HistoryBuilder::new();
     script.member = 2;
     script
@@ -83,7 +89,10 @@ fn etcd_may_reject_a_correct_password_while_auth_is_being_disabled() {
     );
     script.change(&json!({"do": "auth-disable"}));
     script.refuse(login, "authentication failed, invalid user ID or password");
-    script.assert_tolerated(Tolerance::LoginDuringAuthDisable, "login/wrong-result");
+    script.assert_tolerated(
+        ToleratedServerBehaviour::LoginDuringAuthDisable,
+        "login/wrong-result",
+    );
 }
 
 #[test]
@@ -97,7 +106,7 @@ fn etcd_may_fail_to_replace_a_permission_if_two_granted_ranges_start_at_the_same
         .change(&grant("read", "a", ""))
         .change(&grant("read", "a", "b"))
         .ok("alice", &write, &written)
-        .assert_tolerated(Tolerance::RepeatedGrantAdds, "kv/permission");
+        .assert_tolerated(ToleratedServerBehaviour::RepeatedGrantAdds, "kv/permission");
 }
 
 #[test]
@@ -108,17 +117,23 @@ fn known_etcd_response_quirks_are_tolerated_for_etcd_but_not_for_gatehouse() {
             &json!({"do": "txn"}),
             &json!({"revision": 2, "succeeded": true}),
         )
-        .assert_tolerated(Tolerance::AnonymousEmptyTxn, "kv/permission");
+        .assert_tolerated(ToleratedServerBehaviour::AnonymousEmptyTxn, "kv/permission");
     HistoryBuilder::new()
         .ok(
             "alice",
             &json!({"do": "observe", "name": "x", "for_ms": 1}),
             &json!({}),
         )
-        .assert_tolerated(Tolerance::ObserveDeniedSilently, "lock/permission");
+        .assert_tolerated(
+            ToleratedServerBehaviour::ObserveDeniedSilently,
+            "lock/permission",
+        );
     HistoryBuilder::new()
         .refused("alice", &json!({"do": "status"}), DENIED)
-        .assert_tolerated(Tolerance::ClusterInfoNeedsRoot, "permission/wrongly-denied");
+        .assert_tolerated(
+            ToleratedServerBehaviour::ClusterInfoNeedsRoot,
+            "permission/wrongly-denied",
+        );
     HistoryBuilder::new()
         .change(&json!({"do": "role-add", "role": "root"}))
         .ok(
@@ -126,5 +141,8 @@ fn known_etcd_response_quirks_are_tolerated_for_etcd_but_not_for_gatehouse() {
             &json!({"do": "role-get", "role": "root"}),
             &json!({}),
         )
-        .assert_tolerated(Tolerance::RootRoleListsStoredGrants, "order/none");
+        .assert_tolerated(
+            ToleratedServerBehaviour::RootRoleListsStoredGrants,
+            "order/none",
+        );
 }

@@ -15,7 +15,7 @@ use std::ops::Bound;
 /// The key-value revision at which a call executed, and whether the call created the next revision. Both facts are
 /// derived from the call's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct CallResponseRevision {
+pub(super) struct CallExecutionRevision {
     /// Key-value revision of the store just before the call executed.
     pub(super) revision: i64,
     /// Whether the call changed a key, and thereby created the next key-value revision.
@@ -57,7 +57,7 @@ pub(super) struct InferredKeyFacts<'h> {
 /// Priority with which the linearization search tries a write of unknown outcome as the next call. The variants are
 /// declared from the highest priority to the lowest, so smaller values are tried first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum WriteSearchPriority {
+pub(super) enum IndeterminateWritePriority {
     /// A later read depends on this write, or on an identical one. The field is the highest revision at which the write
     /// can have happened. The search tries such writes first.
     NeededBy(i64),
@@ -86,7 +86,7 @@ impl<'h> InferredKeyFacts<'h> {
         calls: &[ObservedCall<'h>],
         required: &[usize],
         optional: &[usize],
-        at: &[Option<CallResponseRevision>],
+        at: &[Option<CallExecutionRevision>],
     ) -> InferredKeyFacts<'h> {
         let mut facts = InferredKeyFacts::default();
         for call in calls {
@@ -133,7 +133,7 @@ impl<'h> InferredKeyFacts<'h> {
         }
     }
 
-    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: CallResponseRevision) {
+    fn record_reply(&mut self, op: &'h Op, reply: &'h Reply, at: CallExecutionRevision) {
         for pair in &reply.kvs {
             self.keys.entry(&pair.key).or_default();
         }
@@ -215,7 +215,7 @@ impl<'h> InferredKeyFacts<'h> {
 
     /// Records, for each key in a range that `op` deletes, that the key may have been deleted at the revision that `op`
     /// created.
-    fn note_deletes(&mut self, op: &Op, at: CallResponseRevision) {
+    fn note_deletes(&mut self, op: &Op, at: CallExecutionRevision) {
         match op {
             Op::Delete { key, range_end, .. } if at.writes => {
                 let span = KeyRange::new(key, range_end);
@@ -353,30 +353,30 @@ impl<'h> InferredKeyFacts<'h> {
 
     /// Returns the priority with which the search should try `op` as the next call in `state`. `op` is a write whose
     /// outcome is unknown. Writes with a smaller priority value are tried first.
-    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> WriteSearchPriority {
+    pub(super) fn priority(&self, op: &Op, state: &Keyspace) -> IndeterminateWritePriority {
         let (Op::Put { key, .. } | Op::Delete { key, .. }) = op else {
-            return WriteSearchPriority::Unobserved;
+            return IndeterminateWritePriority::Unobserved;
         };
         let Some(observations) = self.keys.get(key.as_str()) else {
-            return WriteSearchPriority::Unobserved;
+            return IndeterminateWritePriority::Unobserved;
         };
         let Some((at, seen)) = observations.seen.range(state.revision()..).next() else {
-            return WriteSearchPriority::Unobserved;
+            return IndeterminateWritePriority::Unobserved;
         };
         let pair = state.pair(key);
         let is_put = matches!(op, Op::Put { .. });
         match (pair, seen) {
             (Some(pair), Some(seen)) if pair.create_revision == seen.create_revision => {
                 if is_put && self.missing_puts(observations, pair, seen) > 0 {
-                    return WriteSearchPriority::NeededBy(seen.mod_revision);
+                    return IndeterminateWritePriority::NeededBy(seen.mod_revision);
                 }
-                WriteSearchPriority::Unobserved
+                IndeterminateWritePriority::Unobserved
             }
             // The current pair must be deleted before the next observation.
-            (Some(_), _) if !is_put => WriteSearchPriority::NeededBy(*at),
+            (Some(_), _) if !is_put => IndeterminateWritePriority::NeededBy(*at),
             // A pair that is put now would have to be deleted again.
-            (None, _) if is_put => WriteSearchPriority::Conflicting,
-            _ => WriteSearchPriority::Unobserved,
+            (None, _) if is_put => IndeterminateWritePriority::Conflicting,
+            _ => IndeterminateWritePriority::Unobserved,
         }
     }
 

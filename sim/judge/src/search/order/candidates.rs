@@ -2,7 +2,7 @@
 //! list.
 
 use super::super::state::{CallExecutionResult, SearchState};
-use super::{LOOKAHEAD_EVENTS, LinearizationSearch, SingleSearchResult};
+use super::{DepthFirstSearchResult, LOOKAHEAD_EVENTS, LinearizationSearch};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -116,7 +116,7 @@ impl LinearizationSearch<'_, '_, '_, '_> {
         let until = self.deadline().saturating_add(LOOKAHEAD_EVENTS);
         for part in self.slices {
             let found = self.look_ahead(part, state, until);
-            let SingleSearchResult::Order(order) = found else {
+            let DepthFirstSearchResult::Order(order) = found else {
                 continue;
             };
             let mut deadline = usize::MAX;

@@ -24,7 +24,7 @@ mod placement;
 
 use super::calls::CallResult;
 use super::problem::LinearizationSearchInput;
-use super::state::{CallExecutionResult, SearchScope, SearchState};
+use super::state::{CallExecutionResult, LinearizationSearchScope, SearchState};
 use crate::linearizability::{Budget, IndexLinkedList};
 use crate::random::Rng;
 use crate::record::Op;
@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Result of one depth-first search for a linearization, without restarts.
 #[derive(Debug)]
-pub(super) enum SingleSearchResult {
+pub(super) enum DepthFirstSearchResult {
     /// The search found a linearization that explains every response. The field holds the indices of the calls in that
     /// order.
     Order(Vec<usize>),
@@ -210,7 +210,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
         part: &LinearizationSearchInput<'g, 'c, 'h>,
         state: &SearchState,
         until: usize,
-    ) -> SingleSearchResult {
+    ) -> DepthFirstSearchResult {
         let rest = part.remainder(&self.placed, until);
         let budget = Budget {
             steps: SLICE_STEPS_MAX,
@@ -246,7 +246,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
         for rank in 0..self.slice_order.len() {
             let number = self.slice_order[rank];
             let part = &self.slices[number];
-            let SearchScope::Slice(slice) = part.scope else {
+            let LinearizationSearchScope::Slice(slice) = part.scope else {
                 continue;
             };
             let until = if slice.is_affected_by(op) || slice.is_login(op) {
@@ -258,7 +258,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             };
             if matches!(
                 self.look_ahead(part, state, until),
-                SingleSearchResult::NoOrder(_)
+                DepthFirstSearchResult::NoOrder(_)
             ) {
                 // A slice that has failed is likely to fail again, so move it to the front.
                 self.slice_order[..=rank].rotate_right(1);
@@ -282,18 +282,18 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     }
 
     /// Runs the search until it has a result or exhausts its budget.
-    pub(super) fn run(&mut self) -> SingleSearchResult {
+    pub(super) fn run(&mut self) -> DepthFirstSearchResult {
         self.run_from(SearchState::default())
     }
 
-    fn run_from(&mut self, state: SearchState) -> SingleSearchResult {
+    fn run_from(&mut self, state: SearchState) -> DepthFirstSearchResult {
         let mut frames: Vec<SearchStackFrame> = Vec::new();
         let mut state = self.place_safe_calls(state);
         let mut is_viable = true;
         loop {
             self.note_best();
             if self.deadlines.is_empty() {
-                return SingleSearchResult::Order(std::mem::take(&mut self.order));
+                return DepthFirstSearchResult::Order(std::mem::take(&mut self.order));
             }
             if is_viable && self.visit(&state) {
                 let (left, widened) = self.candidates(&state);
@@ -306,10 +306,10 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             }
             loop {
                 if self.steps > self.budget.steps || self.visited.len() > self.budget.states {
-                    return SingleSearchResult::OverBudget(std::mem::take(&mut self.best));
+                    return DepthFirstSearchResult::OverBudget(std::mem::take(&mut self.best));
                 }
                 let Some(frame) = frames.last_mut() else {
-                    return SingleSearchResult::NoOrder(std::mem::take(&mut self.best));
+                    return DepthFirstSearchResult::NoOrder(std::mem::take(&mut self.best));
                 };
                 self.backtrack_to(frame.length);
                 if let Some((id, changes, next)) = frame.candidates.pop() {
@@ -344,7 +344,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
                 let part = &search.slices[number];
                 matches!(
                     search.look_ahead(part, &state, usize::MAX),
-                    SingleSearchResult::NoOrder(_)
+                    DepthFirstSearchResult::NoOrder(_)
                 )
             };
             if !recently_failed
@@ -520,8 +520,10 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// rejects any position at which such a call would change nothing.
     fn must_change(&self, id: usize) -> bool {
         let knows = match self.problem.scope {
-            SearchScope::Whole => true,
-            SearchScope::Slice(slice) => slice.is_affected_by(self.problem.call(id).op),
+            LinearizationSearchScope::Whole => true,
+            LinearizationSearchScope::Slice(slice) => {
+                slice.is_affected_by(self.problem.call(id).op)
+            }
         };
         knows && self.required.was_created_with(id) && self.problem.is_certain(id)
     }
@@ -535,9 +537,9 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
             return false;
         }
         match (self.problem.scope, self.problem.position(id)) {
-            (SearchScope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
+            (LinearizationSearchScope::Whole, Some(at)) => at.revision == state.model.kv_revision(),
             // A slice does not track revision numbers, but it respects their order.
-            (SearchScope::Slice(_), Some(at)) => {
+            (LinearizationSearchScope::Slice(_), Some(at)) => {
                 let first = self.remaining_by_revision.first_key_value();
                 first.is_none_or(|(first, _)| *first >= (at.revision, at.writes))
             }
@@ -550,7 +552,7 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// The change is not allowed if it would rule out the response of a call that is not linearized yet. An example is
     /// a read whose response shows the state `before`.
     fn is_transition_allowed(&self, id: usize, before: &SearchState, after: &SearchState) -> bool {
-        if matches!(self.problem.scope, SearchScope::Slice(_)) {
+        if matches!(self.problem.scope, LinearizationSearchScope::Slice(_)) {
             return self.fits_before_auth_status_calls(id); // A slice's revisions differ from the cluster's.
         }
         let revision = before.model.kv_revision();

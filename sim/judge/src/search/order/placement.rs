@@ -2,7 +2,7 @@
 //! backtracks.
 
 use super::super::calls::CallResult;
-use super::super::state::SearchScope;
+use super::super::state::LinearizationSearchScope;
 use super::{LinearizationSearch, always_bumps_auth_revision, may_bump_auth_revision};
 use crate::model::{FingerprintHasher, Refusal};
 use crate::record::{Op, Reply};
@@ -56,7 +56,9 @@ impl LinearizationSearch<'_, '_, '_, '_> {
         } else {
             self.deadlines.remove(&end);
         }
-        if let (SearchScope::Slice(_), Some(at)) = (self.problem.scope, self.problem.position(id)) {
+        if let (LinearizationSearchScope::Slice(_), Some(at)) =
+            (self.problem.scope, self.problem.position(id))
+        {
             adjust_count(
                 &mut self.remaining_by_revision,
                 (at.revision, at.writes),

@@ -6,7 +6,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse_judge::jepsen::{DataModel, JepsenHistory};
 use gatehouse_judge::record::{Header, History};
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use serde::Serialize;
 use std::io::{Read, Write};
@@ -73,7 +73,7 @@ pub(super) fn check(
                 header: Header::new("", 0),
                 events: Vec::new(),
             };
-            let summary = Summary::new(&verdict, &no_calls);
+            let summary = VerdictSummary::new(&verdict, &no_calls);
             writeln!(
                 out,
                 "{file}: {format}, {guessed} {model}, {ops} calls: {summary}"

@@ -8,7 +8,7 @@ use crate::cli::output::{json_line, print_explanation};
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::{HistoryError, load_history_from};
 use gatehouse_judge::record::{Header, What};
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Judgement, assess};
 use gatehouse_sim::plan::no_such_bug;
@@ -109,7 +109,7 @@ pub(super) fn check(
                 "{} seed {}, {ops} calls: {}",
                 header.scenario,
                 header.seed,
-                Summary::new(&verdict, &history)
+                VerdictSummary::new(&verdict, &history)
             )?;
             print_explanation(out, &verdict)?;
             if let (Some(bug), VerdictKind::Ok) = (&header.bug, verdict.kind) {

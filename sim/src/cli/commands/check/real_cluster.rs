@@ -6,7 +6,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse_judge::live::{self, Report, RuleSet};
 use gatehouse_judge::record::{History, What};
-use gatehouse_judge::summary::Summary;
+use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use serde_json::json;
 use std::io::{self, Write};
@@ -78,7 +78,7 @@ fn print_report(
         .skip(1)
         .map(|finding| &finding.verdict);
     for verdict in std::iter::once(&report.verdict).chain(further) {
-        writeln!(out, "{}", Summary::new(verdict, history))?;
+        writeln!(out, "{}", VerdictSummary::new(verdict, history))?;
         print_explanation(out, verdict)?;
     }
     for finding in &report.findings {

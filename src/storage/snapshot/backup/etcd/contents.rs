@@ -4,7 +4,7 @@ use super::maintenance_roles;
 use super::version::encode_revision;
 use crate::pb::{authpb, etcdserverpb, leasepb};
 use crate::state::{
-    KvRevision, MemberRecord, MemberRole, Permission, RoleName, StateImage, UserRecord,
+    KvRevision, MemberRecord, MemberRole, Permission, PersistedStateRecords, RoleName, UserRecord,
     merge_role_rows,
 };
 use crate::storage::record::conf_state;
@@ -26,7 +26,7 @@ pub(super) const FORMAT_ROW: &str = "format";
 
 /// Converts the replicated state in `image` to the bbolt buckets of an etcd database. Returns a map from bucket name to
 /// contents. The map does not include the `key` bucket, which holds the key versions.
-pub(super) fn buckets(image: StateImage) -> BTreeMap<&'static str, BucketContents> {
+pub(super) fn buckets(image: PersistedStateRecords) -> BTreeMap<&'static str, BucketContents> {
     let mut members = BucketContents::new();
     let mut removed = BucketContents::new();
     let mut alarms = BucketContents::new();
@@ -91,7 +91,7 @@ fn named_rows<const N: usize>(rows: [(&str, Vec<u8>); N]) -> BucketContents {
         .collect()
 }
 
-fn meta(image: &StateImage) -> BucketContents {
+fn meta(image: &PersistedStateRecords) -> BucketContents {
     let meta = &image.meta;
     let members = conf_state(&image.members);
     let members = json!({

@@ -11,13 +11,13 @@ use crate::fuzz::calls::mix::WorkloadCallKind::{
     Admin, AuthEdgeCase, AuthQuery, Delete, Get, Login, PermissionChange, Put,
 };
 use crate::fuzz::calls::mix::WorkloadGenerator;
-use crate::fuzz::focused_builder::FocusedPlanBuilder;
+use crate::fuzz::focused_builder::SingleFeaturePlanBuilder;
 use crate::rng::Rng;
 use gatehouse_judge::record::Op;
 
 /// Adds clients that change users and roles. Some of the clients are admins. The others lack the permission, and
 /// attempt such changes anyway.
-pub(in crate::fuzz) fn add_focused(builder: &mut FocusedPlanBuilder, rng: &mut Rng) {
+pub(in crate::fuzz) fn add_focused(builder: &mut SingleFeaturePlanBuilder, rng: &mut Rng) {
     if rng.chance(0.5) {
         builder.add_setup_step(Op::RoleAdd {
             role: "root".into(),
