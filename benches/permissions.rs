@@ -3,8 +3,8 @@
 
 use criterion::{BenchmarkId, Criterion};
 use gatehouse::state::{
-    Caller, CallerIdentity, Credential, Permission, PermissionKind, PersistedStateRecords, Range,
-    RawRange, State, StateMeta, UserRecord,
+    Caller, CallerIdentity, Credential, KeyAndRangeEnd, Permission, PermissionKind,
+    PersistedStateRecords, Range, State, StateMeta, UserRecord,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
@@ -38,7 +38,7 @@ struct PermissionFixture {
 
 impl PermissionFixture {
     fn new(ranges: usize) -> PermissionFixture {
-        let range = |at: usize| RawRange {
+        let range = |at: usize| KeyAndRangeEnd {
             key: format!("/tenants/{at:06}/").into(),
             range_end: format!("/tenants/{at:06}0").into(),
         };

@@ -3,7 +3,7 @@
 
 pub(crate) use crate::state::PasswordHash;
 #[doc(inline)]
-pub use crate::state::v2::V2Auth;
+pub use crate::state::v2::V2PermissionCheckMode;
 #[doc(inline)]
 pub use crate::state::{TokenLimits, Version};
 use sha2::{Digest, Sha256};
@@ -44,7 +44,7 @@ pub const SNAPSHOT_PART_BYTES: usize = 1 << 20;
 
 /// Settings for serving watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WatchRules {
+pub struct WatchServiceConfig {
     /// Whether the permissions of open watches are checked again after each auth change. If so, a watch is cancelled
     /// when its caller has lost the permission. etcd checks the permission only when a watch is created.
     pub rechecks: bool,
@@ -54,14 +54,14 @@ pub struct WatchRules {
 
 /// Default settings for watches. Permissions are checked again after each auth change. Progress notifications are sent
 /// at the same interval as in etcd.
-pub const WATCH_RULES: WatchRules = WatchRules {
+pub const WATCH_RULES: WatchServiceConfig = WatchServiceConfig {
     rechecks: true,
     progress: Duration::from_secs(600),
 };
 
 /// Settings for client connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClientRules {
+pub struct ClientConnectionConfig {
     /// Maximum number of concurrent calls on one connection. Further calls wait at the client.
     pub calls_max: u32,
     /// Keepalive settings: the idle time before a client is pinged, and the timeout for its reply. `None` disables
@@ -73,13 +73,13 @@ pub struct ClientRules {
 ///
 /// If a client disappears without closing its connection, keepalive pings detect this, and the client's calls are
 /// cancelled within 30 seconds. etcd has the same ping timeout, but waits two hours before it sends a ping.
-pub const CLIENT_RULES: ClientRules = ClientRules {
+pub const CLIENT_RULES: ClientConnectionConfig = ClientConnectionConfig {
     calls_max: 1_000,
     pings: Some((Duration::from_secs(10), Duration::from_secs(20))),
 };
 
-impl Default for ClientRules {
-    fn default() -> ClientRules {
+impl Default for ClientConnectionConfig {
+    fn default() -> ClientConnectionConfig {
         CLIENT_RULES
     }
 }
@@ -105,7 +105,7 @@ pub const COMPARISONS: CorruptionCheckConfig = CorruptionCheckConfig {
 
 /// Amount of key history that automatic compaction keeps (`--auto-compaction-retention`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Retention {
+pub enum AutoCompactionRetention {
     /// Keeps all history: automatic compaction is disabled.
     #[default]
     Everything,
@@ -224,7 +224,7 @@ pub struct Config {
     /// Whether a client without a token is identified by the CN of its certificate (`--client-cert-auth`).
     pub certificate_names: bool,
     /// Settings for serving watches.
-    pub watch: WatchRules,
+    pub watch: WatchServiceConfig,
     /// Maximum number of operations in one branch of a transaction.
     pub max_txn_ops: usize,
     /// Maximum size of a request that this member accepts from a client, in bytes. The limit does not apply to log
@@ -248,10 +248,10 @@ pub struct Config {
 #[non_exhaustive]
 pub struct OptionalMemberConfig {
     /// Settings for client connections.
-    pub clients: ClientRules,
+    pub clients: ClientConnectionConfig,
     /// Amount of key history that automatic compaction keeps while this member is the leader. The value may differ
     /// between members.
-    pub retention: Retention,
+    pub retention: AutoCompactionRetention,
     /// Whether the membership changes that this member receives are made even if they may cost the cluster its quorum
     /// (`--strict-reconfig-check=false`).
     pub skips_reconfig_check: bool,
@@ -259,7 +259,7 @@ pub struct OptionalMemberConfig {
     /// their full TTL again. All members should use the same value.
     pub lease_checkpoints: bool,
     /// Settings and additional listeners for the HTTP (non-gRPC) endpoints.
-    pub http: HttpRules,
+    pub http: HttpEndpointConfig,
     /// Addresses at which clients connect without TLS, even if the listeners of [`Config::listen_client`] use TLS.
     pub listen_client_plain: Vec<SocketAddr>,
     /// Addresses at which peers connect without TLS, even if the listeners of [`Config::listen_peer`] use TLS.
@@ -351,7 +351,7 @@ impl RollingUpgradeConfig {
 /// Settings for the HTTP (non-gRPC) endpoints. Start from the default value and modify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct HttpRules {
+pub struct HttpEndpointConfig {
     /// Listeners that serve only the HTTP (non-gRPC) requests of clients. If this list is not empty, the main client
     /// listeners in [`Config::listen_client`] serve only gRPC.
     pub listen_client: Vec<HttpAddress>,
@@ -365,12 +365,12 @@ pub struct HttpRules {
     pub hosts: Vec<String>,
     /// Whether etcd's v2 API is served, and where the permissions of its requests are checked. `None` disables the v2
     /// API.
-    pub v2: Option<V2Auth>,
+    pub v2: Option<V2PermissionCheckMode>,
 }
 
-impl Default for HttpRules {
-    fn default() -> HttpRules {
-        HttpRules {
+impl Default for HttpEndpointConfig {
+    fn default() -> HttpEndpointConfig {
+        HttpEndpointConfig {
             listen_client: Vec::new(),
             listen_metrics: Vec::new(),
             gateway: true,
@@ -399,9 +399,9 @@ pub struct UnixListeners {
     pub clients: Vec<UnixSocket>,
     /// Sockets for peers, like [`Config::listen_peer`].
     pub peers: Vec<UnixSocket>,
-    /// Sockets for the HTTP requests of clients, like [`HttpRules::listen_client`].
+    /// Sockets for the HTTP requests of clients, like [`HttpEndpointConfig::listen_client`].
     pub http: Vec<UnixSocket>,
-    /// Sockets for metrics and health checks, like [`HttpRules::listen_metrics`].
+    /// Sockets for metrics and health checks, like [`HttpEndpointConfig::listen_metrics`].
     pub metrics: Vec<UnixSocket>,
 }
 

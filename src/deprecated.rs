@@ -32,6 +32,16 @@ pub(crate) mod config {
     pub type Extras = crate::config::OptionalMemberConfig;
     #[deprecated(note = "renamed to `RollingUpgradeConfig`")]
     pub type Age = crate::config::RollingUpgradeConfig;
+    #[deprecated(note = "renamed to `ClientConnectionConfig`")]
+    pub type ClientRules = crate::config::ClientConnectionConfig;
+    #[deprecated(note = "renamed to `HttpEndpointConfig`")]
+    pub type HttpRules = crate::config::HttpEndpointConfig;
+    #[deprecated(note = "renamed to `WatchServiceConfig`")]
+    pub type WatchRules = crate::config::WatchServiceConfig;
+    #[deprecated(note = "renamed to `AutoCompactionRetention`")]
+    pub use crate::config::AutoCompactionRetention as Retention;
+    #[deprecated(note = "renamed to `V2PermissionCheckMode`")]
+    pub use crate::config::V2PermissionCheckMode as V2Auth;
 }
 
 #[cfg(feature = "manual")]
@@ -136,6 +146,8 @@ pub(crate) mod platform {
     pub use crate::platform::HyperExecutor as Executor;
     #[deprecated(note = "renamed to `HyperTimer`")]
     pub use crate::platform::HyperTimer as Timer;
+    #[deprecated(note = "renamed to `TlsVersionsAndCipherSuites`")]
+    pub type TlsRules = crate::platform::TlsVersionsAndCipherSuites;
 
     impl Disk {
         #[deprecated(note = "renamed to `open_replacement`")]
@@ -172,6 +184,10 @@ pub(crate) mod server {
     pub type Told<'a> = crate::server::WaitCallback<'a>;
     #[deprecated(note = "renamed to `run_with_wait_callback`")]
     pub use crate::server::run_with_wait_callback as run_telling;
+    #[deprecated(note = "renamed to `MemberDependencies`")]
+    pub type Parts = crate::server::MemberDependencies;
+    #[deprecated(note = "renamed to `MemberTlsConfig`")]
+    pub type Tls = crate::server::MemberTlsConfig;
 }
 
 pub(crate) mod state {
@@ -207,6 +223,14 @@ pub(crate) mod state {
     pub type Image = crate::state::PersistedStateRecords;
     #[deprecated(note = "renamed to `KvValueSource`")]
     pub use crate::state::KvValueSource as Values;
+    #[deprecated(note = "renamed to `KeyAndRangeEnd`")]
+    pub type RawRange = crate::state::KeyAndRangeEnd;
+    #[deprecated(note = "renamed to `SimpleTokenId`")]
+    pub type TokenKey = crate::state::SimpleTokenId;
+    #[deprecated(note = "renamed to `KvValueReadError`")]
+    pub type ValueError = crate::state::KvValueReadError;
+    #[deprecated(note = "renamed to `ReadRequestError`")]
+    pub use crate::state::ReadRequestError as ReadError;
 
     impl State {
         #[deprecated(note = "renamed to `revalidate_caller`")]
@@ -273,6 +297,12 @@ pub(crate) mod state_v2 {
     pub use crate::state::v2::V2Row as Row;
     #[deprecated(note = "renamed to `PersistedV2StateRecords`")]
     pub type Image = crate::state::v2::PersistedV2StateRecords;
+    #[deprecated(note = "renamed to `V2AuthStoreWrite`")]
+    pub use crate::state::v2::V2AuthStoreWrite as AuthWrite;
+    #[deprecated(note = "renamed to `V2PermissionCheckMode`")]
+    pub use crate::state::v2::V2PermissionCheckMode as V2Auth;
+    #[deprecated(note = "renamed to `NewV2UserRecord`")]
+    pub type UserWrite = crate::state::v2::NewV2UserRecord;
 
     impl V2State {
         #[deprecated(note = "renamed to `next_expiry`")]

@@ -8,18 +8,18 @@
 //! use gatehouse::config::Config;
 //! use gatehouse::observer::NoopObserver;
 //! use gatehouse::platform::{Clock, Disk};
-//! use gatehouse::server::{Parts, ServerError, Tls, run};
+//! use gatehouse::server::{MemberDependencies, ServerError, MemberTlsConfig, run};
 //! use std::sync::Arc;
 //! use tokio::sync::watch;
 //!
 //! /// Serves until `stop` becomes true.
 //! async fn serve(config: Config, stop: watch::Receiver<bool>) -> Result<(), ServerError> {
-//!     let parts = Parts {
+//!     let parts = MemberDependencies {
 //!         disk: Disk::file("data/member.redb".into()),
 //!         clock: Clock::system(),
 //!         observer: Arc::new(NoopObserver),
 //!         jwt: None,
-//!         tls: Tls::default(),
+//!         tls: MemberTlsConfig::default(),
 //!     };
 //!     run(config, parts, stop).await
 //! }

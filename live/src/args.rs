@@ -7,7 +7,7 @@ use crate::local::{RESERVED_FLAGS, ServerConfig};
 use crate::members::{AdminClient, MemberEndpoint};
 use crate::namespace::ROOT;
 use clap::{Parser, ValueEnum};
-use gatehouse::platform::{ClientTls, TlsFiles, TlsRules, address_in};
+use gatehouse::platform::{ClientTls, TlsFiles, TlsVersionsAndCipherSuites, address_in};
 use gatehouse_clients::plan::MEMBERS_MAX;
 use gatehouse_judge::live::RuleSet;
 use std::path::PathBuf;
@@ -277,7 +277,7 @@ impl Args {
                 certificate,
                 key,
                 authority: Some(authority),
-                rules: TlsRules::default(),
+                rules: TlsVersionsAndCipherSuites::default(),
             }),
         };
         tls.map_err(|error| LiveError::Usage(error.to_string()))

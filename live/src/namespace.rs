@@ -3,7 +3,7 @@
 
 use gatehouse::platform::random_u64;
 use gatehouse_clients::fuzz::LIVE_LEASE_IDS;
-use gatehouse_judge::record::{Compare, Grant, Op, Pair, Reply};
+use gatehouse_judge::record::{Compare, Grant, Op, Reply, ReturnedKeyValue};
 use gatehouse_judge::text::Text;
 
 /// Name of the root user and the root role. Both are shared by the whole cluster and are never prefixed.
@@ -181,7 +181,7 @@ impl PlanNamespace {
 
     /// Strips the namespace's prefixes from the reply to `op`, and drops users and roles outside the namespace.
     pub(crate) fn strip_prefixes(&self, op: &Op, mut reply: Reply) -> Reply {
-        for Pair { key, .. } in &mut reply.kvs {
+        for ReturnedKeyValue { key, .. } in &mut reply.kvs {
             *key = self.strip_key_prefix(key);
         }
         for change in reply

@@ -3,7 +3,7 @@
 //! A killed member restarts from the state on its disk, which may be older than the test plan. Until the member has
 //! caught up, it can return data that none of the plan's calls wrote.
 
-use gatehouse_judge::record::{Event, Outcome, What};
+use gatehouse_judge::record::{Event, HistoryEventKind, Outcome};
 use std::collections::BTreeMap;
 
 /// Prefix of the description of a history event that reports a killed member. The member's number follows the prefix,
@@ -35,13 +35,13 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     let mut calls = BTreeMap::new();
     for event in events {
         match &mut event.what {
-            What::Fault { what } => {
+            HistoryEventKind::Fault { what } => {
                 let killed = what.strip_prefix(KILL_PREFIX);
                 if let Some(killed) = killed.and_then(|member| member.parse().ok()) {
                     members.entry(killed).or_default().killed += 1;
                 }
             }
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call, member, op, ..
             } => {
                 let pending = PendingCall {
@@ -51,7 +51,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
                 };
                 calls.insert(*call, pending);
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 let Some(pending) = calls.remove(call) else {
                     continue;
                 };
@@ -73,7 +73,7 @@ pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
 /// Sets the outcome of every call to unknown, so that the checker draws no conclusions from the responses.
 pub(crate) fn discard_all_outcomes(events: &mut [Event]) {
     for event in events {
-        if let What::Return { outcome, .. } = &mut event.what {
+        if let HistoryEventKind::Return { outcome, .. } = &mut event.what {
             *outcome = unknown("the cluster went down before its revisions could be read");
         }
     }
@@ -102,14 +102,14 @@ mod tests {
             count_only: false,
             in_parts: false,
         };
-        let invoke = |call, member, local| What::Invoke {
+        let invoke = |call, member, local| HistoryEventKind::Invoke {
             call,
             client: "alice".into(),
             member,
             token: None,
             op: Box::new(get(local)),
         };
-        let response = |call| What::Return {
+        let response = |call| HistoryEventKind::Return {
             call,
             outcome: Outcome::Ok(Box::default()),
         };
@@ -118,7 +118,7 @@ mod tests {
             invoke(1, 1, true),
             response(1),
             invoke(2, 1, true),
-            What::Fault { what },
+            HistoryEventKind::Fault { what },
             response(2),
             invoke(3, 1, true),
             invoke(4, 2, true),
@@ -133,7 +133,9 @@ mod tests {
         let mut events: Vec<Event> = events.collect();
         discard_stale_local_reads(&mut events);
         let kept = events.iter().filter_map(|event| match &event.what {
-            What::Return { call, outcome } => matches!(outcome, Outcome::Ok(_)).then_some(*call),
+            HistoryEventKind::Return { call, outcome } => {
+                matches!(outcome, Outcome::Ok(_)).then_some(*call)
+            }
             _ => None,
         });
         assert_eq!(kept.collect::<Vec<_>>(), [1, 4, 5, 6]);
@@ -142,13 +144,13 @@ mod tests {
     #[test]
     fn discarding_outcomes_marks_every_call_as_unknown() {
         let outcome = Outcome::Ok(Box::default());
-        let response = What::Return { call: 1, outcome };
+        let response = HistoryEventKind::Return { call: 1, outcome };
         let mut events = [Event {
             at_us: 0,
             what: response,
         }];
         discard_all_outcomes(&mut events);
-        let What::Return { outcome, .. } = &events[0].what else {
+        let HistoryEventKind::Return { outcome, .. } = &events[0].what else {
             unreachable!("the event is a return")
         };
         assert!(matches!(outcome, Outcome::Unknown { .. }));

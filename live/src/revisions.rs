@@ -1,7 +1,7 @@
 //! Translates between cluster revisions and plan revisions. A test plan numbers its revisions as if the store had
 //! started empty and had no other writers.
 
-use gatehouse_judge::record::{Event, Op, Operand, Outcome, Reply, What};
+use gatehouse_judge::record::{CompareTargetValue, Event, HistoryEventKind, Op, Outcome, Reply};
 
 /// Revision of an empty store.
 const INITIAL_REVISION: i64 = 1;
@@ -47,8 +47,8 @@ fn for_each_revision(op: &mut Op, change: &mut impl FnMut(ReadOrCompareRevision,
             failure,
         } => {
             for compare in compare {
-                if let Operand::ModRevision(revision) | Operand::CreateRevision(revision) =
-                    &mut compare.equals
+                if let CompareTargetValue::ModRevision(revision)
+                | CompareTargetValue::CreateRevision(revision) = &mut compare.equals
                 {
                     change(ReadOrCompareRevision::Compare, revision);
                 }
@@ -104,13 +104,13 @@ impl ClusterToPlanRevisionMap {
             match &mut event.what {
                 // A read at a revision is ambiguous if other clients wrote: their write may have come after the
                 // request.
-                What::Invoke { call, op, .. } => {
+                HistoryEventKind::Invoke { call, op, .. } => {
                     let reads = self.convert_request(op);
                     if reads && !self.foreign.is_empty() {
                         ambiguous.push(*call);
                     }
                 }
-                What::Return { call, outcome } => {
+                HistoryEventKind::Return { call, outcome } => {
                     if ambiguous.contains(call) {
                         let (code, message) = (
                             "Unknown".into(),

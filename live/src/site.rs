@@ -8,7 +8,7 @@ use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::labels::LabelledStepProgressTable;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector as Chosen, Plan};
 use gatehouse_clients::rng::Rng;
-use gatehouse_judge::record::{AuthStatus, Event, Op, Reply, Signed, What};
+use gatehouse_judge::record::{AuthStatus, Event, HistoryEventKind, IssuedJwt, Op, Reply};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -96,7 +96,7 @@ impl LiveClusterEnvironment {
         self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, recorded: &mut RecordedEvents, what: What) {
+    fn push(&self, recorded: &mut RecordedEvents, what: HistoryEventKind) {
         let at_us = u64::try_from(self.start.elapsed().as_micros()).unwrap_or(u64::MAX);
         recorded.events.push(Event { at_us, what });
     }
@@ -141,7 +141,7 @@ impl ClientEnvironment for LiveClusterEnvironment {
         let mut recorded = self.lock_recorded();
         recorded.calls += 1;
         let call = recorded.calls;
-        let what = What::Invoke {
+        let what = HistoryEventKind::Invoke {
             call,
             client: client.into(),
             member,
@@ -152,7 +152,7 @@ impl ClientEnvironment for LiveClusterEnvironment {
         call
     }
 
-    fn event(&self, what: What) {
+    fn event(&self, what: HistoryEventKind) {
         self.push(&mut self.lock_recorded(), what);
     }
 
@@ -220,8 +220,8 @@ impl ClientEnvironment for LiveClusterEnvironment {
 
     /// Returns placeholder claims if `token` looks like a JWT, that is, if it has three parts separated by dots.
     /// Returns `None` otherwise. The claims are placeholders because only the cluster can verify the real ones.
-    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
-        (token.split('.').count() == 3).then(|| Signed {
+    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<IssuedJwt> {
+        (token.split('.').count() == 3).then(|| IssuedJwt {
             call,
             user: "".into(),
             revision: 0,

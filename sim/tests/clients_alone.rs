@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
 use gatehouse::planted::Bug;
-use gatehouse_judge::record::{History, Outcome, What};
+use gatehouse_judge::record::{History, HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::verdict_of;
 use gatehouse_sim::fuzz::live_plan;
@@ -38,7 +38,10 @@ fn without_member_events(mut history: History) -> History {
     history.events.retain(|event| {
         matches!(
             event.what,
-            What::Invoke { .. } | What::Return { .. } | What::Fault { .. } | What::Healed
+            HistoryEventKind::Invoke { .. }
+                | HistoryEventKind::Return { .. }
+                | HistoryEventKind::Fault { .. }
+                | HistoryEventKind::Healed
         )
     });
     history
@@ -186,7 +189,7 @@ fn checker_accepts_a_correct_history_with_lost_responses() {
 fn with_only_responses_of(history: &History, kept: &[u64]) -> History {
     let mut history = history.clone();
     for event in &mut history.events {
-        if let What::Return { call, outcome } = &mut event.what
+        if let HistoryEventKind::Return { call, outcome } = &mut event.what
             && !kept.contains(call)
         {
             *outcome = Outcome::Unknown {

@@ -1,6 +1,7 @@
 //! Backward compatibility test: a program written against an earlier release must still compile and behave the same. It
 //! starts a member with only the settings that were required in that release.
 
+#![expect(deprecated, reason = "the program predates the successors")]
 #![expect(
     clippy::unwrap_used,
     reason = "a test stops at what it does not expect"

@@ -5,7 +5,7 @@
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::live::{Report, RuleSet, check};
-use gatehouse_judge::record::What;
+use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::fuzz::{SharedOrDisposableCluster, adapt_to_cluster, generate_live_plan};
 use gatehouse_sim::plan::{Plan, scenarios};
@@ -26,10 +26,10 @@ fn run_and_check(plan: Plan, seed: u64, bug: Option<&str>) -> Report {
     // The simulator records the writes that a member makes for a Lock or Election call as calls of their own.
     let mut client_calls = BTreeSet::new();
     history.events.retain(|event| match &event.what {
-        What::Invoke { call, client, .. } => {
+        HistoryEventKind::Invoke { call, client, .. } => {
             !client.contains(" by n") && client_calls.insert(*call)
         }
-        What::Return { call, .. } => client_calls.contains(call),
+        HistoryEventKind::Return { call, .. } => client_calls.contains(call),
         _ => false,
     });
     check(&history, RuleSet::Gatehouse)

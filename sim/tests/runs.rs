@@ -4,7 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests panic on unexpected errors")]
 
-use gatehouse_judge::record::{MessageEnd, Messages, What};
+use gatehouse_judge::record::{HistoryEventKind, RaftMessageDeliveryOutcome, RaftMessageGroup};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::Plan;
 use gatehouse_sim::run::{FinishedRun, RunOptions, run};
@@ -184,7 +184,7 @@ fn cluster_recovers_from_every_kind_of_injected_fault() {
             .events
             .iter()
             .filter_map(|event| match &event.what {
-                What::Fault { what } => Some(what.as_str()),
+                HistoryEventKind::Fault { what } => Some(what.as_str()),
                 _ => None,
             });
         assert!(
@@ -235,12 +235,12 @@ at_ms = 0
 }
 
 /// Returns one tuple for each raft message of a run. The tuple holds the time at which the message was sent, whether it
-/// arrived, and its contents. The history stores the contents only once for all identical messages, in a `Messages`
-/// value.
-fn messages(run: &FinishedRun) -> Vec<(u64, &MessageEnd, &Messages)> {
+/// arrived, and its contents. The history stores the contents only once for all identical messages, in a
+/// `RaftMessageGroup` value.
+fn messages(run: &FinishedRun) -> Vec<(u64, &RaftMessageDeliveryOutcome, &RaftMessageGroup)> {
     let events = run.history.events.iter();
     let groups = events.flat_map(|event| match &event.what {
-        What::Messages { messages } => &messages[..],
+        HistoryEventKind::Messages { messages } => &messages[..],
         _ => &[],
     });
     groups
@@ -255,10 +255,10 @@ fn raft_messages_arrive_promptly_in_a_fault_free_run() {
     for (sent, end, group) in messages(&run) {
         let is_expected = match end {
             // The network latency is at most 10 ms, and no message here is queued behind another.
-            MessageEnd::Arrived(at) => (1..15).contains(&(at - sent)),
+            RaftMessageDeliveryOutcome::Arrived(at) => (1..15).contains(&(at - sent)),
             // Messages can be lost at first, because the members start one after another.
-            MessageEnd::Lost(_) => sent < 1_000,
-            MessageEnd::Open => sent + 15 > end_ms,
+            RaftMessageDeliveryOutcome::Lost(_) => sent < 1_000,
+            RaftMessageDeliveryOutcome::Open => sent + 15 > end_ms,
         };
         assert!(is_expected, "{sent} ms, {end:?}: {group:?}");
     }
@@ -300,12 +300,15 @@ fn lost_raft_message_is_recorded_with_the_reason_for_its_loss() {
     for (fault, reason) in rows {
         let run = run_plan(&format!("{BASE}[[fault]]\nat_ms = 500\n{fault}\n"), false);
         let mut lost = messages(&run);
-        lost.retain(|(_, end, _)| **end == MessageEnd::Lost(reason.into()));
+        lost.retain(|(_, end, _)| **end == RaftMessageDeliveryOutcome::Lost(reason.into()));
         let is_append_to_n2 =
-            |(.., group): &(u64, &MessageEnd, &Messages)| &*group.kind == "app" && group.to == 2;
+            |(.., group): &(u64, &RaftMessageDeliveryOutcome, &RaftMessageGroup)| {
+                &*group.kind == "app" && group.to == 2
+            };
         assert!(lost.iter().any(is_append_to_n2), "{fault}");
-        let is_affected =
-            |group: &Messages| reason == "message loss" || [group.from, group.to].contains(&2);
+        let is_affected = |group: &RaftMessageGroup| {
+            reason == "message loss" || [group.from, group.to].contains(&2)
+        };
         assert!(lost.iter().all(|(.., group)| is_affected(group)), "{fault}");
     }
 }

@@ -7,7 +7,7 @@
 
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::save_history;
-use gatehouse_judge::record::What;
+use gatehouse_judge::record::HistoryEventKind;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::ExpectedBug;
 use gatehouse_sim::plan::scenarios::{self, Scenario};
@@ -181,7 +181,7 @@ fn caller(run: &FinishedRun, number: u64) -> Option<&str> {
         .events
         .iter()
         .find_map(|event| match &event.what {
-            What::Invoke { call, client, .. } if *call == number => Some(&**client),
+            HistoryEventKind::Invoke { call, client, .. } if *call == number => Some(&**client),
             _ => None,
         })
 }

@@ -11,7 +11,7 @@ mod tests;
 use crate::audit::AuditLog;
 use crate::node::Node;
 use crate::platform::{TrafficCounters, WatchChannelReceiver};
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use axum::Router;
 pub(crate) use http::BrowserAccessRules;
 pub(crate) use http::waiting::waiting_router;
@@ -33,7 +33,7 @@ pub(crate) struct ApiOptions {
     pub(crate) not_serving_during_defrag: bool,
     /// Whether etcd's v2 API is served, and where the permissions of its requests are checked. `None` disables the v2
     /// API.
-    pub(crate) v2: Option<V2Auth>,
+    pub(crate) v2: Option<V2PermissionCheckMode>,
     /// Becomes true when the member begins to shut down. Long-lived calls, such as watches, then end.
     pub(crate) closing: WatchChannelReceiver<bool>,
     pub(crate) audit: AuditLog,

@@ -3,7 +3,7 @@
 use super::duration::duration;
 use super::error::ArgsError;
 use clap::ValueEnum;
-use gatehouse::config::Retention;
+use gatehouse::config::AutoCompactionRetention;
 use std::time::Duration;
 
 /// Shortest period of time that `--auto-compaction-retention` accepts. The limit exists because the member samples the
@@ -43,7 +43,7 @@ impl CompactionArgs {
     ///
     /// # Errors
     /// Returns an [`ArgsError`] if the retention value is invalid for the mode.
-    pub(super) fn retention(&self) -> Result<Retention, ArgsError> {
+    pub(super) fn retention(&self) -> Result<AutoCompactionRetention, ArgsError> {
         let text = self.auto_compaction_retention.as_str();
         let retention = match self.auto_compaction_mode {
             CompactionMode::Periodic => parse_time_retention(text),
@@ -53,7 +53,7 @@ impl CompactionArgs {
     }
 }
 
-fn parse_time_retention(text: &str) -> Result<Retention, String> {
+fn parse_time_retention(text: &str) -> Result<AutoCompactionRetention, String> {
     // A number without a unit means hours.
     let is_number = text.parse::<i64>().is_ok_and(|hours| hours >= 0);
     let time = if is_number {
@@ -62,18 +62,18 @@ fn parse_time_retention(text: &str) -> Result<Retention, String> {
         duration(text)
     }?;
     if time.is_zero() {
-        return Ok(Retention::Everything);
+        return Ok(AutoCompactionRetention::Everything);
     }
     if time < RETENTION_MIN {
         return Err("must be at least 1ms".to_owned());
     }
-    Ok(Retention::Time(time))
+    Ok(AutoCompactionRetention::Time(time))
 }
 
-fn parse_revision_retention(text: &str) -> Result<Retention, String> {
+fn parse_revision_retention(text: &str) -> Result<AutoCompactionRetention, String> {
     match text.parse() {
-        Ok(0) => Ok(Retention::Everything),
-        Ok(count) if count > 0 => Ok(Retention::Revisions(count)),
+        Ok(0) => Ok(AutoCompactionRetention::Everything),
+        Ok(count) if count > 0 => Ok(AutoCompactionRetention::Revisions(count)),
         _ => Err("must be a number of revisions with --auto-compaction-mode=revision".to_owned()),
     }
 }

@@ -36,9 +36,9 @@ use duration::duration;
 use error::ArgsError;
 use gatehouse::config::{
     Config, OptionalMemberConfig, REQUEST_BYTES_MAX, SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES,
-    TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchRules,
+    TOKEN_LIMITS, TOKEN_TTL, TOKEN_TTL_HEARTBEATS_MIN, WatchServiceConfig,
 };
-use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsRules};
+use gatehouse::platform::{CertificatePolicy, TlsFiles, TlsVersionsAndCipherSuites};
 use gatehouse::state::{ParseVersionError, Version};
 use listen::ListenArgs;
 use log::{LogArgs, LogSettings};
@@ -277,7 +277,7 @@ pub(crate) struct ServerSettings {
     /// Whether this member connects to its peers over TLS.
     pub(crate) peers_use_tls: bool,
     /// TLS versions and cipher suites for both client and peer connections.
-    pub(crate) tls_rules: TlsRules,
+    pub(crate) tls_rules: TlsVersionsAndCipherSuites,
     /// Path of the member's data directory.
     pub(crate) data_dir: PathBuf,
     /// Directory of etcd's write-ahead log, if it is not in the data directory.
@@ -350,7 +350,7 @@ impl Args {
             token_ttl: Duration::from_secs(self.auth_token_ttl),
             token_limits: TOKEN_LIMITS,
             certificate_names: self.tls.client_cert_auth,
-            watch: WatchRules {
+            watch: WatchServiceConfig {
                 rechecks: matches!(self.watch_auth, WatchAuthMode::Changes),
                 progress: self.watch_progress_notify_interval,
             },

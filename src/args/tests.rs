@@ -1,7 +1,7 @@
 //! Tests of flag parsing and validation.
 
 use super::*;
-use gatehouse::config::{CorruptionCheckConfig, Member, Retention};
+use gatehouse::config::{AutoCompactionRetention, CorruptionCheckConfig, Member};
 
 fn parse(flags: &str) -> Result<ServerSettings, String> {
     let words = flags.split_whitespace().map(Into::into);
@@ -109,11 +109,17 @@ fn monitoring_flags_are_copied_to_the_configuration() {
 
 #[test]
 fn compaction_retention_is_a_time_or_a_revision_count() {
-    let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
+    let minutes = |minutes: u64| AutoCompactionRetention::Time(Duration::from_secs(60 * minutes));
     for (flags, expected) in [
-        ("", Retention::Everything),
-        ("--auto-compaction-retention=0", Retention::Everything),
-        ("--auto-compaction-retention=0s", Retention::Everything),
+        ("", AutoCompactionRetention::Everything),
+        (
+            "--auto-compaction-retention=0",
+            AutoCompactionRetention::Everything,
+        ),
+        (
+            "--auto-compaction-retention=0s",
+            AutoCompactionRetention::Everything,
+        ),
         ("--auto-compaction-retention=2", minutes(120)),
         ("--auto-compaction-retention 5m", minutes(5)),
         (
@@ -122,13 +128,16 @@ fn compaction_retention_is_a_time_or_a_revision_count() {
         ),
         (
             "--auto-compaction-retention=300ms",
-            Retention::Time(Duration::from_millis(300)),
+            AutoCompactionRetention::Time(Duration::from_millis(300)),
         ),
         (
             "--auto-compaction-mode=revision --auto-compaction-retention=1000",
-            Retention::Revisions(1000),
+            AutoCompactionRetention::Revisions(1000),
         ),
-        ("--auto-compaction-mode=revision", Retention::Everything),
+        (
+            "--auto-compaction-mode=revision",
+            AutoCompactionRetention::Everything,
+        ),
     ] {
         assert_eq!(parse(flags).unwrap().extras.retention, expected, "{flags}");
     }

@@ -3,7 +3,9 @@
 use super::error::ArgsError;
 use super::url::HttpUrl;
 use clap::ValueEnum;
-use gatehouse::platform::{CertificatePolicy, ClientAddressCheck, TlsFiles, TlsRules};
+use gatehouse::platform::{
+    CertificatePolicy, ClientAddressCheck, TlsFiles, TlsVersionsAndCipherSuites,
+};
 use std::path::PathBuf;
 
 /// Maximum `--self-signed-cert-validity`, in years.
@@ -333,7 +335,7 @@ impl TlsArgs {
     ///
     /// # Errors
     /// Returns an error if `--tls-min-version` is higher than `--tls-max-version`.
-    pub(super) fn rules(&self) -> Result<TlsRules, ArgsError> {
+    pub(super) fn rules(&self) -> Result<TlsVersionsAndCipherSuites, ArgsError> {
         let (min, max) = (self.tls_min_version, self.tls_max_version);
         if min > max {
             return Err(ArgsError::new(
@@ -342,7 +344,7 @@ impl TlsArgs {
                 "is higher than --tls-max-version",
             ));
         }
-        Ok(TlsRules {
+        Ok(TlsVersionsAndCipherSuites {
             without_1_2: min > TlsVersion::V1_2,
             without_1_3: max < TlsVersion::V1_3,
             suites: self.cipher_suites.clone(),
@@ -484,6 +486,6 @@ fn files(
         certificate: needed(certificate)?,
         key: needed(key)?,
         authority: authority.clone(),
-        rules: TlsRules::default(),
+        rules: TlsVersionsAndCipherSuites::default(),
     })))
 }

@@ -3,7 +3,7 @@
 use super::line::AuditLineBuilder;
 use super::subject::{RequestTargets, write_range};
 use crate::state::{
-    AuthRequirement, MaintenanceRole, PermissionKind, ROOT, RawRange, State, UserName,
+    AuthRequirement, KeyAndRangeEnd, MaintenanceRole, PermissionKind, ROOT, State, UserName,
 };
 
 /// A permission that a denied call needed.
@@ -14,7 +14,7 @@ pub(super) enum MissingPermission {
     Maintenance(MaintenanceRole, bool),
     Keys {
         kind: PermissionKind,
-        range: RawRange,
+        range: KeyAndRangeEnd,
         /// Id of the lease that makes this permission necessary. It is set if the request refers to the key only
         /// indirectly, through the key's lease.
         lease: Option<i64>,
@@ -39,14 +39,14 @@ impl MissingPermission {
         if AuthRequirement::of(call) != AuthRequirement::Keys {
             return Some(MissingPermission::Role(ROOT));
         }
-        let check = |kind: Option<PermissionKind>, range: &RawRange, lease| {
+        let check = |kind: Option<PermissionKind>, range: &KeyAndRangeEnd, lease| {
             let kind = state.missing_access(user, kind?, range)?;
             let range = range.clone();
             Some(MissingPermission::Keys { kind, range, lease })
         };
         let check_lease = |(kind, id): (Option<PermissionKind>, i64)| {
             let mut keys = state.lease_keys(id);
-            keys.find_map(|key| check(kind, &RawRange::single(key), Some(id)))
+            keys.find_map(|key| check(kind, &KeyAndRangeEnd::single(key), Some(id)))
         };
         if subject.lists_leases {
             let mut ids = state.leases().into_keys();

@@ -2,9 +2,11 @@
 //! audit log, so this file is responsible for keeping values and password hashes out of the log.
 
 use super::line::AuditLineBuilder;
-use crate::state::v2::{self, AuthChange, AuthWrite, UserOrRoleChange, V2KeyScope, V2WriteMethod};
+use crate::state::v2::{
+    self, AuthChange, UserOrRoleChange, V2AuthStoreWrite, V2KeyScope, V2WriteMethod,
+};
 use crate::state::{
-    DeleteRange, MemberOp, Op, PermissionKind, Put, RawRange, RoleName, Txn, TxnOp, UserName,
+    DeleteRange, KeyAndRangeEnd, MemberOp, Op, PermissionKind, Put, RoleName, Txn, TxnOp, UserName,
 };
 use bytes::Bytes;
 
@@ -13,7 +15,7 @@ use bytes::Bytes;
 pub(crate) struct RequestTargets {
     /// Key ranges that the request reads or writes, each with the kind of access. If the request grants or revokes a
     /// role's permission, this is the range of that permission. The kind is `None` for a revocation.
-    pub(super) keys: Vec<(Option<PermissionKind>, RawRange)>,
+    pub(super) keys: Vec<(Option<PermissionKind>, KeyAndRangeEnd)>,
     /// Ids of the leases that the request uses. Each id is paired with the permission that the request needs on the
     /// keys attached to that lease, or with `None` if it needs none.
     pub(super) leases: Vec<(Option<PermissionKind>, i64)>,
@@ -80,7 +82,7 @@ impl RequestTargets {
     }
 
     /// Returns the audit record's targets for a read or a watch of the keys in `range`.
-    pub(crate) fn range(range: &RawRange) -> RequestTargets {
+    pub(crate) fn range(range: &KeyAndRangeEnd) -> RequestTargets {
         RequestTargets {
             keys: vec![(Some(PermissionKind::Read), range.clone())],
             ..RequestTargets::default()
@@ -131,7 +133,7 @@ impl RequestTargets {
     pub(crate) fn v2_keys(kind: PermissionKind, scope: &V2KeyScope) -> RequestTargets {
         let key = Bytes::copy_from_slice(scope.path.as_bytes());
         RequestTargets {
-            keys: vec![(Some(kind), RawRange::single(&key))],
+            keys: vec![(Some(kind), KeyAndRangeEnd::single(&key))],
             is_recursive: scope.recursive,
             ..RequestTargets::default()
         }
@@ -152,7 +154,7 @@ impl RequestTargets {
     }
 
     fn add_put(&mut self, put: &Put) {
-        self.add_write(RawRange::single(&put.key), put.prev_kv);
+        self.add_write(KeyAndRangeEnd::single(&put.key), put.prev_kv);
         if put.lease != 0 {
             self.leases.push((Some(PermissionKind::Write), put.lease));
         }
@@ -162,7 +164,7 @@ impl RequestTargets {
         self.add_write(delete.range.clone(), delete.prev_kv);
     }
 
-    fn add_write(&mut self, range: RawRange, returns_previous: bool) {
+    fn add_write(&mut self, range: KeyAndRangeEnd, returns_previous: bool) {
         let kind = match returns_previous {
             true => PermissionKind::ReadWrite,
             false => PermissionKind::Write,
@@ -171,7 +173,7 @@ impl RequestTargets {
     }
 
     fn add_txn(&mut self, txn: &Txn) {
-        let read = |range: &RawRange| (Some(PermissionKind::Read), range.clone());
+        let read = |range: &KeyAndRangeEnd| (Some(PermissionKind::Read), range.clone());
         let compared = txn.compares.iter().map(|compare| read(&compare.range));
         self.keys.extend(compared);
         for op in txn.success.iter().chain(&txn.failure) {
@@ -203,16 +205,16 @@ impl RequestTargets {
         }
     }
 
-    fn add_v2_write(&mut self, write: &AuthWrite) {
+    fn add_v2_write(&mut self, write: &V2AuthStoreWrite) {
         match write {
-            AuthWrite::Enabled(_) => {}
-            AuthWrite::User(name, change) => {
+            V2AuthStoreWrite::Enabled(_) => {}
+            V2AuthStoreWrite::User(name, change) => {
                 self.user = Some(name.clone());
                 if let UserOrRoleChange::Create(user) | UserOrRoleChange::Update(user) = change {
                     self.holds = v2_roles(user.roles.iter().flatten());
                 }
             }
-            AuthWrite::Role(name, change) => {
+            V2AuthStoreWrite::Role(name, change) => {
                 self.role = Some(name.clone());
                 if let UserOrRoleChange::Create(role) | UserOrRoleChange::Update(role) = change {
                     self.holds = v2_patterns([role]);
@@ -298,7 +300,7 @@ fn v2_patterns<'a>(roles: impl IntoIterator<Item = &'a v2::Role>) -> Vec<V2RoleO
 pub(super) fn write_range(
     line: &mut AuditLineBuilder,
     kind: Option<PermissionKind>,
-    range: &RawRange,
+    range: &KeyAndRangeEnd,
 ) {
     if let Some(kind) = kind {
         line.text("access", access_name(kind));
@@ -358,13 +360,15 @@ pub(crate) fn v2_call_name(op: &v2::Op) -> &'static str {
         v2::Op::Change(AuthChange::PutRole(_)) => "V2RolePut",
         v2::Op::Change(AuthChange::DeleteRole(_)) => "V2RoleDelete",
         // Enabling auth may also create the role `guest`.
-        v2::Op::Store(writes) if writes.contains(&AuthWrite::Enabled(true)) => "V2AuthEnable",
+        v2::Op::Store(writes) if writes.contains(&V2AuthStoreWrite::Enabled(true)) => {
+            "V2AuthEnable"
+        }
         v2::Op::Store(writes) => match writes.first() {
-            Some(AuthWrite::User(_, UserOrRoleChange::Delete)) => "V2UserDelete",
-            Some(AuthWrite::User(..)) => "V2UserPut",
-            Some(AuthWrite::Role(_, UserOrRoleChange::Delete)) => "V2RoleDelete",
-            Some(AuthWrite::Role(..)) => "V2RolePut",
-            Some(AuthWrite::Enabled(_)) | None => "V2AuthDisable",
+            Some(V2AuthStoreWrite::User(_, UserOrRoleChange::Delete)) => "V2UserDelete",
+            Some(V2AuthStoreWrite::User(..)) => "V2UserPut",
+            Some(V2AuthStoreWrite::Role(_, UserOrRoleChange::Delete)) => "V2RoleDelete",
+            Some(V2AuthStoreWrite::Role(..)) => "V2RolePut",
+            Some(V2AuthStoreWrite::Enabled(_)) | None => "V2AuthDisable",
         },
     }
 }

@@ -1,9 +1,9 @@
 //! The text format of a simple token: sixteen random letters, a dot, and the log index of the login. Only clients hold
-//! the text. The log and the store hold a [`TokenKey`], which contains a hash of the letters and is therefore not
+//! the text. The log and the store hold a [`SimpleTokenId`], which contains a hash of the letters and is therefore not
 //! secret.
 
 use crate::platform::random_bytes;
-use crate::state::TokenKey;
+use crate::state::SimpleTokenId;
 use sha2::{Digest, Sha256};
 use std::fmt;
 
@@ -59,7 +59,7 @@ impl fmt::Debug for SecretTokenPrefix {
 /// Parses the text of a simple token, and returns the key under which the server stores that token. The text must
 /// contain exactly one dot, and the dot must be followed by a decimal log index. Otherwise, the function returns
 /// `None`. The format is that of etcd's `server/auth/simple_token.go`.
-pub(crate) fn parse(text: &str) -> Option<TokenKey> {
+pub(crate) fn parse(text: &str) -> Option<SimpleTokenId> {
     let (prefix, index) = text.split_once('.')?;
     // `str::parse` alone would accept a sign. This check also rejects a second dot.
     let decimal = !index.is_empty() && index.bytes().all(|byte| byte.is_ascii_digit());
@@ -68,7 +68,7 @@ pub(crate) fn parse(text: &str) -> Option<TokenKey> {
     } else {
         return None;
     };
-    Some(TokenKey {
+    Some(SimpleTokenId {
         index,
         prefix_hash: hash(prefix),
     })
@@ -94,7 +94,7 @@ mod tests {
         );
         assert_eq!(
             parse(&text),
-            Some(TokenKey {
+            Some(SimpleTokenId {
                 index: 7,
                 prefix_hash: prefix.hash()
             })

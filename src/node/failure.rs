@@ -1,6 +1,6 @@
 //! Errors that stop a member or prevent it from starting.
 
-use crate::state::{ValueError, Version};
+use crate::state::{KvValueReadError, Version};
 use crate::storage::{RestoreError, StorageError};
 use crate::wire::entry::EntryDecodeError;
 use std::io;
@@ -29,7 +29,7 @@ pub enum MemberError {
     Restore(#[from] RestoreError),
     /// The state machine could not read a value from the store while applying an entry.
     #[error(transparent)]
-    Value(#[from] ValueError),
+    Value(#[from] KvValueReadError),
     /// A committed log entry cannot be decoded. The member must stop, because skipping the entry would make its state
     /// diverge from that of the other members.
     #[error("log entry {index} cannot be applied: {cause}")]

@@ -13,7 +13,7 @@ use crate::metrics::MemberMetrics;
 use crate::observer::Observer;
 use crate::platform::{BackgroundPool, WatchChannelReceiver};
 use crate::state::{
-    Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, State, TokenKey, Version,
+    Alarm, AlarmChange, Caller, Command, MemberOp, MemberPublish, Op, SimpleTokenId, State, Version,
 };
 use crate::storage::BackupStream;
 use crate::wire::entry;
@@ -175,7 +175,7 @@ impl Node {
 
     /// Records that a client has used the valid auth token that `key` identifies. The member later proposes a raft log
     /// entry that reports the use. That entry extends the token's lifetime.
-    pub fn token_used(&self, key: TokenKey) {
+    pub fn token_used(&self, key: SimpleTokenId) {
         self.inner.common.token_uses.record(key);
     }
 

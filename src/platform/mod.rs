@@ -34,7 +34,8 @@ pub use disk::Disk;
 #[cfg(simulated)]
 pub use disk::{DiskCounters, DiskOperation, SimDisk};
 pub use net::{
-    Channel, ChannelOptions, ClientTls, Keepalive, ServerTls, TlsError, TlsFiles, TlsRules,
+    Channel, ChannelOptions, ClientTls, Keepalive, ServerTls, TlsError, TlsFiles,
+    TlsVersionsAndCipherSuites,
 };
 pub use time::Clock;
 #[cfg(simulated)]

@@ -33,7 +33,7 @@ use gatehouse::credential::jwt::Jwt;
 use gatehouse::node::MemberError;
 use gatehouse::observer::NoopObserver;
 use gatehouse::platform::{ClientTls, Clock, Disk, ServerTls, TlsFiles};
-use gatehouse::server::{self, Parts, ServerError, Tls};
+use gatehouse::server::{self, MemberDependencies, MemberTlsConfig, ServerError};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -119,7 +119,7 @@ fn parse_subcommand(words: &[OsString]) -> Option<CliSubcommand> {
 }
 
 /// Loads the JWT keys and TLS certificates that the flags name.
-fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), String> {
+fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, MemberTlsConfig), String> {
     let jwt = match &settings.auth_token {
         AuthTokenFlagValue::Simple => None,
         AuthTokenFlagValue::Jwt(options) => {
@@ -132,7 +132,7 @@ fn load_credentials(settings: &ServerSettings) -> Result<(Option<Jwt>, Tls), Str
     Ok((jwt, tls))
 }
 
-fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>> {
+fn load_tls(settings: &ServerSettings) -> Result<MemberTlsConfig, Box<dyn std::error::Error>> {
     let data_dir = &settings.data_dir;
     let [clients, peers] = &settings.tls;
     let [client_policy, peer_policy] = settings.certificate_policies.clone();
@@ -174,7 +174,7 @@ fn load_tls(settings: &ServerSettings) -> Result<Tls, Box<dyn std::error::Error>
             (Some(ServerTls::load(files)?), Some(to_peers))
         }
     };
-    Ok(Tls {
+    Ok(MemberTlsConfig {
         clients,
         peers,
         to_peers: to_peers.filter(|_| settings.peers_use_tls),
@@ -189,7 +189,11 @@ fn raise_open_file_limit() {
     }
 }
 
-fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), ProgramError> {
+fn serve(
+    settings: ServerSettings,
+    jwt: Option<Jwt>,
+    tls: MemberTlsConfig,
+) -> Result<(), ProgramError> {
     let (config, extras) = (&settings.config, &settings.extras);
     tracing::info!(
         name = config.name,
@@ -219,7 +223,7 @@ fn serve(settings: ServerSettings, jwt: Option<Jwt>, tls: Tls) -> Result<(), Pro
         signals::ignore_file_size_signal().map_err(ProgramError::Runtime)?;
         raise_open_file_limit();
         signals::listen(stop).map_err(ProgramError::Runtime)?;
-        let parts = Parts {
+        let parts = MemberDependencies {
             disk: Disk::file(settings.data_dir.join(STORE_FILE)),
             clock: Clock::system(),
             observer: Arc::new(NoopObserver),

@@ -2,7 +2,7 @@
 //! data directory and reused across restarts.
 
 use super::data_dir::create_private;
-use gatehouse::platform::{Clock, TlsFiles, TlsRules};
+use gatehouse::platform::{Clock, TlsFiles, TlsVersionsAndCipherSuites};
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -29,7 +29,7 @@ pub(super) fn load_or_generate(
         certificate: directory.join("cert.pem"),
         key: directory.join("key.pem"),
         authority: None,
-        rules: TlsRules::default(),
+        rules: TlsVersionsAndCipherSuites::default(),
     };
     let now = Duration::from_secs(Clock::system().unix_seconds());
     if files.key.exists() && expiry_time(&files.certificate).is_some_and(|expiry| now < expiry) {

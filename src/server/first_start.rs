@@ -4,7 +4,7 @@
 
 use super::binding::ListenerList;
 use super::listeners::{Listeners, peer_options};
-use super::parts::{ServerError, Tls, WaitCallback};
+use super::parts::{MemberTlsConfig, ServerError, WaitCallback};
 use crate::api;
 use crate::config::{Config, RollingUpgradeConfig};
 use crate::node::{confirm_first_start, first_start_peer_router};
@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 pub(super) async fn wait_for_peers(
     config: &Config,
     version_config: RollingUpgradeConfig,
-    tls: &Tls,
+    tls: &MemberTlsConfig,
     (peers, listeners): (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,
     on_wait: WaitCallback<'_>,

@@ -3,7 +3,7 @@
 use super::binding::{ListenerList, listen, listen_mixed};
 use super::parts::ServerError;
 use crate::api::ApiRouters;
-use crate::config::{ClientRules, Config, OptionalMemberConfig};
+use crate::config::{ClientConnectionConfig, Config, OptionalMemberConfig};
 use crate::node::{PeerService, PeerTimeouts};
 use crate::platform::{
     Keepalive, Listener, ServeOptions, ServerTls, WatchChannelReceiver, deadline, serve,
@@ -39,7 +39,7 @@ impl Listeners {
         self,
         routers: &ApiRouters,
         tls: &Option<ServerTls>,
-        ClientRules { calls_max, pings }: ClientRules,
+        ClientConnectionConfig { calls_max, pings }: ClientConnectionConfig,
         verified: &WatchChannelReceiver<bool>,
         stop: &watch::Receiver<bool>,
     ) -> Vec<JoinHandle<()>> {

@@ -5,12 +5,13 @@ mod first_start;
 mod listeners;
 mod parts;
 
-pub use parts::{Parts, ServerError, Tls, WaitCallback};
+pub use parts::{MemberDependencies, MemberTlsConfig, ServerError, WaitCallback};
 
 use crate::api::{ApiOptions, ApiRouters, BrowserAccessRules, CredentialVerifiers};
 use crate::audit::AuditLog;
 use crate::config::{
-    Config, CorruptionCheckConfig, HttpRules, OptionalMemberConfig, PasswordHash, Retention,
+    AutoCompactionRetention, Config, CorruptionCheckConfig, HttpEndpointConfig,
+    OptionalMemberConfig, PasswordHash,
 };
 use crate::credential::jwt::Jwt;
 use crate::credential::passwords::PasswordHasher;
@@ -31,7 +32,7 @@ pub use crate::deprecated::server::*;
 /// that stopped the member.
 pub async fn run(
     config: Config,
-    parts: Parts,
+    parts: MemberDependencies,
     stop: watch::Receiver<bool>,
 ) -> Result<(), ServerError> {
     run_with(config, OptionalMemberConfig::default(), parts, stop, None).await
@@ -44,7 +45,7 @@ pub async fn run(
 pub async fn run_with(
     config: Config,
     extras: OptionalMemberConfig,
-    parts: Parts,
+    parts: MemberDependencies,
     stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
 ) -> Result<(), ServerError> {
@@ -60,7 +61,7 @@ pub async fn run_with(
 pub async fn run_with_wait_callback(
     config: Config,
     extras: OptionalMemberConfig,
-    parts: Parts,
+    parts: MemberDependencies,
     stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
     on_wait: WaitCallback<'_>,
@@ -84,7 +85,7 @@ pub async fn run_with_wait_callback(
 async fn run_member(
     config: Config,
     extras: OptionalMemberConfig,
-    mut parts: Parts,
+    mut parts: MemberDependencies,
     mut stop: watch::Receiver<bool>,
     ready: Option<oneshot::Sender<()>>,
     on_wait: WaitCallback<'_>,
@@ -132,7 +133,7 @@ async fn run_member(
         &clients_stopped,
     );
     let comparison = checks_corruption.then(|| tokio::spawn(member.comparison.run(verified)));
-    let compacts = extras.retention != Retention::Everything;
+    let compacts = extras.retention != AutoCompactionRetention::Everything;
     let compaction = compacts.then(|| tokio::spawn(member.compaction.run(extras.retention)));
     let (node, password) = (member.node.clone(), extras.root_password.clone());
     let announcement = tokio::spawn(announce_ready(node, password, verified_receiver, ready));
@@ -175,7 +176,7 @@ async fn run_member(
 async fn start_member(
     (extras, on_wait, audit): (&OptionalMemberConfig, WaitCallback<'_>, &AuditLog),
     config: Config,
-    parts: &Parts,
+    parts: &MemberDependencies,
     stop_member: watch::Receiver<bool>,
     mut ports: (ListenerList, Listeners),
     stop: &mut watch::Receiver<bool>,
@@ -216,7 +217,7 @@ fn api_rules(
     closing: WatchChannelReceiver<bool>,
     audit: &AuditLog,
 ) -> ApiOptions {
-    let HttpRules {
+    let HttpEndpointConfig {
         gateway,
         origins,
         hosts,

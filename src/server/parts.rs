@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 /// External dependencies that a member is started with: its disk, clock, event observer, JWT keys and TLS certificates.
-pub struct Parts {
+pub struct MemberDependencies {
     /// Disk that holds all of the member's data.
     pub disk: Disk,
     /// Source of wall-clock and monotonic time.
@@ -18,12 +18,12 @@ pub struct Parts {
     /// JWT signer and verifier. If set, logins return JWTs instead of simple tokens.
     pub jwt: Option<Jwt>,
     /// TLS configuration for client and peer connections.
-    pub tls: Tls,
+    pub tls: MemberTlsConfig,
 }
 
 /// TLS configuration of a member. A field is `None` if those connections do not use TLS.
 #[derive(Clone, Default)]
-pub struct Tls {
+pub struct MemberTlsConfig {
     /// TLS configuration of the client listeners.
     pub clients: Option<ServerTls>,
     /// TLS configuration of the peer listeners.

@@ -41,12 +41,12 @@ fn start(
     disk: &SimDisk,
     stop: watch::Receiver<bool>,
 ) -> JoinHandle<Result<(), ServerError>> {
-    let parts = Parts {
+    let parts = MemberDependencies {
         disk: Disk::simulated(disk.clone()),
         clock: Clock::system(),
         observer: Arc::new(NoopObserver),
         jwt: None,
-        tls: Tls::default(),
+        tls: MemberTlsConfig::default(),
     };
     tokio::spawn(run(config, parts, stop))
 }

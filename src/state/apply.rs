@@ -6,14 +6,14 @@ use super::auth_requirement::AuthRequirement;
 use super::command::{Caller, CallerIdentity, Command, MemberOp, Op};
 use super::effects::ApplyEffects;
 use super::outcome::{AppliedEntry, ApplyError, ApplyResponse, StoreWrite};
-use super::{KvValueSource, ReadError, State, ValueError, digest, kv, v2};
+use super::{KvValueReadError, KvValueSource, ReadRequestError, State, digest, kv, v2};
 use crate::planted::{Bug, planted};
 
 impl State {
     /// Applies one committed log entry. `command` is `None` for raft's own empty entries.
     ///
     /// # Errors
-    /// Returns a [`ValueError`] if the store fails. The state is then unusable and the member must stop.
+    /// Returns a [`KvValueReadError`] if the store fails. The state is then unusable and the member must stop.
     ///
     /// # Panics
     /// Panics if `index` is not exactly one above the last applied index.
@@ -23,7 +23,7 @@ impl State {
         term: u64,
         command: Option<Command>,
         values: &dyn KvValueSource,
-    ) -> Result<AppliedEntry, ValueError> {
+    ) -> Result<AppliedEntry, KvValueReadError> {
         assert_eq!(
             index,
             self.applied_index + 1,
@@ -37,8 +37,8 @@ impl State {
         };
         let result = match executed {
             Ok(response) => Ok(response),
-            Err(ReadError::Value(error)) => return Err(error),
-            Err(ReadError::Refused(rejection)) => {
+            Err(ReadRequestError::Value(error)) => return Err(error),
+            Err(ReadRequestError::Refused(rejection)) => {
                 assert!(effects.is_empty(), "a rejected entry must have no effects");
                 Err(rejection)
             }
@@ -69,7 +69,7 @@ impl State {
         command: Command,
         values: &dyn KvValueSource,
         effects: &mut ApplyEffects,
-    ) -> Result<ApplyResponse, ReadError> {
+    ) -> Result<ApplyResponse, ReadRequestError> {
         let Command {
             request_id: _,
             caller,

@@ -80,7 +80,7 @@ pub enum Credential {
     /// A simple token. The first field is the token's id. The second field is the user's credential epoch at the time
     /// when the receiving member looked the token up. The credential epoch is the auth revision from which the user's
     /// credentials are valid.
-    SimpleToken(TokenKey, u64),
+    SimpleToken(SimpleTokenId, u64),
     /// A JWT. The number is the auth revision in the JWT's `revision` claim.
     Jwt(u64),
     /// A client certificate. Its common name (CN) is the name of the user.
@@ -89,7 +89,7 @@ pub enum Credential {
 
 /// Id under which a simple token is stored. Ids sort in login order and do not reveal the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TokenKey {
+pub struct SimpleTokenId {
     /// Log index of the login that issued the token.
     pub index: u64,
     /// SHA-256 hash of the token's random prefix. A simple token has the form `<random prefix>.<log index>`, and the
@@ -147,14 +147,14 @@ pub enum Op {
     /// rejected, but the server first checks that the caller is an admin.
     RoleGrantPermission(RoleName, Option<Permission>),
     /// Revokes a role's permission on exactly this key and range end.
-    RoleRevokePermission(RoleName, RawRange),
+    RoleRevokePermission(RoleName, KeyAndRangeEnd),
     /// Records that simple tokens have been used, which postpones their expiry. Tokens that no longer exist are
     /// ignored. Clients cannot request this operation.
-    TokenRefresh(Vec<TokenKey>),
+    TokenRefresh(Vec<SimpleTokenId>),
     /// Expires idle simple tokens. Each item holds a token's id and the refresh count that the token had when the
     /// expiry was proposed. A token is kept if its refresh count has changed since then. Clients cannot request this
     /// operation.
-    TokenExpire(Vec<(TokenKey, u64)>),
+    TokenExpire(Vec<(SimpleTokenId, u64)>),
     /// A command of etcd's v2 API. The v2 API has its own users, separate from those of v3, so the command carries its
     /// own caller.
     V2(Box<v2::Command>),
@@ -166,17 +166,17 @@ pub enum Op {
 /// A key and a range end as sent by the client. An empty end selects the single key, and an end of one zero byte
 /// selects all keys from `key` on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RawRange {
+pub struct KeyAndRangeEnd {
     /// First key of the range.
     pub key: Bytes,
     /// Exclusive end of the range.
     pub range_end: Bytes,
 }
 
-impl RawRange {
+impl KeyAndRangeEnd {
     /// Returns the range that selects only `key`.
-    pub fn single(key: &Bytes) -> RawRange {
-        RawRange {
+    pub fn single(key: &Bytes) -> KeyAndRangeEnd {
+        KeyAndRangeEnd {
             key: key.clone(),
             range_end: Bytes::new(),
         }
@@ -286,7 +286,7 @@ pub struct MemberPublish {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteRange {
     /// Keys to delete.
-    pub range: RawRange,
+    pub range: KeyAndRangeEnd,
     /// Whether to return the deleted key-value pairs.
     pub prev_kv: bool,
 }
@@ -295,7 +295,7 @@ pub struct DeleteRange {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Range {
     /// Keys to read.
-    pub range: RawRange,
+    pub range: KeyAndRangeEnd,
     /// Maximum number of keys to return; 0 means no limit.
     pub limit: i64,
     /// Key-value revision to read at; 0 or less means the latest.
@@ -365,7 +365,7 @@ pub enum TxnOp {
 pub struct Compare {
     /// The keys to compare. For a key that does not exist, all numeric fields count as zero, and every comparison of
     /// the value fails.
-    pub range: RawRange,
+    pub range: KeyAndRangeEnd,
     /// The relation, such as "equal" or "greater", that must hold between the key's field and the value in `operand`.
     pub relation: CompareOperator,
     /// The field to compare and the value to compare it with.
@@ -461,7 +461,7 @@ pub struct Permission {
     /// it allows nothing. etcd does the same (`range_perm_cache.go`).
     pub kind: PermissionKind,
     /// Keys that the permission covers.
-    pub range: RawRange,
+    pub range: KeyAndRangeEnd,
 }
 
 /// The access that a permission allows.

@@ -1,7 +1,9 @@
 //! Hashes that detect divergence between members. They cover each applied log entry with its outcome, the auth store,
 //! and the keys. Every value is length-prefixed or of fixed size, so two different states never have the same encoding.
 
-use super::command::{Alarm, LeaseGrant, Permission, PermissionKind, RawRange, TokenKey};
+use super::command::{
+    Alarm, KeyAndRangeEnd, LeaseGrant, Permission, PermissionKind, SimpleTokenId,
+};
 pub(super) use super::fingerprint::StateHasher;
 use super::name::{RoleName, UserName};
 use super::outcome::{
@@ -35,7 +37,7 @@ pub(super) fn of_auth<'a>(
     meta: &StateMeta,
     users: impl ExactSizeIterator<Item = (&'a UserName, &'a UserRecord)>,
     roles: impl ExactSizeIterator<Item = (&'a RoleName, Vec<Permission>)>,
-    tokens: impl ExactSizeIterator<Item = (&'a TokenKey, &'a TokenRecord)>,
+    tokens: impl ExactSizeIterator<Item = (&'a SimpleTokenId, &'a TokenRecord)>,
 ) -> u64 {
     let mut fingerprint = StateHasher::default();
     fingerprint.auth_meta(meta);
@@ -112,7 +114,7 @@ impl StateHasher {
         self.length(permissions.len());
         for Permission {
             kind,
-            range: RawRange { key, range_end },
+            range: KeyAndRangeEnd { key, range_end },
         } in permissions
         {
             self.signed(match kind {
@@ -126,7 +128,7 @@ impl StateHasher {
         }
     }
 
-    fn token_key(&mut self, key: &TokenKey) {
+    fn token_key(&mut self, key: &SimpleTokenId) {
         self.number(key.index);
         self.raw(&key.prefix_hash);
     }

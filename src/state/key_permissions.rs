@@ -1,7 +1,7 @@
 //! Queries about a user's permissions on keys. The audit log uses them to explain why a request was denied. They are
 //! not used to authorise requests.
 
-use super::{PermissionKind, RawRange, State, UserName};
+use super::{KeyAndRangeEnd, PermissionKind, State, UserName};
 use bytes::Bytes;
 
 impl State {
@@ -12,7 +12,7 @@ impl State {
         &self,
         user: &UserName,
         kind: PermissionKind,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
     ) -> Option<PermissionKind> {
         let access = self.auth.access_of(user);
         let lacks_read = kind != PermissionKind::Write && access.read(range).is_err();

@@ -2,7 +2,7 @@
 //! checks and reads all use it, so a request is never authorised for one range and executed on another. This module
 //! does not depend on users or stored data.
 
-use super::command::RawRange;
+use super::command::KeyAndRangeEnd;
 use bytes::Bytes;
 
 /// Exclusive upper bound of a key interval. [`KeyUpperBound::Open`] sorts after every key.
@@ -74,7 +74,7 @@ impl KeyRange {
     }
 }
 
-impl RawRange {
+impl KeyAndRangeEnd {
     /// Converts etcd's `key` and `range_end` to a half-open interval. An empty `range_end` selects the single key, and
     /// a `range_end` of one zero byte selects all keys from `key` on (etcd's `server/auth/range_perm_cache.go`).
     pub(super) fn interval(&self) -> KeyRange {

@@ -2,7 +2,9 @@
 
 use super::fingerprint::StateHasher;
 use super::kv::ReadRevision;
-use super::{ApplyError, KvRecord, KvValueSource, RawRange, ReadError, State, Version};
+use super::{
+    ApplyError, KeyAndRangeEnd, KvRecord, KvValueSource, ReadRequestError, State, Version,
+};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -20,8 +22,12 @@ impl State {
     ///
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-    /// [`ReadError::Value`] if the store fails.
-    pub fn kv_hash(&self, revision: i64, values: &dyn KvValueSource) -> Result<u32, ReadError> {
+    /// [`ReadRequestError::Value`] if the store fails.
+    pub fn kv_hash(
+        &self,
+        revision: i64,
+        values: &dyn KvValueSource,
+    ) -> Result<u32, ReadRequestError> {
         if revision > self.kv.revision {
             return Err(ApplyError::FutureRevision.into());
         }
@@ -41,7 +47,7 @@ impl State {
         Ok(u32::try_from(hash & u64::from(u32::MAX)).expect("the hash was masked to 32 bits"))
     }
 
-    fn hash_history(&self, last: i64, values: &dyn KvValueSource) -> Result<u64, ReadError> {
+    fn hash_history(&self, last: i64, values: &dyn KvValueSource) -> Result<u64, ReadRequestError> {
         let mut hasher = StateHasher::default();
         for (at, mut record) in self.kv.records() {
             if at.main > last {
@@ -55,8 +61,12 @@ impl State {
         Ok(hasher.finish())
     }
 
-    fn hash_live_keys(&self, revision: i64, values: &dyn KvValueSource) -> Result<u64, ReadError> {
-        let all_keys = RawRange {
+    fn hash_live_keys(
+        &self,
+        revision: i64,
+        values: &dyn KvValueSource,
+    ) -> Result<u64, ReadRequestError> {
+        let all_keys = KeyAndRangeEnd {
             key: Bytes::from_static(b"\0"),
             range_end: Bytes::from_static(b"\0"),
         };

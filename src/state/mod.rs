@@ -48,7 +48,7 @@ pub use name::*;
 pub use outcome::*;
 pub use password::PasswordHash;
 pub use record::*;
-pub use values::{KvValueSource, ReadError, ValueError};
+pub use values::{KvValueReadError, KvValueSource, ReadRequestError};
 pub use version::{ParseVersionError, Version};
 
 use crate::planted::{Bug, planted};
@@ -185,13 +185,13 @@ impl State {
     ///
     /// # Errors
     /// Returns the errors of `permit_range` first, then [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for
-    /// an unavailable revision, and [`ReadError::Value`] if the store fails.
+    /// an unavailable revision, and [`ReadRequestError::Value`] if the store fails.
     pub fn range(
         &self,
         caller: &Caller,
         range: &Range,
         values: &dyn KvValueSource,
-    ) -> Result<RangeResult, ReadError> {
+    ) -> Result<RangeResult, ReadRequestError> {
         self.permit_range(caller, range)?;
         kv::read_range(&self.kv, range, values)
     }
@@ -208,7 +208,7 @@ impl State {
         caller: &Caller,
         txn: &Txn,
         values: &dyn KvValueSource,
-    ) -> Result<TxnResponse, ReadError> {
+    ) -> Result<TxnResponse, ReadRequestError> {
         self.permit_txn(caller, txn)?;
         kv::read_txn(&self.kv, txn, values)
     }
@@ -234,10 +234,10 @@ impl State {
     ///
     /// # Errors
     /// Returns an error if the credential is missing, invalid or stale, or if the caller may not read the range.
-    pub fn permit_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
+    pub fn permit_watch(&self, caller: &Caller, range: &KeyAndRangeEnd) -> Result<(), ApplyError> {
         let access = self.auth.access(caller)?;
         if planted(Bug::WatchRangeRewritten) && *range.range_end == *b"\0" {
-            return access.read(&RawRange::single(&range.key));
+            return access.read(&KeyAndRangeEnd::single(&range.key));
         }
         access.read(range)
     }
@@ -248,7 +248,11 @@ impl State {
     /// Returns [`ApplyError::UserEmpty`] for an anonymous caller, [`ApplyError::InvalidAuthToken`] if the user's
     /// credentials have been invalidated (for example by a password change) since the watch was opened, and
     /// [`ApplyError::PermissionDenied`] if the caller may no longer read the range.
-    pub fn permit_open_watch(&self, caller: &Caller, range: &RawRange) -> Result<(), ApplyError> {
+    pub fn permit_open_watch(
+        &self,
+        caller: &Caller,
+        range: &KeyAndRangeEnd,
+    ) -> Result<(), ApplyError> {
         self.auth.long_running_access(caller)?.read(range)
     }
 
@@ -261,7 +265,7 @@ impl State {
     pub fn permit_waiting(
         &self,
         caller: &Caller,
-        queue: &RawRange,
+        queue: &KeyAndRangeEnd,
         key: &Bytes,
     ) -> Result<(), ApplyError> {
         let access = self.auth.long_running_access(caller)?;
@@ -269,7 +273,7 @@ impl State {
         if planted(Bug::LockOutlivesPermission) {
             return Ok(());
         }
-        access.write(&RawRange::single(key))
+        access.write(&KeyAndRangeEnd::single(key))
     }
 
     /// Checks that the caller of a long-running request, such as a wait for a lock, is still authenticated.
@@ -372,14 +376,14 @@ impl State {
         &self,
         caller: &Caller,
         id: i64,
-        may: fn(&KeyAccess<'_>, &RawRange) -> Result<(), ApplyError>,
+        may: fn(&KeyAccess<'_>, &KeyAndRangeEnd) -> Result<(), ApplyError>,
     ) -> Result<(), ApplyError> {
         let mut keys = self.kv.leases.keys(id).peekable();
         if self.auth.is_unrestricted(caller)? || keys.peek().is_none() {
             return Ok(());
         }
         let access = self.auth.access(caller)?;
-        keys.try_for_each(|key| may(&access, &RawRange::single(key)))
+        keys.try_for_each(|key| may(&access, &KeyAndRangeEnd::single(key)))
     }
 
     /// Checks that the caller has a valid credential and the role `root`. Always passes while auth is disabled.
@@ -474,7 +478,7 @@ impl State {
     }
 
     /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
-    pub fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
+    pub fn token(&self, key: &SimpleTokenId) -> Option<&TokenRecord> {
         self.auth.token(key)
     }
 
@@ -486,7 +490,7 @@ impl State {
     pub fn tokens_refreshed_until(
         &self,
         index: u64,
-    ) -> impl Iterator<Item = (TokenKey, u64)> + use<'_> {
+    ) -> impl Iterator<Item = (SimpleTokenId, u64)> + use<'_> {
         self.auth.tokens_refreshed_until(index)
     }
 

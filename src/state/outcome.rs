@@ -1,6 +1,6 @@
 //! The output of applying a log entry: a result for the caller, writes for the store and events for watchers.
 
-use super::command::{LeaseGrant, Permission, TokenKey};
+use super::command::{LeaseGrant, Permission, SimpleTokenId};
 use super::name::{RoleName, UserName};
 use super::record::{KvRecord, KvRevision, LeaseRecord, MemberRecord, TokenRecord, UserRecord};
 use super::v2;
@@ -33,7 +33,7 @@ pub enum ApplyResponse {
     /// Response to [`super::command::Txn`].
     Txn(TxnResponse),
     /// Response to a login that issued a simple token: the id under which the new token is stored.
-    Authenticated(TokenKey),
+    Authenticated(SimpleTokenId),
     /// Response to a login that must be retried. No token was issued. The user's credentials were invalidated, for
     /// example by a password change, after the password was checked but before the login's log entry was applied.
     AuthenticateAgain,
@@ -129,7 +129,7 @@ pub enum StoreWrite {
     Role(RoleName, Option<Vec<Permission>>),
     /// Stores the record of the simple token with this id. If the record is `None`, the token is deleted from the
     /// store.
-    Token(TokenKey, Option<TokenRecord>),
+    Token(SimpleTokenId, Option<TokenRecord>),
     /// Stores the record of the lease with this id. If the record is `None`, the lease is deleted from the store.
     Lease(i64, Option<LeaseRecord>),
     /// Writes a member record. Removed members keep a record too.

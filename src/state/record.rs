@@ -1,6 +1,6 @@
 //! The record types that the store persists, and [`Image`], the complete stored state.
 
-use super::command::{Alarm, Permission, TokenKey};
+use super::command::{Alarm, Permission, SimpleTokenId};
 use super::maintenance_role::{MaintenanceRole, MaintenanceRoleSet};
 use super::name::{RoleName, UserName};
 use super::password::PasswordHash;
@@ -229,7 +229,7 @@ pub struct PersistedStateRecords {
     /// after the role; a large role is split over several rows.
     pub roles: BTreeMap<RoleName, Vec<Permission>>,
     /// Live simple tokens.
-    pub tokens: BTreeMap<TokenKey, TokenRecord>,
+    pub tokens: BTreeMap<SimpleTokenId, TokenRecord>,
     /// Live leases by id.
     pub leases: BTreeMap<i64, LeaseRecord>,
     /// Current and removed members by id.

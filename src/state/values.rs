@@ -12,13 +12,13 @@ pub trait KvValueSource {
     ///
     /// # Errors
     /// Returns an error if the store fails or lacks the record. The member must then stop.
-    fn value(&self, at: KvRevision) -> Result<Bytes, ValueError>;
+    fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError>;
 }
 
 /// Error returned when a value that should be in the store cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("value of revision {}.{} cannot be read: {cause}", at.main, at.sub)]
-pub struct ValueError {
+pub struct KvValueReadError {
     /// Revision of the value that could not be read.
     pub at: KvRevision,
     /// Error message from the store.
@@ -27,11 +27,11 @@ pub struct ValueError {
 
 /// Reason why a read failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadError {
+pub enum ReadRequestError {
     /// The request was rejected, for example for lack of permission.
     #[error(transparent)]
     Refused(#[from] ApplyError),
     /// A value could not be read from the store.
     #[error(transparent)]
-    Value(#[from] ValueError),
+    Value(#[from] KvValueReadError),
 }

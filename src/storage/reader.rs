@@ -6,7 +6,7 @@ use super::row_checksum::verify_checksum;
 use super::tables::KV;
 use super::version::{decode_version, read_version};
 use super::{StorageError, StoreFile};
-use crate::state::{KvRecord, KvRevision, KvValueSource, ValueError};
+use crate::state::{KvRecord, KvRevision, KvValueReadError, KvValueSource};
 use bytes::Bytes;
 use imbl::OrdMap;
 use redb::{ReadOnlyTable, ReadableDatabase as _, ReadableTable};
@@ -86,7 +86,7 @@ impl KvValueReader {
         from: i64,
         last: i64,
         wanted: impl Fn(&[u8]) -> bool,
-    ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), ValueError> {
+    ) -> Result<(Vec<(KvRevision, KvRecord)>, i64), KvValueReadError> {
         let read = || {
             let mut batch = KvChangeBatch::new(from, wanted);
             for row in self.stored.rows.range((from, 0)..=(last, i64::MAX))? {
@@ -127,9 +127,9 @@ impl KvValueReader {
         })
     }
 
-    /// Reports the read error `failure` to the member, which then stops. Returns the same failure as a `ValueError` for
-    /// revision `at`, which the caller can pass on.
-    fn report_failure(&self, at: KvRevision, failure: StorageError) -> ValueError {
+    /// Reports the read error `failure` to the member, which then stops. Returns the same failure as a
+    /// `KvValueReadError` for revision `at`, which the caller can pass on.
+    fn report_failure(&self, at: KvRevision, failure: StorageError) -> KvValueReadError {
         let error = unreadable(at, &failure);
         self.health.report(failure);
         error
@@ -182,7 +182,7 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
 }
 
 impl KvValueSource for KvValueReader {
-    fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
+    fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
         if let Some(record) = self.buffered.get(&at) {
             return Ok(record.value.clone());
         }
@@ -211,8 +211,8 @@ fn value_in(
     Ok(read_version(verify_checksum(KV, &key, row.value())?, blobs)?.value)
 }
 
-fn unreadable(at: KvRevision, failure: &StorageError) -> ValueError {
-    ValueError {
+fn unreadable(at: KvRevision, failure: &StorageError) -> KvValueReadError {
+    KvValueReadError {
         at,
         cause: failure.to_string(),
     }

@@ -17,8 +17,8 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_raft_request::Op as PbOp;
 use crate::pb::gatehousepb::request_header::Credential as PbCredential;
 use crate::state::{
-    Authenticate, Caller, CallerIdentity, Command, Credential, LeaseGrant, MemberOp, Op,
-    PasswordHash, RawRange, RoleName, TokenKey, TokenKind, TokenLimits, UserAdd, UserName,
+    Authenticate, Caller, CallerIdentity, Command, Credential, KeyAndRangeEnd, LeaseGrant,
+    MemberOp, Op, PasswordHash, RoleName, SimpleTokenId, TokenKind, TokenLimits, UserAdd, UserName,
 };
 use bytes::{BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
@@ -159,7 +159,7 @@ fn caller_from_pb(header: pb::RequestHeader) -> Result<Caller, EntryDecodeError>
         Some(PbCredential::Internal(_)) => CallerIdentity::Internal,
         Some(PbCredential::SimpleToken(token)) => {
             let prefix_hash = hash_from_pb(&token.prefix_hash)?;
-            let key = TokenKey {
+            let key = SimpleTokenId {
                 index: token.index,
                 prefix_hash,
             };
@@ -307,7 +307,7 @@ fn op_from_pb(op: PbOp) -> Result<Op, EntryDecodeError> {
         }
         PbOp::AuthRoleRevokePermission(revoke) => Op::RoleRevokePermission(
             RoleName(revoke.role),
-            RawRange {
+            KeyAndRangeEnd {
                 key: revoke.key,
                 range_end: revoke.range_end,
             },
@@ -356,28 +356,28 @@ fn user_add_to_pb(add: &UserAdd) -> rpc::AuthUserAddRequest {
     }
 }
 
-fn token_key_to_pb(key: &TokenKey) -> pb::TokenKey {
+fn token_key_to_pb(key: &SimpleTokenId) -> pb::TokenKey {
     pb::TokenKey {
         prefix_hash: Bytes::copy_from_slice(&key.prefix_hash),
         index: key.index,
     }
 }
 
-fn token_key_from_pb(key: pb::TokenKey) -> Result<TokenKey, EntryDecodeError> {
-    Ok(TokenKey {
+fn token_key_from_pb(key: pb::TokenKey) -> Result<SimpleTokenId, EntryDecodeError> {
+    Ok(SimpleTokenId {
         index: key.index,
         prefix_hash: hash_from_pb(&key.prefix_hash)?,
     })
 }
 
-fn due_token_to_pb((key, refresh_count): &(TokenKey, u64)) -> pb::DueToken {
+fn due_token_to_pb((key, refresh_count): &(SimpleTokenId, u64)) -> pb::DueToken {
     pb::DueToken {
         key: Some(token_key_to_pb(key)),
         refresh_count: *refresh_count,
     }
 }
 
-fn due_token_from_pb(due: pb::DueToken) -> Result<(TokenKey, u64), EntryDecodeError> {
+fn due_token_from_pb(due: pb::DueToken) -> Result<(SimpleTokenId, u64), EntryDecodeError> {
     let key = due.key.ok_or_else(|| {
         malformed("a request to expire an auth token does not identify the token")
     })?;

@@ -1,7 +1,7 @@
 //! Protobuf conversions for permissions, which have the same form in requests, in log entries and in the store.
 
 use crate::pb::authpb;
-use crate::state::{Permission, PermissionKind, RawRange};
+use crate::state::{KeyAndRangeEnd, Permission, PermissionKind};
 
 /// Converts a permission from protobuf. An unknown permission type is preserved, because etcd stores it too.
 pub(crate) fn permission_from_pb(permission: authpb::Permission) -> Permission {
@@ -12,7 +12,7 @@ pub(crate) fn permission_from_pb(permission: authpb::Permission) -> Permission {
             Ok(authpb::permission::Type::Readwrite) => PermissionKind::ReadWrite,
             Err(_) => PermissionKind::Unknown(permission.perm_type),
         },
-        range: RawRange {
+        range: KeyAndRangeEnd {
             key: permission.key,
             range_end: permission.range_end,
         },

@@ -5,7 +5,7 @@ use crate::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion
 use crate::pb::etcdserverpb::range_request::{SortOrder as PbOrder, SortTarget as PbTarget};
 use crate::pb::etcdserverpb::request_op::Request as PbOp;
 use crate::state::{
-    Compare, CompareOperand, CompareOperator, DeleteRange, Put, Range, RawRange, SortOrder,
+    Compare, CompareOperand, CompareOperator, DeleteRange, KeyAndRangeEnd, Put, Range, SortOrder,
     SortTarget, Txn, TxnOp,
 };
 use bytes::Bytes;
@@ -52,7 +52,7 @@ pub(crate) fn put_to_pb(put: &Put) -> pb::PutRequest {
 /// Converts a delete request from protobuf.
 pub(crate) fn delete_range_from_pb(delete: pb::DeleteRangeRequest) -> DeleteRange {
     DeleteRange {
-        range: RawRange {
+        range: KeyAndRangeEnd {
             key: delete.key,
             range_end: delete.range_end,
         },
@@ -77,7 +77,7 @@ pub(crate) fn delete_range_to_pb(delete: &DeleteRange) -> pb::DeleteRangeRequest
 pub(crate) fn range_from_pb(range: pb::RangeRequest) -> Result<Range, MalformedRequest> {
     Ok(Range {
         sort: sort_from_pb(range.sort_target, range.sort_order)?,
-        range: RawRange {
+        range: KeyAndRangeEnd {
             key: range.key,
             range_end: range.range_end,
         },
@@ -233,7 +233,7 @@ fn compare_from_pb(compare: pb::Compare) -> Result<Compare, MalformedRequest> {
         (CompareTarget::Lease, _) => CompareOperand::Lease(0),
     };
     Ok(Compare {
-        range: RawRange {
+        range: KeyAndRangeEnd {
             key: compare.key,
             range_end: compare.range_end,
         },

@@ -2,9 +2,9 @@
 
 use crate::state::{
     Authenticate, Caller, CallerIdentity, Command, Compare, CompareOperand, CompareOperator,
-    Credential, DeleteRange, MemberAdd, MemberOp, MemberPublish, Op, PasswordHash, Permission,
-    PermissionKind, Put, Range, RawRange, RoleName, SortOrder, SortTarget, TokenKey, TokenKind,
-    TokenLimits, Txn, TxnOp, UserAdd, UserName, Version,
+    Credential, DeleteRange, KeyAndRangeEnd, MemberAdd, MemberOp, MemberPublish, Op, PasswordHash,
+    Permission, PermissionKind, Put, Range, RoleName, SimpleTokenId, SortOrder, SortTarget,
+    TokenKind, TokenLimits, Txn, TxnOp, UserAdd, UserName, Version,
 };
 use crate::wire::entry::{EntryDecodeError, decode, encode};
 use bytes::Bytes;
@@ -146,9 +146,9 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn token_key() -> impl Strategy<Value = TokenKey> {
+fn token_key() -> impl Strategy<Value = SimpleTokenId> {
     (any::<u64>(), any::<[u8; 32]>())
-        .prop_map(|(index, prefix_hash)| TokenKey { index, prefix_hash })
+        .prop_map(|(index, prefix_hash)| SimpleTokenId { index, prefix_hash })
 }
 
 fn authenticate() -> impl Strategy<Value = Authenticate> {
@@ -192,8 +192,8 @@ fn bytes() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..12).prop_map(Bytes::from)
 }
 
-fn raw_range() -> impl Strategy<Value = RawRange> {
-    (bytes(), bytes()).prop_map(|(key, range_end)| RawRange { key, range_end })
+fn raw_range() -> impl Strategy<Value = KeyAndRangeEnd> {
+    (bytes(), bytes()).prop_map(|(key, range_end)| KeyAndRangeEnd { key, range_end })
 }
 
 fn put() -> impl Strategy<Value = Put> {

@@ -2,7 +2,9 @@
 
 use crate::harness::{GatehouseCluster, GatehouseMember, run_to_exit};
 use crate::pki::{LOOPBACK, P256, TestCertificateAuthority, wait_for_log};
-use gatehouse::platform::{Channel, ChannelOptions, ClientTls, TlsFiles, TlsRules};
+use gatehouse::platform::{
+    Channel, ChannelOptions, ClientTls, TlsFiles, TlsVersionsAndCipherSuites,
+};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -163,9 +165,9 @@ fn connect(pki: &TestCertificateAuthority, address: &str, without_1_3: bool) -> 
         certificate: pki.path("valid.crt").into(),
         key: pki.path("valid.key").into(),
         authority: Some(pki.path("ca.crt").into()),
-        rules: TlsRules {
+        rules: TlsVersionsAndCipherSuites {
             without_1_3,
-            ..TlsRules::default()
+            ..TlsVersionsAndCipherSuites::default()
         },
     };
     let tls = ClientTls::load_checked(files, Some(pki.path("crl").into())).unwrap();

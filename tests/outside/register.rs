@@ -4,7 +4,7 @@
 //! history with a linearizable read after the partition heals, and reports a violation for a stale serializable read.
 
 use gatehouse_judge::linearizability::{History, check};
-use gatehouse_judge::objects::RegisterAnswer::{Done, Value};
+use gatehouse_judge::objects::RegisterResponse::{Done, Value};
 use gatehouse_judge::objects::{Register, RegisterCall};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_madsim::Cluster;

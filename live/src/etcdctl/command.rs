@@ -2,7 +2,9 @@
 //! except for `auth status`.
 
 use super::words::{EtcdctlArgument, as_input_line, go_quoted, shell_quoted};
-use gatehouse_judge::record::{Compare, GrantKind, Op, Operand, PutOptions, Relation};
+use gatehouse_judge::record::{
+    Compare, CompareOperatorKind, CompareTargetValue, GrantKind, Op, PutOptions,
+};
 use gatehouse_judge::words::op_name;
 use std::collections::BTreeSet;
 
@@ -182,19 +184,19 @@ fn comparison(compare: &Compare) -> Result<String, UnsendableCall> {
     }
     let (relation, operand) = compare.terms();
     let (field, value) = match operand {
-        Operand::Value(value) => ("value", value.to_string()),
-        Operand::Version(number) => ("version", number.to_string()),
-        Operand::ModRevision(number) => ("mod", number.to_string()),
-        Operand::CreateRevision(number) => ("create", number.to_string()),
-        Operand::Lease(_) | Operand::Condition(_) => {
+        CompareTargetValue::Value(value) => ("value", value.to_string()),
+        CompareTargetValue::Version(number) => ("version", number.to_string()),
+        CompareTargetValue::ModRevision(number) => ("mod", number.to_string()),
+        CompareTargetValue::CreateRevision(number) => ("create", number.to_string()),
+        CompareTargetValue::Lease(_) | CompareTargetValue::Condition(_) => {
             return Err("a comparison of a lease".to_owned());
         }
     };
     let relation = match relation {
-        Relation::Equals => "=",
-        Relation::Differs => "!=",
-        Relation::Greater => ">",
-        Relation::Less => "<",
+        CompareOperatorKind::Equals => "=",
+        CompareOperatorKind::Differs => "!=",
+        CompareOperatorKind::Greater => ">",
+        CompareOperatorKind::Less => "<",
     };
     let (key, value) = (go_quoted(&compare.key), go_quoted(&value));
     Ok(format!("{field}({key}) {relation} {value}"))

@@ -123,7 +123,7 @@ fn command_line(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_judge::record::{Event, Header, History, What};
+    use gatehouse_judge::record::{Event, Header, History, HistoryEventKind};
     use gatehouse_judge::verdict::Verdict;
     use serde_json::{Value, json};
     use std::process::Command;
@@ -140,14 +140,14 @@ mod tests {
             let next_token = matches!(*op, Op::Login { .. }).then_some(call).or(token);
             let (client, member) = ("client".into(), 1);
             let outcome = Outcome::Ok(Box::default());
-            events.push(What::Invoke {
+            events.push(HistoryEventKind::Invoke {
                 call,
                 client,
                 member,
                 token,
                 op,
             });
-            events.push(What::Return { call, outcome });
+            events.push(HistoryEventKind::Return { call, outcome });
             token = next_token;
         }
         let events = events.into_iter().map(|what| Event { at_us: 0, what });

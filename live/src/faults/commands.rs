@@ -8,7 +8,7 @@ use gatehouse_clients::plan::{
     Fault, FaultKind, FaultTime, MemberRole, MemberSelector as Chosen, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::What;
+use gatehouse_judge::record::HistoryEventKind;
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -105,7 +105,7 @@ impl FaultCommands {
         let Some(command) = self.0.get(what) else {
             return Ok(());
         };
-        site.event(What::Fault {
+        site.event(HistoryEventKind::Fault {
             what: format!("{what} n{member}"),
         });
         let mut shell = Command::new("sh");

@@ -8,7 +8,7 @@ use gatehouse_clients::plan::{
     Fault, FaultKind, FaultTime, LinkDirection, MemberRole, MemberSelector, RandomRange,
 };
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::What;
+use gatehouse_judge::record::HistoryEventKind;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -201,7 +201,7 @@ impl LocalClusterFaultContext<'_> {
     }
 
     fn record(&self, what: String) {
-        self.site.event(What::Fault { what });
+        self.site.event(HistoryEventKind::Fault { what });
     }
 }
 

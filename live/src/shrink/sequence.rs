@@ -6,7 +6,7 @@ use gatehouse_clients::plan::{
     ClientSpec, ExpectedOutcome, Fault, FaultKind, FaultTime, LinkDirection, MEMBERS_MAX,
     MemberSelector, Plan, PlanStep, RandomRange,
 };
-use gatehouse_judge::record::{History, Op, Outcome, What};
+use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Name under which a history records the calls of a plan's set-up.
@@ -62,7 +62,7 @@ pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
     let mut calls = BTreeMap::new();
     for event in &history.events {
         match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call,
                 client,
                 member,
@@ -79,7 +79,7 @@ pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
                 };
                 calls.insert(*call, recorded);
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 if let Some(recorded) = calls.get_mut(call) {
                     recorded.outcome = Some(outcome);
                 }

@@ -4,7 +4,7 @@ use super::*;
 use crate::error::LiveError;
 use gatehouse_clients::fuzz::live_plan;
 use gatehouse_clients::plan::{Plan, PlanStep};
-use gatehouse_judge::record::{Event, Header, History, Op, What};
+use gatehouse_judge::record::{Event, Header, History, HistoryEventKind, Op};
 use gatehouse_judge::verdict::Verdict;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -35,7 +35,7 @@ impl PlanTester for FakeCluster {
         self.exposed_runs += u32::from(is_exposed);
         let invoke = |(call, op): (u64, &Op)| Event {
             at_us: call,
-            what: What::Invoke {
+            what: HistoryEventKind::Invoke {
                 call,
                 client: "alice".into(),
                 member: 2,

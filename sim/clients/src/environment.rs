@@ -4,7 +4,7 @@ use crate::labels::LabelledStepProgressTable;
 use crate::plan::{ExternalJwt, MemberSelector, Plan};
 use crate::rng::Rng;
 use gatehouse::platform::Channel;
-use gatehouse_judge::record::{AuthStatus, Op, Reply, Signed, What};
+use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op, Reply};
 use std::borrow::Cow;
 use std::sync::Arc;
 use tonic::metadata::AsciiMetadataValue;
@@ -30,7 +30,7 @@ pub trait ClientEnvironment: Send + Sync + 'static {
     fn invoke(&self, client: &str, member: u64, token: Option<u64>, op: &Op) -> u64;
 
     /// Records an event in the history.
-    fn event(&self, what: What);
+    fn event(&self, what: HistoryEventKind);
 
     /// Reports that the outcome of `call` differs from the `expect` field of its step. `sentence` describes the
     /// mismatch.
@@ -60,7 +60,7 @@ pub trait ClientEnvironment: Send + Sync + 'static {
 
     /// Returns the claims of `token`, the auth token that call number `call` produced. Returns `None` if the token is a
     /// simple token, not a JWT.
-    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed>;
+    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<IssuedJwt>;
 
     /// Creates and signs a JWT on the client side, without a login. `issue` describes the JWT. `told` is the cluster's
     /// AuthStatus response, from which the JWT takes its auth revision. Returns `None` if this environment has no

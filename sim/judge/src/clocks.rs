@@ -1,7 +1,7 @@
 //! Wall clocks of the members. Only JWTs depend on them: a JWT carries its expiry time, and each member compares that
 //! with its own clock.
 
-use crate::record::{Event, What};
+use crate::record::{Event, HistoryEventKind};
 use std::collections::BTreeMap;
 
 const MILLION: i128 = 1_000_000;
@@ -41,7 +41,7 @@ impl MemberClocks {
 
     /// Records `event` if it is a clock adjustment. Events must be passed in order.
     pub(crate) fn observe(&mut self, event: &Event) {
-        if let What::Clock {
+        if let HistoryEventKind::Clock {
             member,
             ahead_us,
             drift_ppm,
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     fn clock_event(at_us: u64, ahead_us: i64, drift_ppm: i64) -> Event {
-        let what = What::Clock {
+        let what = HistoryEventKind::Clock {
             member: 2,
             ahead_us,
             drift_ppm,

@@ -33,11 +33,42 @@ pub mod history {
     use serde::{Deserialize, Serialize};
 
     pub use crate::record::{
-        Applied, AuthStatus, Change, Compare, Condition, FORMAT_VERSION, Failure, GetOptions,
-        Grant, GrantKind, Installed, LeaseNote, MessageEnd, Messages, Operand, Outcome, Pair,
-        PutOptions, Relation, Reply, Retention, Signed, SignedRules, SortBy, TokenNote, TokenRules,
-        V2Ask, WatchOptions, Watched, place_key,
+        AuthStatus, Compare, FORMAT_VERSION, Failure, GetOptions, Grant, GrantKind, Outcome,
+        PutOptions, Reply, SortBy, V2Ask, WatchOptions, place_key,
     };
+
+    #[deprecated(note = "renamed to `EntryAppliedEvent`")]
+    pub type Applied = crate::record::EntryAppliedEvent;
+    #[deprecated(note = "renamed to `ReceivedWatchEvent`")]
+    pub type Change = crate::record::ReceivedWatchEvent;
+    #[deprecated(note = "renamed to `RangeOrInequalityCompare`")]
+    pub type Condition = crate::record::RangeOrInequalityCompare;
+    #[deprecated(note = "renamed to `SnapshotInstalledEvent`")]
+    pub type Installed = crate::record::SnapshotInstalledEvent;
+    #[deprecated(note = "renamed to `LeaseExpiryDetails`")]
+    pub type LeaseNote = crate::record::LeaseExpiryDetails;
+    #[deprecated(note = "renamed to `RaftMessageDeliveryOutcome`")]
+    pub use crate::record::RaftMessageDeliveryOutcome as MessageEnd;
+    #[deprecated(note = "renamed to `RaftMessageGroup`")]
+    pub type Messages = crate::record::RaftMessageGroup;
+    #[deprecated(note = "renamed to `CompareTargetValue`")]
+    pub use crate::record::CompareTargetValue as Operand;
+    #[deprecated(note = "renamed to `ReturnedKeyValue`")]
+    pub type Pair = crate::record::ReturnedKeyValue;
+    #[deprecated(note = "renamed to `CompareOperatorKind`")]
+    pub use crate::record::CompareOperatorKind as Relation;
+    #[deprecated(note = "renamed to `RecordedCompactionRetention`")]
+    pub use crate::record::RecordedCompactionRetention as Retention;
+    #[deprecated(note = "renamed to `IssuedJwt`")]
+    pub type Signed = crate::record::IssuedJwt;
+    #[deprecated(note = "renamed to `ClusterJwtSettings`")]
+    pub type SignedRules = crate::record::ClusterJwtSettings;
+    #[deprecated(note = "renamed to `RefreshedOrExpiredToken`")]
+    pub type TokenNote = crate::record::RefreshedOrExpiredToken;
+    #[deprecated(note = "renamed to `SimpleTokenSettings`")]
+    pub type TokenRules = crate::record::SimpleTokenSettings;
+    #[deprecated(note = "renamed to `WatchCallResult`")]
+    pub type Watched = crate::record::WatchCallResult;
 
     /// Frozen predecessor of [`record::History`], which documents the fields.
     #[deprecated(note = "use `record::History`")]
@@ -77,8 +108,8 @@ pub mod history {
         pub what: What,
     }
 
-    /// Frozen predecessor of [`record::What`], which documents the fields.
-    #[deprecated(note = "use `record::What`")]
+    /// Frozen predecessor of [`record::HistoryEventKind`], which documents the fields.
+    #[deprecated(note = "use `record::HistoryEventKind`")]
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "event", rename_all = "kebab-case")]
     pub enum What {
@@ -646,6 +677,45 @@ pub(crate) mod root_aliases {
 pub(crate) mod marks_aliases {
     #[deprecated(note = "renamed to `CoverageCounts`")]
     pub type Marks = crate::marks::CoverageCounts;
+    #[deprecated(note = "renamed to `CoveragePoint`")]
+    pub use crate::marks::CoveragePoint as Mark;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod checker_aliases {
+    #[deprecated(note = "renamed to `RevokedAccessStats`")]
+    pub type Staleness = crate::RevokedAccessStats;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod linearizability_aliases {
+    #[deprecated(note = "renamed to `PendingCallHandle`")]
+    pub type Pending = crate::linearizability::PendingCallHandle;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod objects_aliases {
+    #[deprecated(note = "renamed to `AppendableString`")]
+    pub type Content = crate::objects::AppendableString;
+    #[deprecated(note = "renamed to `KeyValueOperation`")]
+    pub use crate::objects::KeyValueOperation as KeyValueAct;
+    #[deprecated(note = "renamed to `KeyValueResponse`")]
+    pub use crate::objects::KeyValueResponse as KeyValueAnswer;
+    #[deprecated(note = "renamed to `RegisterOperation`")]
+    pub use crate::objects::RegisterOperation as RegisterAct;
+    #[deprecated(note = "renamed to `RegisterResponse`")]
+    pub use crate::objects::RegisterResponse as RegisterAnswer;
+    #[deprecated(note = "renamed to `VersionedRegisterResponse`")]
+    pub type VersionedAnswer = crate::objects::VersionedRegisterResponse;
 }
 
 /// Frozen predecessors of the types in [`crate::jepsen`]. They know two formats and three models.

@@ -1,7 +1,7 @@
 //! Entry points of the checker. If a history contains events recorded by the members, such as applied log entries, the
 //! clients' responses are checked against those events. Otherwise they are checked on their own.
 
-use crate::checker::{ParsedHistory, Staleness};
+use crate::checker::{ParsedHistory, RevokedAccessStats};
 use crate::live;
 use crate::record::History;
 use crate::recovery::ForceNewClusterRecovery;
@@ -16,7 +16,7 @@ pub struct Judgement {
     /// Verdict on the run.
     pub verdict: Verdict,
     /// Measurements of how long lagging members still allowed reads after a permission or token had been revoked.
-    pub staleness: Staleness,
+    pub staleness: RevokedAccessStats,
 }
 
 /// Checks a run and returns the verdict. The same history always gets the same verdict.
@@ -43,7 +43,7 @@ fn assess_with(history: &History, examine: fn(&History) -> Judgement) -> Judgeme
     match history.header.rules {
         Some(rules) => Judgement {
             verdict: live::check(history, rules).verdict,
-            staleness: Staleness::default(),
+            staleness: RevokedAccessStats::default(),
         },
         None => with_run_failure(history, with_recovery(history, examine)),
     }
@@ -60,7 +60,7 @@ fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judge
     let former = before.map(|before| with_v2(&before, examine));
     let former = former.unwrap_or_else(|| Judgement {
         verdict: Verdict::ok(),
-        staleness: Staleness::default(),
+        staleness: RevokedAccessStats::default(),
     });
     if former.verdict.kind == VerdictKind::Violation {
         return former;
@@ -86,7 +86,7 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let rest = split.rest.as_ref().map(examine);
     let rest = rest.unwrap_or_else(|| Judgement {
         verdict: Verdict::ok(),
-        staleness: Staleness::default(),
+        staleness: RevokedAccessStats::default(),
     });
     if rest.verdict.kind == VerdictKind::Violation {
         return rest;
@@ -129,10 +129,11 @@ pub fn assess_briefly(history: &History) -> Judgement {
 
 fn examine_v3_briefly(history: &History) -> Judgement {
     let (verdict, staleness) = match ParsedHistory::parse(history) {
-        Err(malformed) => (malformed, Staleness::default()),
-        Ok(_) if search::is_client_only(history) => {
-            (search::check_client_only(history), Staleness::default())
-        }
+        Err(malformed) => (malformed, RevokedAccessStats::default()),
+        Ok(_) if search::is_client_only(history) => (
+            search::check_client_only(history),
+            RevokedAccessStats::default(),
+        ),
         Ok(case) => case.check(),
     };
     Judgement { verdict, staleness }

@@ -3,7 +3,7 @@
 //!
 //! ```
 //! use gatehouse_judge::linearizability::{History, check};
-//! use gatehouse_judge::objects::{Register, RegisterAnswer::{Done, Value}, RegisterCall};
+//! use gatehouse_judge::objects::{Register, RegisterResponse::{Done, Value}, RegisterCall};
 //!
 //! let mut history = History::new();
 //! for value in ["1", "2"] {
@@ -32,14 +32,14 @@
 //! history and depends on neither the server nor the simulator.
 //!
 //! ```
-//! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, What};
+//! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, HistoryEventKind};
 //! use gatehouse_judge::verdict_of;
 //!
 //! let op = Box::new(Op::Put { key: "k".into(), value: "1".into(), prev_kv: false, lease: 0 });
 //! let (code, message) = ("PermissionDenied".into(), "etcdserver: permission denied".into());
 //! let events = [
-//!     What::Invoke { call: 1, client: "alice".into(), member: 1, token: None, op },
-//!     What::Return { call: 1, outcome: Outcome::Refused { code, message } },
+//!     HistoryEventKind::Invoke { call: 1, client: "alice".into(), member: 1, token: None, op },
+//!     HistoryEventKind::Return { call: 1, outcome: Outcome::Refused { code, message } },
 //! ];
 //! let events = events.into_iter().zip(1..).map(|(what, at_us)| Event { at_us, what }).collect();
 //! let header = Header::new("example", 1);
@@ -107,7 +107,8 @@ pub mod search;
 // Frozen types and functions of earlier releases.
 mod deprecated;
 
-pub use checker::Staleness;
+pub use checker::RevokedAccessStats;
+pub use deprecated::checker_aliases::*;
 #[doc(hidden)]
 pub use deprecated::root_aliases::*;
 #[expect(deprecated, reason = "earlier releases had these paths")]

@@ -8,8 +8,8 @@
 //! of the former cluster may be valid in the new cluster.
 
 use crate::record::{
-    Applied, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History, Op, Outcome, Signed,
-    What,
+    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, History,
+    HistoryEventKind, IssuedJwt, Op, Outcome,
 };
 use crate::v2;
 use crate::verdict::{Verdict, VerdictKind};
@@ -37,9 +37,9 @@ struct ForceNewClusterRestart<'h> {
     stored_index: u64,
     /// Entries of the member's old raft log that it applied during the `--force-new-cluster` restart. Their log indices
     /// are above `stored_index`.
-    entries: Vec<&'h Applied>,
+    entries: Vec<&'h EntryAppliedEvent>,
     /// The log entry that `--force-new-cluster` appended. It is the first entry that belongs to the new cluster.
-    first_entry: &'h Applied,
+    first_entry: &'h EntryAppliedEvent,
 }
 
 impl<'h> ForceNewClusterRecovery<'h> {
@@ -47,7 +47,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     pub(crate) fn find(history: &'h History) -> Option<ForceNewClusterRecovery<'h>> {
         let mut events = history.events.iter().enumerate();
         events.find_map(|(stopped_at, event)| {
-            let What::Fault { what } = &event.what else {
+            let HistoryEventKind::Fault { what } = &event.what else {
                 return None;
             };
             Some(ForceNewClusterRecovery {
@@ -65,7 +65,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// Returns the part of the history from before the `--force-new-cluster` recovery. Returns `None` if that part
     /// contains no client call.
     pub(crate) fn former_history(&self) -> Option<History> {
-        let is_call = |event: &Event| matches!(event.what, What::Invoke { .. });
+        let is_call = |event: &Event| matches!(event.what, HistoryEventKind::Invoke { .. });
         self.before().iter().any(is_call).then(|| History {
             header: self.history.header.clone(),
             events: self.before().to_vec(),
@@ -108,7 +108,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         let events = self.history.events.iter().enumerate();
         for (position, event) in events.skip(self.stopped_at) {
             match &event.what {
-                What::Started { member, index } if *member == self.survivor => {
+                HistoryEventKind::Started { member, index } if *member == self.survivor => {
                     // An attempt to force a new cluster has succeeded if the member's next start finds the new
                     // cluster's first entry on disk.
                     let last = attempt.take();
@@ -117,8 +117,8 @@ impl<'h> ForceNewClusterRecovery<'h> {
                     }
                     (started, entries) = (Some((position, *index)), Vec::new());
                 }
-                What::Applied(applied) if applied.member != self.survivor => {}
-                What::Applied(applied) if applied.kind == FORCE_NEW_CLUSTER_KIND => {
+                HistoryEventKind::Applied(applied) if applied.member != self.survivor => {}
+                HistoryEventKind::Applied(applied) if applied.kind == FORCE_NEW_CLUSTER_KIND => {
                     let (position, stored_index) = started?;
                     attempt = Some(ForceNewClusterRestart {
                         position,
@@ -127,7 +127,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
                         first_entry: applied,
                     });
                 }
-                What::Applied(applied) => entries.push(&**applied),
+                HistoryEventKind::Applied(applied) => entries.push(&**applied),
                 _ => {}
             }
         }
@@ -135,9 +135,9 @@ impl<'h> ForceNewClusterRecovery<'h> {
     }
 
     /// Returns the log entries that any member applied before the cluster was stopped for `--force-new-cluster`.
-    fn former_entries(&self) -> impl Iterator<Item = &'h Applied> {
+    fn former_entries(&self) -> impl Iterator<Item = &'h EntryAppliedEvent> {
         self.before().iter().filter_map(|event| match &event.what {
-            What::Applied(applied) => Some(&**applied),
+            HistoryEventKind::Applied(applied) => Some(&**applied),
             _ => None,
         })
     }
@@ -156,7 +156,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
     /// before the recovery, except the member that forced the new cluster.
     fn former_members(&self) -> BTreeSet<u64> {
         let started = self.before().iter().filter_map(|event| match event.what {
-            What::Started { member, .. } => Some(member),
+            HistoryEventKind::Started { member, .. } => Some(member),
             _ => None,
         });
         started.filter(|member| *member != self.survivor).collect()
@@ -168,7 +168,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
         let former = self.former_members();
         let events = self.history.events.iter().enumerate();
         let calls = events.filter_map(|(position, event)| match &event.what {
-            What::Invoke { call, member, .. } => {
+            HistoryEventKind::Invoke { call, member, .. } => {
                 (position < start.position || former.contains(member)).then_some(*call)
             }
             _ => None,
@@ -209,8 +209,8 @@ impl<'h> ForceNewClusterRecovery<'h> {
         let mut former_tokens = former_calls.clone();
         for event in &self.history.events {
             // The cluster neither issues nor revokes an identity provider's tokens.
-            if let What::Signed(signed) = &event.what
-                && signed.revision == Signed::NO_REVISION
+            if let HistoryEventKind::Signed(signed) = &event.what
+                && signed.revision == IssuedJwt::NO_REVISION
             {
                 former_tokens.remove(&signed.call);
             }
@@ -218,15 +218,16 @@ impl<'h> ForceNewClusterRecovery<'h> {
         let mut pending = BTreeMap::new();
         for event in &self.history.events[start.position..] {
             match &event.what {
-                What::Applied(applied) if applied.index < start.first_entry.index => {}
-                What::Applied(applied) if former.contains(&applied.member) => {}
-                What::Applied(applied) if !applied.auth_enabled => break,
-                What::Proposed { member, call, .. } | What::Served { member, call, .. }
+                HistoryEventKind::Applied(applied) if applied.index < start.first_entry.index => {}
+                HistoryEventKind::Applied(applied) if former.contains(&applied.member) => {}
+                HistoryEventKind::Applied(applied) if !applied.auth_enabled => break,
+                HistoryEventKind::Proposed { member, call, .. }
+                | HistoryEventKind::Served { member, call, .. }
                     if !former.contains(member) =>
                 {
                     former_tokens.remove(call);
                 }
-                What::Invoke {
+                HistoryEventKind::Invoke {
                     call,
                     token: Some(login),
                     op,
@@ -234,7 +235,7 @@ impl<'h> ForceNewClusterRecovery<'h> {
                 } if former_tokens.contains(login) && !former_calls.contains(call) => {
                     pending.insert(*call, (*login, &**op));
                 }
-                What::Return {
+                HistoryEventKind::Return {
                     call,
                     outcome: Outcome::Ok(_),
                 } => {
@@ -298,13 +299,15 @@ impl<'h> ForceNewClusterRecovery<'h> {
         for (position, Event { at_us, what }) in all.iter().enumerate().skip(fork) {
             let is_former = |member| position < start.position || former.contains(&member);
             let what = match what {
-                What::Return { call, .. } if former_calls.contains(call) => What::Return {
-                    call: *call,
-                    outcome: Outcome::Unknown {
-                        code: "Unavailable".into(),
-                        message: "sent to the cluster that was given up".into(),
-                    },
-                },
+                HistoryEventKind::Return { call, .. } if former_calls.contains(call) => {
+                    HistoryEventKind::Return {
+                        call: *call,
+                        outcome: Outcome::Unknown {
+                            code: "Unavailable".into(),
+                            message: "sent to the cluster that was given up".into(),
+                        },
+                    }
+                }
                 _ if reporting_member(what).is_some_and(is_former) => continue,
                 _ => what.clone(),
             };
@@ -317,26 +320,26 @@ impl<'h> ForceNewClusterRecovery<'h> {
 
 /// Returns `(member, new applied index)` if the event `what` says that a member applied a log entry or installed a
 /// snapshot.
-fn reached_index(what: &What) -> Option<(u64, u64)> {
+fn reached_index(what: &HistoryEventKind) -> Option<(u64, u64)> {
     match what {
-        What::Applied(applied) => Some((applied.member, applied.index)),
-        What::Installed(installed) => Some((installed.member, installed.index)),
+        HistoryEventKind::Applied(applied) => Some((applied.member, applied.index)),
+        HistoryEventKind::Installed(installed) => Some((installed.member, installed.index)),
         _ => None,
     }
 }
 
 /// Returns the member that the history event `what` is about, if the event reports a member's state or raft role.
 /// Examples are an applied log entry, a served read and a leader election.
-fn reporting_member(what: &What) -> Option<u64> {
+fn reporting_member(what: &HistoryEventKind) -> Option<u64> {
     match what {
-        What::Served { member, .. }
-        | What::Started { member, .. }
-        | What::Truncated { member, .. }
-        | What::SnapshotSent { member, .. }
-        | What::Compared { member, .. }
-        | What::Role { member, .. }
-        | What::AuditLog { member, .. }
-        | What::Probe { member, .. } => Some(*member),
+        HistoryEventKind::Served { member, .. }
+        | HistoryEventKind::Started { member, .. }
+        | HistoryEventKind::Truncated { member, .. }
+        | HistoryEventKind::SnapshotSent { member, .. }
+        | HistoryEventKind::Compared { member, .. }
+        | HistoryEventKind::Role { member, .. }
+        | HistoryEventKind::AuditLog { member, .. }
+        | HistoryEventKind::Probe { member, .. } => Some(*member),
         _ => reached_index(what).map(|(member, _)| member),
     }
 }

@@ -5,7 +5,9 @@
 //! checker runs it for histories that were built in memory.
 
 use crate::dense_map::DenseMap;
-use crate::record::{Applied, Event, Header, Messages, Op, Signed, What};
+use crate::record::{
+    EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, Op, RaftMessageGroup,
+};
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
@@ -92,47 +94,47 @@ impl EventValidator {
         self.last_us = *at_us;
         self.check_member(what)?;
         match what {
-            What::Invoke { .. } => self.on_invoke(what),
-            What::Return { call, .. } => self.on_return(*call),
-            What::Proposed {
+            HistoryEventKind::Invoke { .. } => self.on_invoke(what),
+            HistoryEventKind::Return { call, .. } => self.on_return(*call),
+            HistoryEventKind::Proposed {
                 member,
                 call,
                 request_id,
             } => self.on_proposed(*member, *call, *request_id),
-            What::Served { member, call, .. } => self
+            HistoryEventKind::Served { member, call, .. } => self
                 .sent_call(*call, "is answered")?
                 .check_handled_by(*call, *member),
-            What::Applied(applied) => self.on_applied(applied),
-            What::Signed(signed) => self.on_signed(signed),
+            HistoryEventKind::Applied(applied) => self.on_applied(applied),
+            HistoryEventKind::Signed(signed) => self.on_signed(signed),
             _ => Ok(()),
         }
     }
 
-    fn check_member(&self, what: &What) -> Result<(), InvalidEvent> {
+    fn check_member(&self, what: &HistoryEventKind) -> Result<(), InvalidEvent> {
         let member = match what {
-            What::Invoke { member, .. }
-            | What::Proposed { member, .. }
-            | What::Served { member, .. }
-            | What::Started { member, .. }
-            | What::Truncated { member, .. }
-            | What::SnapshotSent { member, .. }
-            | What::Compared { member, .. }
-            | What::Clock { member, .. }
-            | What::KeysLoaded { member, .. }
-            | What::AuditLog { member, .. }
-            | What::AuditLagged { member, .. }
-            | What::Role { member, .. }
-            | What::Probe { member, .. } => *member,
-            What::Applied(applied) => applied.member,
-            What::Installed(installed) => installed.member,
-            What::Messages { messages } => return self.check_messages(messages),
-            What::Return { .. }
-            | What::Fault { .. }
-            | What::Certified { .. }
-            | What::Signed(_)
-            | What::SignedWith { .. }
-            | What::Healed
-            | What::Over { .. } => return Ok(()),
+            HistoryEventKind::Invoke { member, .. }
+            | HistoryEventKind::Proposed { member, .. }
+            | HistoryEventKind::Served { member, .. }
+            | HistoryEventKind::Started { member, .. }
+            | HistoryEventKind::Truncated { member, .. }
+            | HistoryEventKind::SnapshotSent { member, .. }
+            | HistoryEventKind::Compared { member, .. }
+            | HistoryEventKind::Clock { member, .. }
+            | HistoryEventKind::KeysLoaded { member, .. }
+            | HistoryEventKind::AuditLog { member, .. }
+            | HistoryEventKind::AuditLagged { member, .. }
+            | HistoryEventKind::Role { member, .. }
+            | HistoryEventKind::Probe { member, .. } => *member,
+            HistoryEventKind::Applied(applied) => applied.member,
+            HistoryEventKind::Installed(installed) => installed.member,
+            HistoryEventKind::Messages { messages } => return self.check_messages(messages),
+            HistoryEventKind::Return { .. }
+            | HistoryEventKind::Fault { .. }
+            | HistoryEventKind::Certified { .. }
+            | HistoryEventKind::Signed(_)
+            | HistoryEventKind::SignedWith { .. }
+            | HistoryEventKind::Healed
+            | HistoryEventKind::Over { .. } => return Ok(()),
         };
         let members = self.members;
         if members == 0 || (1..=members).contains(&member) {
@@ -142,7 +144,7 @@ impl EventValidator {
         invalid("member", what)
     }
 
-    fn check_messages(&self, messages: &[Messages]) -> Result<(), InvalidEvent> {
+    fn check_messages(&self, messages: &[RaftMessageGroup]) -> Result<(), InvalidEvent> {
         let members = self.members;
         let is_unknown = |member: &u64| members != 0 && !(1..=members).contains(member);
         let named = messages.iter().flat_map(|group| [group.from, group.to]);
@@ -157,8 +159,8 @@ impl EventValidator {
         }
     }
 
-    fn on_invoke(&mut self, what: &What) -> Result<(), InvalidEvent> {
-        let What::Invoke {
+    fn on_invoke(&mut self, what: &HistoryEventKind) -> Result<(), InvalidEvent> {
+        let HistoryEventKind::Invoke {
             call,
             client,
             member,
@@ -221,7 +223,7 @@ impl EventValidator {
 
     /// Validates an event that records the claims of a JWT. The event names the call from whose response the JWT was
     /// built. That call must already have ended.
-    fn on_signed(&mut self, signed: &Signed) -> Result<(), InvalidEvent> {
+    fn on_signed(&mut self, signed: &IssuedJwt) -> Result<(), InvalidEvent> {
         let call = signed.call;
         let sent = self.sent_call(call, "yields a JWT")?;
         if !sent.has_ended {
@@ -260,7 +262,7 @@ impl EventValidator {
         }
     }
 
-    fn on_applied(&mut self, applied: &Applied) -> Result<(), InvalidEvent> {
+    fn on_applied(&mut self, applied: &EntryAppliedEvent) -> Result<(), InvalidEvent> {
         let request_id = applied.request_id;
         let is_first = applied.index > self.applied;
         self.applied = self.applied.max(applied.index);

@@ -1,8 +1,8 @@
 //! Formats operations, times and responses for verdicts, expectations and logs.
 
 use crate::record::{
-    Change, Compare, Grant, GrantKind, LeaseNote, Op, Outcome, Pair, Reply, TokenNote, V2Ask,
-    Watched,
+    Compare, Grant, GrantKind, LeaseExpiryDetails, Op, Outcome, ReceivedWatchEvent,
+    RefreshedOrExpiredToken, Reply, ReturnedKeyValue, V2Ask, WatchCallResult,
 };
 use serde_json::json;
 
@@ -292,8 +292,8 @@ pub fn outcome(outcome: &Outcome) -> String {
 /// Formats the tokens that a log entry refreshes or expires. Each token is shown as the log index of the login that
 /// issued it. If the token has been refreshed, the number of refreshes follows. For example, `15 with 2 refreshes, 18`
 /// describes two tokens.
-pub fn tokens(notes: &[TokenNote]) -> String {
-    let one = |note: &TokenNote| match note.refresh_count {
+pub fn tokens(notes: &[RefreshedOrExpiredToken]) -> String {
+    let one = |note: &RefreshedOrExpiredToken| match note.refresh_count {
         0 => note.login_index.to_string(),
         1 => format!("{} with 1 refresh", note.login_index),
         count => format!("{} with {count} refreshes", note.login_index),
@@ -306,7 +306,7 @@ pub fn tokens(notes: &[TokenNote]) -> String {
 
 /// Formats the lease that a log entry expires. The text has the lease's id and the log index of the lease's last
 /// renewal, as in `7 as renewed at index 12`.
-pub fn lease(note: Option<&LeaseNote>) -> String {
+pub fn lease(note: Option<&LeaseExpiryDetails>) -> String {
     note.map_or_else(
         || "none".to_owned(),
         |note| format!("{} as renewed at index {}", note.lease, note.renewed_index),
@@ -315,7 +315,7 @@ pub fn lease(note: Option<&LeaseNote>) -> String {
 
 /// Summarises how many events a watch received and how it ended, such as `3 changes, ended with "etcdserver: permission
 /// denied"`.
-fn watched(watched: &Watched) -> String {
+fn watched(watched: &WatchCallResult) -> String {
     let count = watched.changes.len();
     let changes = if count == 1 { "change" } else { "changes" };
     let end = match &watched.ended {
@@ -327,7 +327,7 @@ fn watched(watched: &Watched) -> String {
 }
 
 /// Describes a watch event, such as `/app/x=1 of revision 7` or `the deletion of /app/x of revision 8`.
-pub fn change(change: &Change) -> String {
+pub fn change(change: &ReceivedWatchEvent) -> String {
     let (key, revision) = (change.key.escape_debug(), change.revision);
     match &change.value {
         Some(value) => format!("{key}={} of revision {revision}", value.escape_debug()),
@@ -336,7 +336,7 @@ pub fn change(change: &Change) -> String {
 }
 
 /// Describes a key-value pair, such as `/app/x=1 of revision 7`.
-pub fn pair(pair: &Pair) -> String {
+pub fn pair(pair: &ReturnedKeyValue) -> String {
     format!(
         "{}={} of revision {}",
         pair.key.escape_debug(),

@@ -17,17 +17,19 @@
 extern crate simulated_tokio as tokio;
 
 mod cluster;
+mod deprecated;
 mod machine;
 mod members;
 mod settings;
 pub mod syscall_shim;
 
 pub use cluster::Cluster;
+pub use deprecated::*;
 /// Generated gRPC clients and messages of etcd's services, for tests that have no etcd client library.
 pub use gatehouse::pb;
 pub use gatehouse::platform::Channel;
 /// A disk operation that can be made to fail with [`SimDisk::set_failing`](gatehouse::platform::SimDisk::set_failing).
 pub use gatehouse::platform::DiskOperation;
-pub use machine::{Condition, Machine};
+pub use machine::{Machine, MachineRunState};
 pub use members::{AnyChannel, Members};
 pub use settings::{CLIENT_PORT, KEEPALIVE, PEER_PORT, connect, settings};

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// Whether a simulated machine is running, paused or powered off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Condition {
+pub enum MachineRunState {
     /// The machine is running.
     Up,
     /// The machine is paused. Its clock keeps running.
@@ -17,8 +17,12 @@ pub enum Condition {
     Down,
 }
 
-impl Condition {
-    const ALL: [Condition; 3] = [Condition::Up, Condition::Paused, Condition::Down];
+impl MachineRunState {
+    const ALL: [MachineRunState; 3] = [
+        MachineRunState::Up,
+        MachineRunState::Paused,
+        MachineRunState::Down,
+    ];
 }
 
 /// A simulated machine whose disk and clock persist across restarts.
@@ -45,7 +49,7 @@ impl Machine {
             handle: handle.clone(),
             disk,
             clock,
-            condition: AtomicU8::new(Condition::Up as u8),
+            condition: AtomicU8::new(MachineRunState::Up as u8),
         }
     }
 
@@ -65,11 +69,11 @@ impl Machine {
     }
 
     /// Returns whether the machine is up, paused or down.
-    pub fn condition(&self) -> Condition {
-        Condition::ALL[usize::from(self.condition.load(Ordering::Relaxed))]
+    pub fn condition(&self) -> MachineRunState {
+        MachineRunState::ALL[usize::from(self.condition.load(Ordering::Relaxed))]
     }
 
-    fn set(&self, condition: Condition) {
+    fn set(&self, condition: MachineRunState) {
         self.condition.store(condition as u8, Ordering::Relaxed);
     }
 
@@ -79,38 +83,38 @@ impl Machine {
         self.disk.cut_power();
         self.handle.kill(self.node);
         self.disk.crash();
-        self.set(Condition::Down);
+        self.set(MachineRunState::Down);
     }
 
     /// Powers off a newly created machine before it has run any code. Unlike `cut_power`, this method does not simulate
     /// a crash of the machine's disk.
     pub fn leave_off(&self) {
         self.handle.kill(self.node);
-        self.set(Condition::Down);
+        self.set(MachineRunState::Down);
     }
 
     /// Boots the machine from the data on its disk. The machine must be powered off.
     pub fn start(&self) {
         self.handle.restart(self.node);
-        self.set(Condition::Up);
+        self.set(MachineRunState::Up);
     }
 
     /// Pauses the machine if it is up. Returns whether it was up.
     pub fn pause(&self) -> bool {
-        let is_up = self.condition() == Condition::Up;
+        let is_up = self.condition() == MachineRunState::Up;
         if is_up {
             self.handle.pause(self.node);
-            self.set(Condition::Paused);
+            self.set(MachineRunState::Paused);
         }
         is_up
     }
 
     /// Resumes the machine if it is paused. Returns whether it was paused.
     pub fn resume(&self) -> bool {
-        let is_paused = self.condition() == Condition::Paused;
+        let is_paused = self.condition() == MachineRunState::Paused;
         if is_paused {
             self.handle.resume(self.node);
-            self.set(Condition::Up);
+            self.set(MachineRunState::Up);
         }
         is_paused
     }

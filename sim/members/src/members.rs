@@ -1,13 +1,13 @@
 //! A running simulated cluster, and the faults that a test can inject into it.
 
 use crate::cluster::Cluster;
-use crate::machine::{Condition, Machine};
+use crate::machine::{Machine, MachineRunState};
 use crate::settings::connect;
 use crate::syscall_shim;
 use gatehouse::observer::{ObservedEvent, Observer};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{Channel, Clock, Disk, SimClock, SimDisk, with_deadline};
-use gatehouse::server::{Parts, Tls, run};
+use gatehouse::server::{MemberDependencies, MemberTlsConfig, run};
 use madsim::net::NetSim;
 use madsim::runtime::Handle;
 use pb::auth_client::AuthClient;
@@ -156,7 +156,7 @@ impl Members {
     /// Cuts a member's power. Data that was not synced is lost. Does nothing if the member is already down.
     pub fn kill(&self, member: u64) {
         let machine = self.machine_of(member);
-        if machine.condition() == Condition::Down {
+        if machine.condition() == MachineRunState::Down {
             return;
         }
         machine.cut_power();
@@ -224,7 +224,7 @@ fn boot(
     let leader = leader.clone();
     let (own_disk, own_clock) = (disk.clone(), clock.clone());
     let serve = move || {
-        let parts = Parts {
+        let parts = MemberDependencies {
             disk: Disk::simulated(own_disk.clone()),
             clock: Clock::simulated(own_clock.clone()),
             observer: Arc::new(RaftLeaderObserver {
@@ -232,7 +232,7 @@ fn boot(
                 leader: leader.clone(),
             }),
             jwt: None,
-            tls: Tls::default(),
+            tls: MemberTlsConfig::default(),
         };
         let (config, disk) = (config.clone(), own_disk.clone());
         async move {

@@ -1,7 +1,7 @@
 //! Stores histories in the report directory, for every failing run and for the first run of each scenario.
 
 use gatehouse_judge::history_file::{HistoryError, load_history, save_history};
-use gatehouse_judge::record::{History, What};
+use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_sim::plan::{Plan, text};
 use gatehouse_sim::run::FinishedRun;
@@ -128,10 +128,12 @@ impl ReportDirectory {
 /// The comparison ignores raft messages, because not every command records them.
 fn is_from_different_plan(stored: &History, new: &History) -> bool {
     let [a, b] = [stored, new].map(|history| {
-        history
-            .events
-            .iter()
-            .filter(|event| !matches!(event.what, What::Messages { .. } | What::Over { .. }))
+        history.events.iter().filter(|event| {
+            !matches!(
+                event.what,
+                HistoryEventKind::Messages { .. } | HistoryEventKind::Over { .. }
+            )
+        })
     });
     stored.header.commit == new.header.commit && !a.eq(b)
 }

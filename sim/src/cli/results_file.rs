@@ -4,7 +4,7 @@
 use super::file_error::with_path;
 use super::output::{RunSummary, json_run};
 use gatehouse_judge::marks::{self, CoverageCounts};
-use gatehouse_judge::record::{Event, History, What};
+use gatehouse_judge::record::{Event, History, HistoryEventKind};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_sim::run::FinishedRun;
 use serde::Deserialize;
@@ -49,7 +49,7 @@ impl StoredRunResult {
         file: PathBuf,
     ) -> StoredRunResult {
         let header = &history.header;
-        let is_call = |event: &&Event| matches!(event.what, What::Invoke { .. });
+        let is_call = |event: &&Event| matches!(event.what, HistoryEventKind::Invoke { .. });
         StoredRunResult {
             scenario: header.scenario.clone(),
             seed: header.seed,

@@ -1,7 +1,9 @@
 //! Extracts the data for the HTML report from the events of a run.
 
 use gatehouse_judge::marks::{self, CoverageCounts};
-use gatehouse_judge::record::{Applied, History, Messages, Outcome, What};
+use gatehouse_judge::record::{
+    EntryAppliedEvent, History, HistoryEventKind, Outcome, RaftMessageGroup,
+};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::words;
@@ -33,7 +35,7 @@ pub(super) struct HtmlReportData {
     pub(super) faults: Vec<(u64, String)>,
     marks: CoverageCounts,
     /// Raft messages between members, or `None` if the history does not record them.
-    messages: Option<Vec<Messages>>,
+    messages: Option<Vec<RaftMessageGroup>>,
     end: u64,
 }
 
@@ -134,8 +136,8 @@ impl HtmlReportData {
 impl HtmlReportCall {
     /// Builds the report's entry for a call from the `Invoke` event that starts the call. The entry has no outcome yet.
     /// Returns `None` if `event` is of another kind.
-    fn from_invoke(at: u64, event: &What) -> Option<HtmlReportCall> {
-        let What::Invoke {
+    fn from_invoke(at: u64, event: &HistoryEventKind) -> Option<HtmlReportCall> {
+        let HistoryEventKind::Invoke {
             call,
             client,
             member,
@@ -169,14 +171,16 @@ struct HtmlReportDataBuilder {
     members: Vec<MemberTimeline>,
     entries: BTreeMap<u64, HtmlReportLogEntry>,
     faults: Vec<(u64, String)>,
-    messages: Option<Vec<Messages>>,
+    messages: Option<Vec<RaftMessageGroup>>,
 }
 
 impl HtmlReportDataBuilder {
-    fn add_event(&mut self, at: u64, event: &What) {
+    fn add_event(&mut self, at: u64, event: &HistoryEventKind) {
         match event {
-            What::Invoke { .. } => self.calls.extend(HtmlReportCall::from_invoke(at, event)),
-            What::Return { call, outcome } => {
+            HistoryEventKind::Invoke { .. } => {
+                self.calls.extend(HtmlReportCall::from_invoke(at, event))
+            }
+            HistoryEventKind::Return { call, outcome } => {
                 if let Some(call) = self.call(*call) {
                     call.to = Some(at);
                     call.outcome = words::outcome(outcome);
@@ -187,18 +191,18 @@ impl HtmlReportDataBuilder {
                     };
                 }
             }
-            What::Proposed {
+            HistoryEventKind::Proposed {
                 call, request_id, ..
             } => {
                 self.calls_by_request_id.insert(*request_id, *call);
             }
-            What::Served { call, index, .. } => {
+            HistoryEventKind::Served { call, index, .. } => {
                 if let Some(call) = self.call(*call) {
                     call.index.get_or_insert(*index);
                 }
             }
-            What::Applied(applied) => self.add_applied(at, applied),
-            What::Installed(state) => {
+            HistoryEventKind::Applied(applied) => self.add_applied(at, applied),
+            HistoryEventKind::Installed(state) => {
                 let revision = if state.auth_enabled {
                     state.auth_revision
                 } else {
@@ -213,11 +217,11 @@ impl HtmlReportDataBuilder {
                     ),
                 ));
             }
-            What::Started { member, index } => {
+            HistoryEventKind::Started { member, index } => {
                 self.faults
                     .push((at, format!("n{member} starts at index {index}")));
             }
-            What::Role {
+            HistoryEventKind::Role {
                 member,
                 term,
                 leader,
@@ -226,13 +230,13 @@ impl HtmlReportDataBuilder {
                     member.leads.push((at, *leader, *term));
                 }
             }
-            What::Fault { what: event } => self.add_fault(at, event),
-            What::Healed => self.faults.push((at, "everything is healed".to_owned())),
-            What::Over { failure } => {
+            HistoryEventKind::Fault { what: event } => self.add_fault(at, event),
+            HistoryEventKind::Healed => self.faults.push((at, "everything is healed".to_owned())),
+            HistoryEventKind::Over { failure } => {
                 let failure = failure.iter().map(|failure| (at, failure.sentence.clone()));
                 self.faults.extend(failure);
             }
-            What::Messages { messages } => {
+            HistoryEventKind::Messages { messages } => {
                 let all = self.messages.get_or_insert_default();
                 all.extend(messages.iter().cloned());
             }
@@ -268,7 +272,7 @@ impl HtmlReportDataBuilder {
         }
     }
 
-    fn add_applied(&mut self, at: u64, applied: &Applied) {
+    fn add_applied(&mut self, at: u64, applied: &EntryAppliedEvent) {
         let revision = if applied.auth_enabled {
             applied.auth_revision
         } else {

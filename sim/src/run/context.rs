@@ -10,7 +10,7 @@ use gatehouse_clients::environment::ClientEnvironment;
 use gatehouse_clients::labels::LabelledStepProgressTable;
 use gatehouse_clients::plan::{ExternalJwt, MemberRole, MemberSelector, Plan};
 use gatehouse_clients::rng::Rng;
-use gatehouse_judge::record::{AuthStatus, Op, Signed, What};
+use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt, Op};
 use std::sync::Arc;
 
 /// State shared by all clients and faults of one run.
@@ -117,7 +117,7 @@ impl ClientEnvironment for RunContext {
         self.recorder.invoke(client, member, token, op)
     }
 
-    fn event(&self, what: What) {
+    fn event(&self, what: HistoryEventKind) {
         self.recorder.event(what);
     }
 
@@ -154,7 +154,7 @@ impl ClientEnvironment for RunContext {
         password::password(id)
     }
 
-    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<Signed> {
+    fn signed(&self, call: u64, token: &str, is_forged: bool) -> Option<IssuedJwt> {
         self.cluster.jwt_keys().decode(call, token, is_forged)
     }
 

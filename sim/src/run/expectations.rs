@@ -4,7 +4,7 @@
 
 use gatehouse_clients::plan::{Plan, RunExpectations};
 use gatehouse_judge::marks::CoverageCounts;
-use gatehouse_judge::record::{History, Op, Outcome, What};
+use gatehouse_judge::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -28,13 +28,13 @@ fn completed_calls(history: &History) -> impl Iterator<Item = (&str, &Op, &Outco
         .events
         .iter()
         .filter_map(move |event| match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call, client, op, ..
             } => {
                 pending.insert(*call, (client.as_str(), &**op));
                 None
             }
-            What::Return { call, outcome } => pending
+            HistoryEventKind::Return { call, outcome } => pending
                 .remove(call)
                 .map(|(client, op)| (client, op, outcome)),
             _ => None,
@@ -129,13 +129,13 @@ pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitIn
     let mut longest: Option<ClientWaitInterval> = None;
     for event in &history.events {
         match &event.what {
-            What::Invoke { call, client, .. }
+            HistoryEventKind::Invoke { call, client, .. }
                 if plan.clients.iter().any(|c| c.retry && c.is_called(client)) =>
             {
                 client_by_call.insert(*call, client.as_str());
                 waiting.entry(client).or_insert((*call, event.at_us));
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 let Some(client) = client_by_call.remove(call) else {
                     continue;
                 };
@@ -154,7 +154,7 @@ pub(crate) fn longest_gap(plan: &Plan, history: &History) -> Option<ClientWaitIn
                     waiting.remove(client);
                 }
             }
-            What::Healed => break,
+            HistoryEventKind::Healed => break,
             _ => {}
         }
     }
@@ -194,7 +194,7 @@ mod tests {
                 count_only: false,
                 in_parts: false,
             };
-            let invoke = What::Invoke {
+            let invoke = HistoryEventKind::Invoke {
                 call,
                 client: "c".into(),
                 member: 1,
@@ -207,7 +207,7 @@ mod tests {
             });
             events.push(Event {
                 at_us: end * 1000,
-                what: What::Return {
+                what: HistoryEventKind::Return {
                     call,
                     outcome: outcome.clone(),
                 },

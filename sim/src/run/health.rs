@@ -3,7 +3,7 @@
 //! properties apply.
 
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::record::{Event, Op, Outcome, What};
+use gatehouse_judge::record::{Event, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::verdict::Verdict;
 use gatehouse_judge::words;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
     let mut has_served = BTreeSet::new();
     for Event { at_us, what } in events {
         match what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call,
                 client,
                 member,
@@ -42,7 +42,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                     maintenance = Some((*call, &**op));
                 }
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 let Some((member, op)) = pending.remove(call) else {
                     continue;
                 };
@@ -61,7 +61,7 @@ pub(super) fn check(plan: &Plan, events: &[Event]) -> Option<Verdict> {
                     return Some(Verdict::violation(SLOW_PROGRESS, sentence, vec![*call]));
                 }
             }
-            What::Role {
+            HistoryEventKind::Role {
                 member,
                 leader: is_leader,
                 ..

@@ -15,7 +15,7 @@ use gatehouse::pb::etcdserverpb::HashKvResponse;
 use gatehouse_clients::calls::{CallParams, CompletedCall, RecordingClient, code_name};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, LivenessCheck, Plan, SimpleTokenConfig};
 use gatehouse_clients::token::ClientToken;
-use gatehouse_judge::record::{Op, Outcome, What};
+use gatehouse_judge::record::{HistoryEventKind, Op, Outcome};
 use gatehouse_judge::words;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -471,8 +471,8 @@ fn login_op(user: &LivenessCheck) -> Op {
     }
 }
 
-fn probe_event(member: u64, hashes: &HashKvResponse) -> What {
-    What::Probe {
+fn probe_event(member: u64, hashes: &HashKvResponse) -> HistoryEventKind {
+    HistoryEventKind::Probe {
         member,
         index: hashes.applied_index,
         kv_hash: hashes.hash,

@@ -30,10 +30,10 @@ use gatehouse::planted::{Bug, plant};
 use gatehouse_clients::client::{self, SetupFailure};
 use gatehouse_clients::labels::LabelledStepProgressTable;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::Staleness;
+use gatehouse_judge::RevokedAccessStats;
 use gatehouse_judge::marks;
 use gatehouse_judge::marks::CoverageCounts;
-use gatehouse_judge::record::{Header, History, What};
+use gatehouse_judge::record::{Header, History, HistoryEventKind};
 use gatehouse_judge::verdict::{Verdict, VerdictKind};
 use gatehouse_judge::{Judgement, assess, assess_briefly};
 use gatehouse_madsim::syscall_shim;
@@ -113,7 +113,7 @@ pub struct FinishedRun {
     pub marks: CoverageCounts,
     /// Measures how long a caller could still make serializable reads on a lagging member after the caller's access had
     /// been revoked.
-    pub staleness: Staleness,
+    pub staleness: RevokedAccessStats,
     /// Recorded history of the run, which is the checker's input.
     pub history: History,
     /// Diagnostic data that the history does not contain, such as the injected delays.
@@ -287,7 +287,7 @@ async fn run_phases(
     }
     context.cluster.heal();
     tracker.heal().await;
-    context.recorder.event(What::Healed);
+    context.recorder.event(HistoryEventKind::Healed);
     let liveness = if setup.is_ok() {
         liveness::check(&context).await
     } else {
@@ -506,7 +506,7 @@ fn run_checker(history: &History, brief: bool) -> Judgement {
     let check = if brief { assess_briefly } else { assess };
     let failed = |sentence: String| Judgement {
         verdict: failure_verdict(VerdictKind::Undecided, "judge", sentence),
-        staleness: Staleness::default(),
+        staleness: RevokedAccessStats::default(),
     };
     thread::scope(|scope| {
         let thread = thread::Builder::new()

@@ -2,7 +2,7 @@
 //! violated property is not enough, because a smaller plan may violate the same property through a different bug.
 
 use crate::run::FinishedRun;
-use gatehouse_judge::record::{Outcome, What};
+use gatehouse_judge::record::{HistoryEventKind, Outcome};
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::words;
 
@@ -48,8 +48,10 @@ fn call_subject(run: &FinishedRun, number: u64) -> Option<FailingCallOrVerdictTe
     let (mut kind, mut error) = (None, None);
     for event in &run.history.events {
         match &event.what {
-            What::Invoke { call, op, .. } if *call == number => kind = Some(words::op_name(op)),
-            What::Return {
+            HistoryEventKind::Invoke { call, op, .. } if *call == number => {
+                kind = Some(words::op_name(op))
+            }
+            HistoryEventKind::Return {
                 call,
                 outcome: Outcome::Refused { message, .. },
             } if *call == number => error = Some(message.to_string()),

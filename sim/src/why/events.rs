@@ -1,32 +1,32 @@
 //! Describes single events of a run, and the calls that are in flight at an event.
 
-use gatehouse_judge::record::{Event, What};
+use gatehouse_judge::record::{Event, HistoryEventKind};
 use gatehouse_judge::words;
 
 /// Returns a sentence for `events[at]`.
 pub(super) fn describe(events: &[Event], at: usize) -> String {
     let call = |number: &u64| describe_call(events, *number);
     match &events[at].what {
-        What::Invoke { call: number, .. } => format!("{} is sent", call(number)),
-        What::Return {
+        HistoryEventKind::Invoke { call: number, .. } => format!("{} is sent", call(number)),
+        HistoryEventKind::Return {
             call: number,
             outcome,
         } => format!("{} returns: {}", call(number), words::outcome(outcome)),
-        What::Proposed {
+        HistoryEventKind::Proposed {
             member,
             call: number,
             ..
         } => format!("n{member} proposes {}", call(number)),
-        What::Served {
+        HistoryEventKind::Served {
             member,
             call: number,
             index,
         } => {
             format!("n{member} evaluates {} at index {index}", call(number))
         }
-        What::Applied(entry) => {
+        HistoryEventKind::Applied(entry) => {
             let proposed = events.iter().find_map(|event| match &event.what {
-                What::Proposed {
+                HistoryEventKind::Proposed {
                     call: number,
                     request_id,
                     ..
@@ -42,33 +42,35 @@ pub(super) fn describe(events: &[Event], at: usize) -> String {
                 entry.member, entry.index
             )
         }
-        What::Started { member, index } => format!("n{member} starts at index {index}"),
-        What::Truncated {
+        HistoryEventKind::Started { member, index } => format!("n{member} starts at index {index}"),
+        HistoryEventKind::Truncated {
             member,
             first_index,
         } => format!("n{member} truncates its log before index {first_index}"),
-        What::SnapshotSent { member, to, index } => {
+        HistoryEventKind::SnapshotSent { member, to, index } => {
             format!("n{member} sends n{to} a snapshot of index {index}")
         }
-        What::Installed(snapshot) => format!(
+        HistoryEventKind::Installed(snapshot) => format!(
             "n{} installs a snapshot of index {}",
             snapshot.member, snapshot.index
         ),
-        What::Role {
+        HistoryEventKind::Role {
             member,
             term,
             leader: true,
         } => format!("n{member} becomes leader in term {term}"),
-        What::Role { member, term, .. } => format!("n{member} is not the leader in term {term}"),
-        What::Fault { what } => format!("fault: {what}"),
-        What::Healed => "all faults end".to_owned(),
+        HistoryEventKind::Role { member, term, .. } => {
+            format!("n{member} is not the leader in term {term}")
+        }
+        HistoryEventKind::Fault { what } => format!("fault: {what}"),
+        HistoryEventKind::Healed => "all faults end".to_owned(),
         other => serde_json::to_string(other).unwrap_or_default(),
     }
 }
 
 fn describe_call(events: &[Event], number: u64) -> String {
     let described = events.iter().find_map(|event| match &event.what {
-        What::Invoke {
+        HistoryEventKind::Invoke {
             call,
             client,
             member,
@@ -88,8 +90,8 @@ pub(super) fn calls_in_flight(events: &[Event]) -> Vec<String> {
     let mut open = Vec::new();
     for event in events {
         match &event.what {
-            What::Invoke { call, .. } => open.push(*call),
-            What::Return { call, .. } => open.retain(|other| other != call),
+            HistoryEventKind::Invoke { call, .. } => open.push(*call),
+            HistoryEventKind::Return { call, .. } => open.retain(|other| other != call),
             _ => {}
         }
     }

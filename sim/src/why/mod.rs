@@ -9,7 +9,7 @@ mod search;
 use crate::run::{FinishedRun, RunOptions, RunSpec, run, run_each};
 use crate::shrink::can_shrink;
 use gatehouse_clients::plan::{Plan, RunVariation};
-use gatehouse_judge::record::{Event, Op, What};
+use gatehouse_judge::record::{Event, HistoryEventKind, Op};
 use search::{DecisiveEventSearch, RerunExecutor};
 use serde::Serialize;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -163,8 +163,12 @@ pub fn explain(
 /// history afterwards: the raft messages and the end-of-run event.
 fn recorded_events(run: &FinishedRun) -> &[Event] {
     let events = &run.history.events;
-    let is_appended =
-        |event: &&Event| matches!(event.what, What::Messages { .. } | What::Over { .. });
+    let is_appended = |event: &&Event| {
+        matches!(
+            event.what,
+            HistoryEventKind::Messages { .. } | HistoryEventKind::Over { .. }
+        )
+    };
     &events[..events.len() - events.iter().rev().take_while(is_appended).count()]
 }
 
@@ -216,13 +220,13 @@ impl<'r> FailureFingerprint<'r> {
     fn of(run: &'r FinishedRun) -> FailureFingerprint<'r> {
         let (events, named) = (&run.history.events, &run.verdict.calls);
         let call = events.iter().find_map(|event| match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call, client, op, ..
             } if named.first() == Some(call) => Some((client.as_str(), &**op)),
             _ => None,
         });
         let last = events.iter().rfind(|event| {
-            matches!(&event.what, What::Invoke { call, .. } | What::Return { call, .. } if named.contains(call))
+            matches!(&event.what, HistoryEventKind::Invoke { call, .. } | HistoryEventKind::Return { call, .. } if named.contains(call))
         });
         let at_us = last.or(events.last()).map_or(0, |event| event.at_us);
         FailureFingerprint { run, call, at_us }

@@ -276,7 +276,7 @@ fn map_apply_error(error: &ApplyError) -> GrpcCodeAndText {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{KvRevision, ValueError};
+    use crate::state::{KvRevision, KvValueReadError};
 
     /// Table of the expected gRPC code and text for each error that a client can see. When you add an error variant,
     /// add it to this table as well as to the functions that map errors to gRPC statuses.
@@ -432,7 +432,7 @@ VerifyOnly → 2 auth: token signing attempted with verify-only key
     fn internal_error_hides_its_cause_from_the_client() {
         let at = KvRevision { main: 7, sub: 0 };
         let faults: [ApiError; 2] = [
-            ValueError {
+            KvValueReadError {
                 at,
                 cause: "torn page".to_owned(),
             }

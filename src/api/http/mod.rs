@@ -10,7 +10,7 @@ mod v2;
 pub(super) mod waiting;
 
 use super::service::Api;
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
@@ -25,7 +25,11 @@ use unread_body::drain_unread_body;
 
 /// Builds the HTTP router for client listeners. If `services` is given, those gRPC services are also exposed through
 /// the JSON gateway. If `v2` is given, etcd's v2 API is served with that authorisation mode.
-pub(super) fn router(api: Arc<Api>, services: Option<Router>, v2: Option<V2Auth>) -> Router {
+pub(super) fn router(
+    api: Arc<Api>,
+    services: Option<Router>,
+    v2: Option<V2PermissionCheckMode>,
+) -> Router {
     let info = info_routes().with_state(Arc::clone(&api));
     let v2 = v2.map(|auth| v2::routes(Arc::clone(&api), auth));
     let gateway_routes = services.map(|services| gateway::routes(api, services));

@@ -11,7 +11,7 @@ use crate::credential::login::{PendingLogin, SuccessfulLogin};
 use crate::credential::passwords::PlainPassword;
 use crate::pb::etcdserverpb as pb;
 use crate::state::{
-    ApplyError, ApplyResponse as Applied, Op, PasswordHash, Permission, RawRange, RoleName,
+    ApplyError, ApplyResponse as Applied, KeyAndRangeEnd, Op, PasswordHash, Permission, RoleName,
     UserAdd, UserName,
 };
 use crate::wire::{permission_from_pb, permission_to_pb};
@@ -116,7 +116,7 @@ impl Api {
     ) -> Result<pb::AuthRoleRevokePermissionResponse, ApiError> {
         let op = Op::RoleRevokePermission(
             RoleName(message.role),
-            RawRange {
+            KeyAndRangeEnd {
                 key: message.key,
                 range_end: message.range_end,
             },

@@ -4,7 +4,7 @@
 use crate::credential::login::LoginError;
 use crate::credential::passwords::PasswordHashingError;
 use crate::node::NodeError;
-use crate::state::{ApplyError, ReadError, ValueError};
+use crate::state::{ApplyError, KvValueReadError, ReadRequestError};
 use crate::wire::request::MalformedRequest;
 
 /// Reason why a request is malformed. These errors depend only on the request's contents, so every member rejects such
@@ -119,7 +119,7 @@ pub(crate) enum ApiError {
     LoginContended,
     /// Reading a value from the store failed.
     #[error(transparent)]
-    Value(#[from] ValueError),
+    Value(#[from] KvValueReadError),
 }
 
 impl ApiError {
@@ -133,11 +133,11 @@ impl ApiError {
     }
 }
 
-impl From<ReadError> for ApiError {
-    fn from(error: ReadError) -> ApiError {
+impl From<ReadRequestError> for ApiError {
+    fn from(error: ReadRequestError) -> ApiError {
         match error {
-            ReadError::Refused(refused) => ApiError::Refused(refused),
-            ReadError::Value(error) => ApiError::Value(error),
+            ReadRequestError::Refused(refused) => ApiError::Refused(refused),
+            ReadRequestError::Value(error) => ApiError::Value(error),
         }
     }
 }

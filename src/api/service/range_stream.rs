@@ -10,7 +10,7 @@ use super::planted_bugs::RangeOrReadOnlyTxn;
 use super::validate;
 use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
-use crate::state::{Caller, KeyValue, Range, RangeResult, RawRange};
+use crate::state::{Caller, KeyAndRangeEnd, KeyValue, Range, RangeResult};
 use crate::wire::request;
 use crate::wire::response::{self, key_value};
 use std::sync::Arc;
@@ -96,7 +96,7 @@ impl RangeResponseChunks {
             return Ok(key);
         }
         let single_key = Range {
-            range: RawRange::single(&key.key),
+            range: KeyAndRangeEnd::single(&key.key),
             revision: self.revision,
             ..Range::default()
         };

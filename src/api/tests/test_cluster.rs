@@ -8,7 +8,7 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, plant};
 use crate::platform::{Channel, ChannelOptions, Clock, Disk, SimDisk, with_deadline};
-use crate::server::{self, Parts};
+use crate::server::{self, MemberDependencies};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use pb::auth_client::AuthClient;
@@ -138,12 +138,12 @@ impl TestCluster {
                         (config.clone(), disk.clone(), Arc::clone(&observed));
                     async move {
                         let (_stop, stopped) = watch::channel(false);
-                        let parts = Parts {
+                        let parts = MemberDependencies {
                             disk: Disk::simulated(disk),
                             clock: Clock::system(),
                             observer: observed,
                             jwt: None,
-                            tls: server::Tls::default(),
+                            tls: server::MemberTlsConfig::default(),
                         };
                         let extras = OptionalMemberConfig {
                             yields_to_defragment: true,

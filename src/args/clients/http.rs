@@ -3,7 +3,7 @@
 use crate::args::error::ArgsError;
 use crate::args::url::{HttpUrl, tcp_addresses};
 use clap::ValueEnum;
-use gatehouse::config::{HttpRules, V2Auth};
+use gatehouse::config::{HttpEndpointConfig, V2PermissionCheckMode};
 
 /// Flags for HTTP listeners, the JSON gateway, the v2 API and browser access.
 #[derive(clap::Args, Clone, Debug)]
@@ -88,15 +88,15 @@ impl HttpArgs {
     ///
     /// # Errors
     /// Returns an error if a URL is not a valid listen address.
-    pub(in crate::args) fn rules(&self) -> Result<HttpRules, ArgsError> {
-        let mut rules = HttpRules::default();
+    pub(in crate::args) fn rules(&self) -> Result<HttpEndpointConfig, ArgsError> {
+        let mut rules = HttpEndpointConfig::default();
         rules.listen_client =
             tcp_addresses("listen-client-http-urls", &self.listen_client_http_urls)?;
         rules.listen_metrics = tcp_addresses("listen-metrics-urls", &self.listen_metrics_urls)?;
         rules.gateway = self.enable_grpc_gateway;
         rules.v2 = self.enable_v2.then_some(match self.v2_auth {
-            V2AuthModeFlag::Apply => V2Auth::Apply,
-            V2AuthModeFlag::Receiver => V2Auth::Receiver,
+            V2AuthModeFlag::Apply => V2PermissionCheckMode::Apply,
+            V2AuthModeFlag::Receiver => V2PermissionCheckMode::Receiver,
         });
         // As in etcd, an empty list allows everything.
         let non_empty =

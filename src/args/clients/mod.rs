@@ -4,7 +4,7 @@ pub(super) mod http;
 pub(super) mod monitoring;
 
 use super::duration::duration;
-use gatehouse::config::{CLIENT_RULES, ClientRules};
+use gatehouse::config::{CLIENT_RULES, ClientConnectionConfig};
 use std::time::Duration;
 
 /// Flags for client connections. They limit the number of concurrent gRPC streams, and they configure keep-alive pings.
@@ -26,10 +26,10 @@ pub(super) struct ClientConnectionArgs {
 
 impl ClientConnectionArgs {
     /// Builds the settings for client connections from the flags.
-    pub(super) fn rules(&self) -> ClientRules {
+    pub(super) fn rules(&self) -> ClientConnectionConfig {
         let (interval, timeout) = (self.grpc_keepalive_interval, self.grpc_keepalive_timeout);
         let has_pings = !interval.is_zero() && !timeout.is_zero();
-        ClientRules {
+        ClientConnectionConfig {
             calls_max: self.max_concurrent_streams,
             pings: has_pings.then_some((interval, timeout)),
         }

@@ -2,7 +2,7 @@
 //! minutes of key history would still hold ten thousand log entries, and would hardly shrink. This module reads no
 //! clock; the caller passes in the time.
 
-use crate::config::Retention;
+use crate::config::AutoCompactionRetention;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -24,10 +24,12 @@ pub(super) struct RaftLogAgeTracker {
 impl RaftLogAgeTracker {
     /// Creates a tracker for the age of raft log entries. `retention` is the member's setting for automatic compaction,
     /// which also determines how long log entries are kept.
-    pub(super) fn new(retention: Retention) -> RaftLogAgeTracker {
+    pub(super) fn new(retention: AutoCompactionRetention) -> RaftLogAgeTracker {
         let kept = match retention {
-            Retention::Time(time) => time.max(RETENTION_MIN),
-            Retention::Revisions(_) | Retention::Everything => RETENTION_MIN,
+            AutoCompactionRetention::Time(time) => time.max(RETENTION_MIN),
+            AutoCompactionRetention::Revisions(_) | AutoCompactionRetention::Everything => {
+                RETENTION_MIN
+            }
         };
         let samples = VecDeque::new();
         RaftLogAgeTracker {
@@ -62,9 +64,9 @@ mod tests {
     #[test]
     fn log_entries_are_kept_for_the_compaction_retention_period_but_at_least_five_minutes() {
         for (retention, seconds) in [
-            (Retention::Time(Duration::from_secs(1)), 300),
-            (Retention::Revisions(7), 300),
-            (Retention::Time(Duration::from_secs(600)), 600),
+            (AutoCompactionRetention::Time(Duration::from_secs(1)), 300),
+            (AutoCompactionRetention::Revisions(7), 300),
+            (AutoCompactionRetention::Time(Duration::from_secs(600)), 600),
         ] {
             let mut age = RaftLogAgeTracker::new(retention);
             // One entry and one sample per second.
@@ -79,7 +81,7 @@ mod tests {
 
     #[test]
     fn only_log_entries_older_than_the_retention_period_are_chosen_for_truncation() {
-        let mut age = RaftLogAgeTracker::new(Retention::Revisions(7));
+        let mut age = RaftLogAgeTracker::new(AutoCompactionRetention::Revisions(7));
         let results = [0, 200, 290, 595, 600].map(|now| age.sample(Duration::from_secs(now), now));
         assert_eq!(results, [None, None, None, Some(290), None]);
     }

@@ -9,7 +9,7 @@ pub(super) mod sweeper;
 
 use super::event::EventLoopInput;
 use super::{Node, NodeError};
-use crate::config::Retention;
+use crate::config::AutoCompactionRetention;
 use crate::planted::{Bug, planted};
 use crate::platform::Clock;
 use crate::state::{ApplyError, Caller, Command, Op};
@@ -38,7 +38,7 @@ impl AutoCompactor {
 
     /// Periodically records the current revision and compacts old history, for as long as the member runs. Returns
     /// immediately if `retention` keeps all history.
-    pub async fn run(self, retention: Retention) {
+    pub async fn run(self, retention: AutoCompactionRetention) {
         let Some(mut schedule) = CompactionSchedule::new(retention, self.clock.mono()) else {
             return;
         };

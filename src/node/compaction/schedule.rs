@@ -2,7 +2,7 @@
 //! Every member keeps a schedule, so that a new leader already has samples of past revisions. This module reads no
 //! clock; the caller passes in the time.
 
-use crate::config::Retention;
+use crate::config::AutoCompactionRetention;
 use crate::planted::{Bug, planted};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -52,16 +52,19 @@ enum CompactionRetentionMode {
 impl CompactionSchedule {
     /// Creates the compaction schedule for a member that starts at time `now`. Returns `None` if `retention` keeps all
     /// history, because nothing is ever compacted then.
-    pub(super) fn new(retention: Retention, now: Duration) -> Option<CompactionSchedule> {
+    pub(super) fn new(
+        retention: AutoCompactionRetention,
+        now: Duration,
+    ) -> Option<CompactionSchedule> {
         let mode = match retention {
-            Retention::Everything => return None,
-            Retention::Time(retention) => CompactionRetentionMode::Time {
+            AutoCompactionRetention::Everything => return None,
+            AutoCompactionRetention::Time(retention) => CompactionRetentionMode::Time {
                 retention,
                 samples: VecDeque::new(),
                 since: now,
                 wait: retention,
             },
-            Retention::Revisions(count) => CompactionRetentionMode::Count(count),
+            AutoCompactionRetention::Revisions(count) => CompactionRetentionMode::Count(count),
         };
         Some(CompactionSchedule { mode, compacted: 0 })
     }
@@ -147,7 +150,7 @@ mod tests {
     /// Three callbacks describe the situation in a given minute. `revision` returns the current revision. `leads`
     /// returns whether the member is the leader. `works` returns whether a compaction succeeds.
     fn compactions(
-        retention: Retention,
+        retention: AutoCompactionRetention,
         minutes: u32,
         revision: fn(i64) -> i64,
         leads: fn(u32) -> bool,
@@ -177,8 +180,8 @@ mod tests {
         }
     }
 
-    const fn keep(minutes: u32) -> Retention {
-        Retention::Time(Duration::from_secs(60 * minutes as u64))
+    const fn keep(minutes: u32) -> AutoCompactionRetention {
+        AutoCompactionRetention::Time(Duration::from_secs(60 * minutes as u64))
     }
 
     #[test]
@@ -228,7 +231,7 @@ mod tests {
     fn compaction_in_revision_mode_keeps_the_configured_number_of_revisions() {
         let each_minute = |minute| 1 + 10 * minute;
         let found = compactions(
-            Retention::Revisions(60),
+            AutoCompactionRetention::Revisions(60),
             21,
             each_minute,
             |_| true,
@@ -236,10 +239,16 @@ mod tests {
         );
         assert_eq!(found, [(10, 41), (15, 91), (20, 141)]);
         let still = |minute: i64| 1 + 10 * minute.min(12);
-        let found = compactions(Retention::Revisions(60), 60, still, |_| true, |at| at > 15);
+        let found = compactions(
+            AutoCompactionRetention::Revisions(60),
+            60,
+            still,
+            |_| true,
+            |at| at > 15,
+        );
         assert_eq!(found, [(10, 41), (15, 61), (20, 61)]);
         assert_eq!(
-            CompactionSchedule::new(Retention::Everything, Duration::ZERO).map(drop),
+            CompactionSchedule::new(AutoCompactionRetention::Everything, Duration::ZERO).map(drop),
             None
         );
     }

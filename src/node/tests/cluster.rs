@@ -2,7 +2,8 @@
 //! entries.
 
 use crate::config::{
-    COMPARISONS, Config, Member as ConfigMember, Retention, RollingUpgradeConfig, TOKEN_TTL,
+    AutoCompactionRetention, COMPARISONS, Config, Member as ConfigMember, RollingUpgradeConfig,
+    TOKEN_TTL,
 };
 use crate::node::{
     AutoCompactor, MemberError, Node, NodeError, ProposalOutcome, ReadView, RunningMember,
@@ -11,7 +12,7 @@ use crate::observer::{ObservedEvent, Observer};
 use crate::platform::{
     Clock, Disk, ServeOptions, SimDisk, WatchChannelReceiver, bind, serve, watched,
 };
-use crate::state::{Caller, Command, Op, Put, Range, RawRange, Version};
+use crate::state::{Caller, Command, KeyAndRangeEnd, Op, Put, Range, Version};
 use bytes::Bytes;
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
@@ -207,7 +208,7 @@ impl NodeTestCluster {
     }
 
     /// Starts automatic compaction with `retention` on the running member `id`.
-    pub(super) fn start_auto_compaction(&self, id: u64, retention: Retention) {
+    pub(super) fn start_auto_compaction(&self, id: u64, retention: AutoCompactionRetention) {
         let compaction = self.member(id).run_state.lock().unwrap().compaction.clone();
         tokio::spawn(compaction.unwrap().run(retention));
     }
@@ -480,7 +481,7 @@ pub(super) fn read(node: &Node, key: &str) -> Option<Bytes> {
 /// Returns the value of `key` in the state snapshot `view`.
 pub(super) fn read_in(view: &ReadView, key: &str) -> Option<Bytes> {
     let range = Range {
-        range: RawRange {
+        range: KeyAndRangeEnd {
             key: Bytes::copy_from_slice(key.as_bytes()),
             range_end: Bytes::new(),
         },

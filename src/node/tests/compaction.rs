@@ -1,7 +1,7 @@
 //! Tests that automatic compaction keeps the store's size bounded under continuous writes.
 
 use super::cluster::{NodeTestCluster, put, simulate};
-use crate::config::{Config, Retention, SNAPSHOT_COUNT};
+use crate::config::{AutoCompactionRetention, Config, SNAPSHOT_COUNT};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -9,7 +9,11 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// Runs an hour of load in virtual time. In each second, `writes` values are written, each with a size of `bytes`
 /// bytes. Returns the size of the store in bytes at two points: after ten minutes, and at the end of the hour.
-fn store_sizes_under_load(retention: Retention, writes: u64, bytes: usize) -> (u64, u64) {
+fn store_sizes_under_load(
+    retention: AutoCompactionRetention,
+    writes: u64,
+    bytes: usize,
+) -> (u64, u64) {
     simulate(150, 0.0, move || async move {
         let cluster = NodeTestCluster::start_with_config(1, 150, |config| Config {
             snapshot_count: SNAPSHOT_COUNT,
@@ -43,12 +47,13 @@ fn store_sizes_under_load(retention: Retention, writes: u64, bytes: usize) -> (u
 fn auto_compaction_keeps_store_size_bounded_over_an_hour_of_writes() {
     for (writes, bytes) in [(1, 1000), (10, 200)] {
         let (after_ten, at_end) =
-            store_sizes_under_load(Retention::Time(5 * MINUTE), writes, bytes);
+            store_sizes_under_load(AutoCompactionRetention::Time(5 * MINUTE), writes, bytes);
         eprintln!(
             "{writes} × {bytes}: {after_ten} bytes after ten minutes, {at_end} after an hour"
         );
         assert!(2 * at_end <= 3 * after_ten, "{writes} × {bytes}");
-        let (after_ten, at_end) = store_sizes_under_load(Retention::Everything, writes, bytes);
+        let (after_ten, at_end) =
+            store_sizes_under_load(AutoCompactionRetention::Everything, writes, bytes);
         eprintln!(
             "without compaction: {after_ten} bytes after ten minutes, {at_end} after an hour"
         );

@@ -8,8 +8,8 @@ use crate::config::{Config, Member as ConfigMember, RollingUpgradeConfig, TOKEN_
 use crate::observer::NoopObserver;
 use crate::platform::{Clock, Disk};
 use crate::state::{
-    Authenticate, Caller, Command, KvValueSource as _, Op, PasswordHash, Permission,
-    PermissionKind, Put, RawRange, State, TokenKind, UserAdd,
+    Authenticate, Caller, Command, KeyAndRangeEnd, KvValueSource as _, Op, PasswordHash,
+    Permission, PermissionKind, Put, State, TokenKind, UserAdd,
 };
 use crate::storage::{CommitDurability, StorageError};
 use crate::wire::entry;
@@ -148,7 +148,7 @@ fn ops(auth: bool) -> Vec<Op> {
     if !auth {
         return ops;
     }
-    let range = RawRange {
+    let range = KeyAndRangeEnd {
         key: Bytes::from_static(b"foo/"),
         range_end: Bytes::from_static(b"foo0"),
     };

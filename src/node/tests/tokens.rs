@@ -4,8 +4,8 @@
 use super::cluster::{NodeTestCluster, SNAPSHOT_COUNT, simulate};
 use crate::node::{Node, ProposalOutcome};
 use crate::state::{
-    ApplyResponse, Authenticate, Caller, CallerIdentity, Command, Op, PasswordHash, ROOT, TokenKey,
-    TokenKind, TokenLimits, UserAdd,
+    ApplyResponse, Authenticate, Caller, CallerIdentity, Command, Op, PasswordHash, ROOT,
+    SimpleTokenId, TokenKind, TokenLimits, UserAdd,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -48,7 +48,7 @@ async fn enable_auth(node: &Node) {
     }
 }
 
-async fn login(node: &Node, prefix: u8) -> TokenKey {
+async fn login(node: &Node, prefix: u8) -> SimpleTokenId {
     let login = Authenticate {
         user: ROOT.into(),
         epoch: node.view().state.login_record(&ROOT.into()).unwrap().epoch,
@@ -66,7 +66,7 @@ async fn login(node: &Node, prefix: u8) -> TokenKey {
 /// The uses go to the running members in turn.
 struct PeriodicallyUsedToken<'a> {
     cluster: &'a NodeTestCluster,
-    key: TokenKey,
+    key: SimpleTokenId,
     members: Vec<u64>,
     next: Instant,
 }
@@ -74,7 +74,7 @@ struct PeriodicallyUsedToken<'a> {
 impl PeriodicallyUsedToken<'_> {
     /// Keeps using this token until a second token, `other`, has expired on the member with id `at`. Returns the time
     /// at which `other` expired. Asserts throughout that this token stays valid.
-    async fn use_until_other_expires(&mut self, other: &TokenKey, at: u64) -> Instant {
+    async fn use_until_other_expires(&mut self, other: &SimpleTokenId, at: u64) -> Instant {
         let start = Instant::now();
         loop {
             let node = self.cluster.node(at).await;

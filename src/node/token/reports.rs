@@ -5,7 +5,7 @@
 //! because the leader keeps a token for 1.25 lifetimes after a report. A report with an unknown outcome is repeated,
 //! which is harmless.
 
-use crate::state::TokenKey;
+use crate::state::SimpleTokenId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -24,20 +24,20 @@ pub(in crate::node) struct TokenUseReporter {
     retry_timeout: Duration,
     /// Tokens that clients have used, but for which this member has not yet proposed a log entry that extends their
     /// lifetime.
-    unreported: BTreeSet<TokenKey>,
+    unreported: BTreeSet<SimpleTokenId>,
     /// For each token, the time at which this member last proposed to refresh it. A token is removed from this map once
     /// `refresh_interval` has passed since that time.
-    reported: BTreeMap<TokenKey, Duration>,
+    reported: BTreeMap<SimpleTokenId, Duration>,
     /// The entries of `reported` as (time, token) pairs, ordered from oldest to newest. The queue may also contain
     /// outdated pairs that no longer match an entry of `reported`.
-    order: VecDeque<(Duration, TokenKey)>,
+    order: VecDeque<(Duration, SimpleTokenId)>,
     in_flight: Option<InFlightTokenRefresh>,
 }
 
 #[derive(Debug)]
 struct InFlightTokenRefresh {
     sent: Duration,
-    tokens: Vec<TokenKey>,
+    tokens: Vec<SimpleTokenId>,
 }
 
 impl TokenUseReporter {
@@ -59,7 +59,7 @@ impl TokenUseReporter {
     pub(in crate::node) fn used(
         &mut self,
         now: Duration,
-        tokens: impl IntoIterator<Item = TokenKey>,
+        tokens: impl IntoIterator<Item = SimpleTokenId>,
     ) {
         while let Some((at, key)) = self.order.front().copied()
             && at + self.refresh_interval <= now
@@ -69,7 +69,7 @@ impl TokenUseReporter {
                 self.reported.remove(&key);
             }
         }
-        let covered = |key: &TokenKey| self.reported.contains_key(key);
+        let covered = |key: &SimpleTokenId| self.reported.contains_key(key);
         let uncovered = tokens.into_iter().filter(|key| !covered(key));
         self.unreported.extend(uncovered);
     }
@@ -79,8 +79,8 @@ impl TokenUseReporter {
     pub(in crate::node) fn next(
         &mut self,
         now: Duration,
-        exists: impl Fn(&TokenKey) -> bool,
-    ) -> Option<Vec<TokenKey>> {
+        exists: impl Fn(&SimpleTokenId) -> bool,
+    ) -> Option<Vec<SimpleTokenId>> {
         if self.in_flight.is_some() {
             return None;
         }
@@ -133,8 +133,8 @@ mod tests {
 
     const LIFETIME: Duration = Duration::from_secs(8);
 
-    fn key(index: u64) -> TokenKey {
-        TokenKey {
+    fn key(index: u64) -> SimpleTokenId {
+        SimpleTokenId {
             index,
             prefix_hash: [1; 32],
         }

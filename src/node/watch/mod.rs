@@ -13,7 +13,7 @@ pub use queue::WatchUpdate;
 use super::ReadView;
 use crate::planted::{Bug, planted};
 use crate::platform::WatchChannelSender;
-use crate::state::{ApplyError, Caller, KvRecord, KvRevision, RawRange, State, StoreWrite};
+use crate::state::{ApplyError, Caller, KeyAndRangeEnd, KvRecord, KvRevision, State, StoreWrite};
 use bytes::Bytes;
 use queue::WatchQueue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,7 @@ struct WatchRegistry {
 struct RegisteredWatch {
     stream: u64,
     caller: Caller,
-    range: RawRange,
+    range: KeyAndRangeEnd,
     queue: WatchQueue,
 }
 
@@ -295,7 +295,7 @@ impl WatchStream {
     pub fn open(
         &self,
         caller: Caller,
-        range: RawRange,
+        range: KeyAndRangeEnd,
         start: i64,
     ) -> (Arc<ReadView>, Result<u64, ApplyError>) {
         let mut registry = self.watches.lock();

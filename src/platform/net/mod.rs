@@ -31,5 +31,5 @@ pub use serve::{MAX_CONCURRENT_STREAMS, SHUTDOWN_GRACE, ServeOptions, serve, ser
 #[cfg(simulated)]
 pub use tls::TlsPemData;
 pub use tls::{CertificatePolicy, ClientAddressCheck, TlsSide};
-pub use tls::{ClientTls, CommonName, ServerTls, TlsError, TlsFiles, TlsRules};
+pub use tls::{ClientTls, CommonName, ServerTls, TlsError, TlsFiles, TlsVersionsAndCipherSuites};
 pub use unsent_status::{UNSENT, is_unsent};

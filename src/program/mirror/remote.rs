@@ -4,7 +4,8 @@ use super::error::{MirrorError, strip_control_chars};
 use crate::args::commands::mirror::{ClientTlsFiles, MirrorConnectionSettings, MirrorCredentials};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::platform::{
-    Channel, ChannelOptions, ClientTls, Keepalive, TlsError, TlsFiles, TlsRules, with_deadline,
+    Channel, ChannelOptions, ClientTls, Keepalive, TlsError, TlsFiles, TlsVersionsAndCipherSuites,
+    with_deadline,
 };
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
@@ -241,7 +242,7 @@ fn client_tls(trust: ClientTlsFiles) -> Result<ClientTls, TlsError> {
             certificate,
             key,
             authority: Some(authority),
-            rules: TlsRules::default(),
+            rules: TlsVersionsAndCipherSuites::default(),
         }),
     }
 }

@@ -4,7 +4,8 @@
 //! entry.
 
 use super::super::command::{
-    Caller, CallerIdentity, Compare, Credential, DeleteRange, Put, Range, RawRange, Txn, TxnOp,
+    Caller, CallerIdentity, Compare, Credential, DeleteRange, KeyAndRangeEnd, Put, Range, Txn,
+    TxnOp,
 };
 use super::super::lease::LeaseTable;
 use super::super::maintenance_role::MaintenanceRole;
@@ -292,12 +293,12 @@ fn claimed_revision(caller: &Caller) -> Option<u64> {
 /// Permission checks on keys. They fail only with [`ApplyError::PermissionDenied`].
 impl KeyAccess<'_> {
     /// Checks that the caller may read `range`.
-    pub(in crate::state) fn read(&self, range: &RawRange) -> Result<(), ApplyError> {
+    pub(in crate::state) fn read(&self, range: &KeyAndRangeEnd) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.read)
     }
 
     /// Checks that the caller may write `range`.
-    pub(in crate::state) fn write(&self, range: &RawRange) -> Result<(), ApplyError> {
+    pub(in crate::state) fn write(&self, range: &KeyAndRangeEnd) -> Result<(), ApplyError> {
         self.covers(range, |rights| &rights.write)
     }
 
@@ -305,13 +306,13 @@ impl KeyAccess<'_> {
     /// lease, the caller also needs write permission on every key that is attached to that lease. If the put requests
     /// the previous value, the caller also needs read permission on the key.
     pub(in crate::state) fn put(&self, put: &Put, leases: &LeaseTable) -> Result<(), ApplyError> {
-        let key = RawRange::single(&put.key);
+        let key = KeyAndRangeEnd::single(&put.key);
         self.write(&key)?;
         // A caller that attaches a key to a lease can influence when the lease's other keys are deleted, by renewing it
         // or not.
         if put.lease != 0 && !matches!(self, KeyAccess::Unrestricted) {
             let mut attached = leases.keys(put.lease);
-            attached.try_for_each(|key| self.write(&RawRange::single(key)))?;
+            attached.try_for_each(|key| self.write(&KeyAndRangeEnd::single(key)))?;
         }
         let unguarded = planted(Bug::PrevKvUnguardedA) && put.lease != 0;
         if put.prev_kv && !unguarded {
@@ -326,7 +327,7 @@ impl KeyAccess<'_> {
     pub(in crate::state) fn delete_range(&self, delete: &DeleteRange) -> Result<(), ApplyError> {
         self.write(&delete.range)?;
         if delete.prev_kv && planted(Bug::PrevKvUnguardedB) {
-            self.read(&RawRange::single(&delete.range.key))
+            self.read(&KeyAndRangeEnd::single(&delete.range.key))
         } else if delete.prev_kv {
             self.read(&delete.range)
         } else {
@@ -347,7 +348,7 @@ impl KeyAccess<'_> {
         compares
             .iter()
             .try_for_each(|compare| match planted(Bug::RequestOptionsB) {
-                true => self.read(&RawRange::single(&compare.range.key)),
+                true => self.read(&KeyAndRangeEnd::single(&compare.range.key)),
                 false => self.read(&compare.range),
             })
     }
@@ -377,7 +378,7 @@ impl KeyAccess<'_> {
 
     fn covers(
         &self,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
         set: impl Fn(&UserPermissions) -> &RangeSet,
     ) -> Result<(), ApplyError> {
         match self {
@@ -393,7 +394,7 @@ mod tests {
     use crate::state::*;
     use std::collections::BTreeMap;
 
-    const KEY: TokenKey = TokenKey {
+    const KEY: SimpleTokenId = SimpleTokenId {
         index: 1,
         prefix_hash: [1; 32],
     };

@@ -2,7 +2,7 @@
 //! log entry. It never sees a plaintext password or token.
 
 use super::super::LoginRecord;
-use super::super::command::{Authenticate, TokenKey, TokenKind};
+use super::super::command::{Authenticate, SimpleTokenId, TokenKind};
 use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
 use super::super::outcome::{ApplyError, ApplyResponse, StoreWrite};
@@ -58,7 +58,7 @@ impl AuthStore {
             TokenKind::Jwt => Ok(ApplyResponse::Admitted(self.revision)),
             TokenKind::Simple => {
                 self.enforce_token_limits(&name, limits, effects)?;
-                let key = TokenKey { index, prefix_hash };
+                let key = SimpleTokenId { index, prefix_hash };
                 let record = TokenRecord {
                     user: name,
                     epoch,

@@ -19,7 +19,7 @@ pub(super) use authorize::KeyAccess;
 pub(super) use role::permissions_of;
 pub(crate) use role::{merge_role_rows, role_row};
 
-use super::command::{Permission, TokenKey};
+use super::command::{Permission, SimpleTokenId};
 use super::digest;
 use super::effects::ApplyEffects;
 use super::maintenance_role::MaintenanceRoleSet;
@@ -61,7 +61,7 @@ impl AuthStore {
         meta: &StateMeta,
         users: BTreeMap<UserName, UserRecord>,
         roles: BTreeMap<RoleName, Vec<Permission>>,
-        tokens: BTreeMap<TokenKey, TokenRecord>,
+        tokens: BTreeMap<SimpleTokenId, TokenRecord>,
     ) -> AuthStore {
         let mut store = AuthStore {
             enabled: meta.auth_enabled,
@@ -117,7 +117,7 @@ impl AuthStore {
     }
 
     /// Returns the simple tokens in their stored form.
-    pub(super) fn tokens(&self) -> BTreeMap<TokenKey, TokenRecord> {
+    pub(super) fn tokens(&self) -> BTreeMap<SimpleTokenId, TokenRecord> {
         self.tokens
             .iter()
             .map(|(key, record)| (*key, record.clone()))
@@ -143,7 +143,7 @@ impl AuthStore {
     }
 
     /// Returns the record of the simple token identified by `key`, or `None` if the token has expired or been revoked.
-    pub(super) fn token(&self, key: &TokenKey) -> Option<&TokenRecord> {
+    pub(super) fn token(&self, key: &SimpleTokenId) -> Option<&TokenRecord> {
         self.tokens.get(key)
     }
 

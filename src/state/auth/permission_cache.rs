@@ -2,7 +2,7 @@
 //! It corresponds to etcd's unified cache (`server/auth/range_perm_cache.go`), but is updated incrementally: a change
 //! touches only the affected users.
 
-use super::super::command::{PermissionKind, RawRange};
+use super::super::command::{KeyAndRangeEnd, PermissionKind};
 use super::super::key_range::KeyUpperBound;
 use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{ROOT, RoleName, UserName};
@@ -89,7 +89,7 @@ impl PermissionCache {
 
     /// Updates the cache after `role` has been granted a permission. The permission is added to the cached permissions
     /// of every user who holds the role.
-    pub(super) fn grant(&mut self, role: &RoleName, range: &RawRange, kind: PermissionKind) {
+    pub(super) fn grant(&mut self, role: &RoleName, range: &KeyAndRangeEnd, kind: PermissionKind) {
         for holder in self.holders.get(role).into_iter().flatten() {
             let permissions = self
                 .by_user
@@ -138,7 +138,7 @@ impl PermissionCache {
 }
 
 impl UserPermissions {
-    fn grant(&mut self, range: &RawRange, kind: PermissionKind) {
+    fn grant(&mut self, range: &KeyAndRangeEnd, kind: PermissionKind) {
         // An imported image may contain ranges that a grant would reject. As in etcd, they grant nothing.
         let Some(mut interval) = range.granted_interval() else {
             return;

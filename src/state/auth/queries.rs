@@ -1,6 +1,6 @@
 //! Read-only queries about users and roles, each with its permission check.
 
-use super::super::command::{Caller, Permission, PermissionKind, RawRange};
+use super::super::command::{Caller, KeyAndRangeEnd, Permission, PermissionKind};
 use super::super::name::{ROOT, RoleName, UserName};
 use super::super::outcome::ApplyError;
 use super::AuthStore;
@@ -44,7 +44,7 @@ impl AuthStore {
         self.check_admin_or_holder(caller, role)?;
         let record = self.role(role)?;
         if role.as_str() == ROOT {
-            let range = RawRange {
+            let range = KeyAndRangeEnd {
                 key: Bytes::new(),
                 range_end: Bytes::from_static(&[0]),
             };

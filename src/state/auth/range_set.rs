@@ -108,11 +108,11 @@ impl RangeSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::RawRange;
+    use crate::state::KeyAndRangeEnd;
     use crate::state::tests::small_keys::{range_contains, raw_ranges, sample_keys};
     use proptest::prelude::*;
 
-    fn set_of(grants: &[RawRange]) -> RangeSet {
+    fn set_of(grants: &[KeyAndRangeEnd]) -> RangeSet {
         let mut set = RangeSet::default();
         for grant in grants {
             set.insert(grant.interval());
@@ -172,11 +172,11 @@ mod tests {
         query: (&'static str, &'static str),
         covered: bool,
     ) {
-        let raw = |(key, end): (&'static str, &'static str)| RawRange {
+        let raw = |(key, end): (&'static str, &'static str)| KeyAndRangeEnd {
             key: key.into(),
             range_end: end.into(),
         };
-        let grants: Vec<RawRange> = grants.iter().copied().map(raw).collect();
+        let grants: Vec<KeyAndRangeEnd> = grants.iter().copied().map(raw).collect();
         assert_eq!(set_of(&grants).covers(&raw(query).interval()), covered);
     }
 

@@ -2,7 +2,7 @@
 //! a large role are split into groups, called pages, with one row each. A change then rewrites one page instead of
 //! thousands of permissions.
 
-use super::super::command::{Permission, PermissionKind, RawRange};
+use super::super::command::{KeyAndRangeEnd, Permission, PermissionKind};
 use super::super::name::RoleName;
 use imbl::OrdMap;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ const ONE_ROW_MAX: usize = if cfg!(test) { 2 } else { 128 };
 /// The permissions of a role: a map from each key range to the access (read, write or both) that the role has to it.
 /// The ranges are sorted by start key and then by range end. A range appears only once, even if it was granted several
 /// times.
-type Permissions = OrdMap<RawRange, PermissionKind>;
+type Permissions = OrdMap<KeyAndRangeEnd, PermissionKind>;
 
 /// A write to one of the database rows that store a role. The first field is the name of the row. The second field
 /// holds the permissions to store in the row, or `None` to delete the row.
@@ -33,12 +33,12 @@ pub(super) struct Role {
 
 impl Role {
     /// Iterates over the role's ranges and permission kinds in sorted order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&RawRange, &PermissionKind)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&KeyAndRangeEnd, &PermissionKind)> {
         self.permissions.iter()
     }
 
     /// Whether the role has a permission on exactly this range.
-    pub(super) fn has(&self, range: &RawRange) -> bool {
+    pub(super) fn has(&self, range: &KeyAndRangeEnd) -> bool {
         self.permissions.contains_key(range)
     }
 
@@ -55,7 +55,7 @@ impl Role {
     pub(super) fn set(
         &mut self,
         name: &RoleName,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
         kind: Option<PermissionKind>,
     ) -> (Option<PermissionKind>, Vec<RoleRowWrite>) {
         let before = set(&mut self.permissions, range, kind);
@@ -143,7 +143,7 @@ pub(super) fn roles_from_rows(rows: BTreeMap<RoleName, Vec<Permission>>) -> OrdM
 
 fn set(
     permissions: &mut Permissions,
-    range: &RawRange,
+    range: &KeyAndRangeEnd,
     kind: Option<PermissionKind>,
 ) -> Option<PermissionKind> {
     match kind {
@@ -153,7 +153,7 @@ fn set(
 }
 
 fn to_permission_list(permissions: &Permissions) -> Vec<Permission> {
-    let permission = |(range, kind): (&RawRange, &PermissionKind)| Permission {
+    let permission = |(range, kind): (&KeyAndRangeEnd, &PermissionKind)| Permission {
         kind: *kind,
         range: range.clone(),
     };
@@ -163,7 +163,7 @@ fn to_permission_list(permissions: &Permissions) -> Vec<Permission> {
 /// Returns the number of the page that stores the permission on `range`. A page is one of the database rows over which
 /// a large role spreads its permissions. The page number depends only on the range, so granting or revoking one
 /// permission rewrites only one page.
-fn page_of(range: &RawRange) -> u8 {
+fn page_of(range: &KeyAndRangeEnd) -> u8 {
     xxh3_64(&range.key).to_le_bytes()[0]
 }
 
@@ -212,8 +212,8 @@ fn parse_row_name(row: &RoleName) -> (RoleName, Option<u8>) {
 mod tests {
     use super::*;
 
-    fn range(key: &str) -> RawRange {
-        RawRange::single(&key.to_owned().into())
+    fn range(key: &str) -> KeyAndRangeEnd {
+        KeyAndRangeEnd::single(&key.to_owned().into())
     }
 
     /// Applies `writes` to the stored `rows`.

@@ -1,7 +1,7 @@
 //! Changes to roles. The validations and their order follow etcd (`server/auth/store.go`). The caller has already been
 //! authorised.
 
-use super::super::command::{Permission, PermissionKind, RawRange};
+use super::super::command::{KeyAndRangeEnd, Permission, PermissionKind};
 use super::super::effects::ApplyEffects;
 use super::super::maintenance_role::MaintenanceRole;
 use super::super::name::{ROOT, RoleName, UserName};
@@ -119,7 +119,7 @@ impl AuthStore {
     pub(in crate::state) fn role_revoke_permission(
         &mut self,
         name: RoleName,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
         effects: &mut ApplyEffects,
     ) -> Result<(), ApplyError> {
         if !self.role(&name)?.has(range) {
@@ -159,7 +159,7 @@ impl AuthStore {
     fn set_permission(
         &mut self,
         name: &RoleName,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
         kind: Option<PermissionKind>,
         effects: &mut ApplyEffects,
     ) -> Option<PermissionKind> {
@@ -190,8 +190,8 @@ fn write_rows(rows: impl IntoIterator<Item = RoleRowWrite>, effects: &mut ApplyE
 }
 
 /// Copies the bytes of `range`, so that it no longer keeps the buffer of the whole request alive.
-fn deep_copy(range: &RawRange) -> RawRange {
-    RawRange {
+fn deep_copy(range: &KeyAndRangeEnd) -> KeyAndRangeEnd {
+    KeyAndRangeEnd {
         key: Bytes::copy_from_slice(&range.key),
         range_end: Bytes::copy_from_slice(&range.range_end),
     }

@@ -1,7 +1,7 @@
 //! Refresh, expiry and eviction of simple tokens. This module has no clock: log entries report that a token was used or
 //! has been idle for too long.
 
-use super::super::command::{TokenKey, TokenLimits};
+use super::super::command::{SimpleTokenId, TokenLimits};
 use super::super::effects::ApplyEffects;
 use super::super::name::UserName;
 use super::super::outcome::{ApplyError, StoreWrite};
@@ -14,7 +14,7 @@ impl AuthStore {
     pub(in crate::state) fn token_refresh(
         &mut self,
         index: u64,
-        keys: &[TokenKey],
+        keys: &[SimpleTokenId],
         effects: &mut ApplyEffects,
     ) {
         for key in keys {
@@ -30,7 +30,7 @@ impl AuthStore {
     /// meantime and is kept.
     pub(in crate::state) fn token_expire(
         &mut self,
-        due: &[(TokenKey, u64)],
+        due: &[(SimpleTokenId, u64)],
         effects: &mut ApplyEffects,
     ) {
         for (key, proposed_count) in due {
@@ -50,7 +50,7 @@ impl AuthStore {
     pub(in crate::state) fn tokens_refreshed_until(
         &self,
         index: u64,
-    ) -> impl Iterator<Item = (TokenKey, u64)> + use<'_> {
+    ) -> impl Iterator<Item = (SimpleTokenId, u64)> + use<'_> {
         let oldest = self.tokens.by_refresh();
         oldest
             .take_while(move |(_, token)| token.refresh_index <= index)
@@ -93,7 +93,7 @@ impl AuthStore {
     }
 
     /// Deletes a token if it exists.
-    fn drop_token(&mut self, key: &TokenKey, effects: &mut ApplyEffects) {
+    fn drop_token(&mut self, key: &SimpleTokenId, effects: &mut ApplyEffects) {
         if self.tokens.remove(key).is_some() {
             effects.writes.push(StoreWrite::Token(*key, None));
         }
@@ -144,8 +144,8 @@ mod tests {
         assert!(matches!(response, Ok(ApplyResponse::Authenticated(_))));
     }
 
-    fn key(index: u64) -> TokenKey {
-        TokenKey {
+    fn key(index: u64) -> SimpleTokenId {
+        SimpleTokenId {
             index,
             prefix_hash: [1; 32],
         }

@@ -2,7 +2,7 @@
 //! only through log entries. Time is represented by log indices instead. If a member remembers when it applied an
 //! index, it knows that all tokens last refreshed before that index have been idle at least since then.
 
-use super::super::command::TokenKey;
+use super::super::command::SimpleTokenId;
 use super::super::name::UserName;
 use super::super::record::TokenRecord;
 use imbl::{OrdMap, OrdSet};
@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 /// Sort key that orders tokens by their last use. The first field is the log index of the token's last refresh, or of
 /// its login if it has never been refreshed. The second field is the token's id.
-type RefreshOrderKey = (u64, TokenKey);
+type RefreshOrderKey = (u64, SimpleTokenId);
 
 /// The table of all live simple tokens. Cloning it is cheap, because clones share their data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TokenTable {
-    by_key: OrdMap<TokenKey, TokenRecord>,
+    by_key: OrdMap<SimpleTokenId, TokenRecord>,
     /// All tokens, least recently refreshed first. Derived from `by_key`.
     by_refresh: OrdSet<RefreshOrderKey>,
     /// Each user's tokens, least recently refreshed first. Derived from `by_key`. A user without tokens is absent from
@@ -25,7 +25,7 @@ pub(super) struct TokenTable {
 
 impl TokenTable {
     /// Builds the table from stored tokens.
-    pub(super) fn restore(tokens: BTreeMap<TokenKey, TokenRecord>) -> TokenTable {
+    pub(super) fn restore(tokens: BTreeMap<SimpleTokenId, TokenRecord>) -> TokenTable {
         let mut table = TokenTable::default();
         for (key, record) in tokens {
             table.insert(key, record);
@@ -34,12 +34,12 @@ impl TokenTable {
     }
 
     /// Iterates over all tokens in login order.
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&TokenKey, &TokenRecord)> {
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&SimpleTokenId, &TokenRecord)> {
         self.by_key.iter()
     }
 
     /// Iterates over all tokens, least recently refreshed first.
-    pub(super) fn by_refresh(&self) -> impl Iterator<Item = (&TokenKey, &TokenRecord)> {
+    pub(super) fn by_refresh(&self) -> impl Iterator<Item = (&SimpleTokenId, &TokenRecord)> {
         self.by_refresh.iter().map(|(_, key)| {
             let record = self.by_key.get(key);
             (
@@ -50,7 +50,7 @@ impl TokenTable {
     }
 
     /// Returns the record of a token, if the token is live.
-    pub(super) fn get(&self, key: &TokenKey) -> Option<&TokenRecord> {
+    pub(super) fn get(&self, key: &SimpleTokenId) -> Option<&TokenRecord> {
         self.by_key.get(key)
     }
 
@@ -65,19 +65,19 @@ impl TokenTable {
     }
 
     /// Returns the least recently refreshed token of `user`.
-    pub(super) fn longest_unused_of(&self, user: &UserName) -> Option<TokenKey> {
+    pub(super) fn longest_unused_of(&self, user: &UserName) -> Option<SimpleTokenId> {
         Some(self.by_user.get(user)?.get_min()?.1)
     }
 
     /// Implements a planted bug: returns the most recently refreshed token of `user`. The bug evicts this token when it
     /// should evict the least recently refreshed one.
-    pub(super) fn planted_newest_of(&self, user: &UserName) -> Option<TokenKey> {
+    pub(super) fn planted_newest_of(&self, user: &UserName) -> Option<SimpleTokenId> {
         Some(self.by_user.get(user)?.get_max()?.1)
     }
 
     /// Adds a token under the id `key`. The id must be new, which is guaranteed because it contains the log index of
     /// the login.
-    pub(super) fn insert(&mut self, key: TokenKey, record: TokenRecord) {
+    pub(super) fn insert(&mut self, key: SimpleTokenId, record: TokenRecord) {
         let order_key = (record.refresh_index, key);
         self.by_refresh.insert(order_key);
         self.by_user
@@ -90,7 +90,7 @@ impl TokenTable {
 
     /// Records a refresh of a token at log index `index`. Returns the updated record, or `None` if the token does not
     /// exist.
-    pub(super) fn refresh(&mut self, key: &TokenKey, index: u64) -> Option<&TokenRecord> {
+    pub(super) fn refresh(&mut self, key: &SimpleTokenId, index: u64) -> Option<&TokenRecord> {
         let mut record = self.remove(key)?;
         record.refresh_count += 1;
         record.refresh_index = index;
@@ -99,7 +99,7 @@ impl TokenTable {
     }
 
     /// Removes a token and returns its record.
-    pub(super) fn remove(&mut self, key: &TokenKey) -> Option<TokenRecord> {
+    pub(super) fn remove(&mut self, key: &SimpleTokenId) -> Option<TokenRecord> {
         let record = self.by_key.remove(key)?;
         let order_key = (record.refresh_index, *key);
         self.by_refresh.remove(&order_key);
@@ -115,7 +115,7 @@ impl TokenTable {
     }
 
     /// Removes all tokens of `user` and returns their ids, least recently refreshed first.
-    pub(super) fn remove_user(&mut self, user: &UserName) -> Vec<TokenKey> {
+    pub(super) fn remove_user(&mut self, user: &UserName) -> Vec<SimpleTokenId> {
         let order_keys: Vec<RefreshOrderKey> =
             self.by_user.remove(user).into_iter().flatten().collect();
         for order_key in &order_keys {
@@ -132,7 +132,7 @@ impl TokenTable {
         &mut self,
         user: &UserName,
         epoch: u64,
-    ) -> Vec<(TokenKey, TokenRecord)> {
+    ) -> Vec<(SimpleTokenId, TokenRecord)> {
         let order_keys = self.by_user.get(user).into_iter().flatten();
         let mut rebound = Vec::new();
         for (_, key) in order_keys {
@@ -145,7 +145,7 @@ impl TokenTable {
     }
 
     /// Removes all tokens and returns their ids in login order.
-    pub(super) fn clear(&mut self) -> Vec<TokenKey> {
+    pub(super) fn clear(&mut self) -> Vec<SimpleTokenId> {
         self.by_user.clear();
         self.by_refresh.clear();
         std::mem::take(&mut self.by_key)

@@ -1,7 +1,7 @@
 //! Evaluates the comparisons of a transaction, following etcd's `server/etcdserver/txn/txn.go`.
 
 use super::super::command::{Compare, CompareOperand, CompareOperator, Txn};
-use super::super::values::{KvValueSource, ValueError};
+use super::super::values::{KvValueReadError, KvValueSource};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use std::cmp::Ordering;
@@ -12,7 +12,7 @@ pub(super) fn all_hold(
     kv: &KvIndex,
     txn: &Txn,
     values: &dyn KvValueSource,
-) -> Result<bool, ValueError> {
+) -> Result<bool, KvValueReadError> {
     for compare in &txn.compares {
         if !holds(kv, compare, values)? {
             return Ok(false);
@@ -21,7 +21,11 @@ pub(super) fn all_hold(
     Ok(true)
 }
 
-fn holds(kv: &KvIndex, compare: &Compare, values: &dyn KvValueSource) -> Result<bool, ValueError> {
+fn holds(
+    kv: &KvIndex,
+    compare: &Compare,
+    values: &dyn KvValueSource,
+) -> Result<bool, KvValueReadError> {
     let mut metas = Vec::new();
     kv.visit(&compare.range, ReadRevision::Newest, |_, meta| {
         metas.push(meta);
@@ -54,7 +58,7 @@ fn ordering(
     operand: &CompareOperand,
     meta: LiveKeyMetadata,
     values: &dyn KvValueSource,
-) -> Result<Ordering, ValueError> {
+) -> Result<Ordering, KvValueReadError> {
     Ok(match operand {
         CompareOperand::Version(operand) => meta.version.cmp(operand),
         CompareOperand::Create(operand) => meta.create_revision.cmp(operand),

@@ -1,7 +1,7 @@
 //! The multi-version key index, which records the versions of each key and the revisions under which their values are
 //! stored. It holds no values, checks no permissions, and is a pure function of the written records.
 
-use super::super::command::RawRange;
+use super::super::command::KeyAndRangeEnd;
 use super::super::lease::LeaseTable;
 use super::super::record::{KvRecord, KvRevision};
 use super::tree::KeyTree;
@@ -220,7 +220,7 @@ impl KvIndex {
     /// returns `Break`.
     pub(in crate::state) fn visit(
         &self,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
         read: ReadRevision,
         mut visit: impl FnMut(&[u8], LiveKeyMetadata) -> ControlFlow<()>,
     ) {
@@ -244,7 +244,7 @@ impl KvIndex {
 
     /// Counts the keys of `range` that exist at the revision `read`. Subtrees that have not changed since that revision
     /// are counted without a scan.
-    pub(in crate::state) fn count(&self, range: &RawRange, read: ReadRevision) -> usize {
+    pub(in crate::state) fn count(&self, range: &KeyAndRangeEnd, read: ReadRevision) -> usize {
         let interval = range.interval();
         if interval.is_empty() {
             return 0;

@@ -3,7 +3,7 @@
 
 use super::super::command::{Range, SortOrder, SortTarget};
 use super::super::outcome::{ApplyError, KeyValue, RangeResult};
-use super::super::values::{KvValueSource, ReadError, ValueError};
+use super::super::values::{KvValueReadError, KvValueSource, ReadRequestError};
 use super::index::{KvIndex, ReadRevision};
 use super::version::LiveKeyMetadata;
 use bytes::Bytes;
@@ -14,12 +14,12 @@ use std::ops::ControlFlow;
 ///
 /// # Errors
 /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-/// [`ReadError::Value`] if the store fails.
+/// [`ReadRequestError::Value`] if the store fails.
 pub(in crate::state) fn read_range(
     kv: &KvIndex,
     range: &Range,
     values: &dyn KvValueSource,
-) -> Result<RangeResult, ReadError> {
+) -> Result<RangeResult, ReadRequestError> {
     match read_at(range) {
         ReadRevision::Revision(revision) if revision > kv.revision => {
             Err(ApplyError::FutureRevision.into())
@@ -69,7 +69,7 @@ pub(super) fn select(
     range: &Range,
     read: ReadRevision,
     values: &dyn KvValueSource,
-) -> Result<RangeResult, ValueError> {
+) -> Result<RangeResult, KvValueReadError> {
     let limit = usize::try_from(range.limit).ok().filter(|limit| *limit > 0);
     // In key order and without filters, reading one key beyond the limit is enough to know that there are more.
     let in_key_order = range.sort.is_none() && !is_filtered(range);
@@ -123,7 +123,7 @@ pub(super) fn select(
     let kvs = kept
         .into_iter()
         .map(to_key_value)
-        .collect::<Result<_, ValueError>>()?;
+        .collect::<Result<_, KvValueReadError>>()?;
     Ok(RangeResult { kvs, more, count })
 }
 
@@ -193,8 +193,8 @@ mod tests {
     struct FailingStore;
 
     impl KvValueSource for FailingStore {
-        fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
-            Err(ValueError {
+        fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
+            Err(KvValueReadError {
                 at,
                 cause: "broken".to_owned(),
             })
@@ -223,8 +223,8 @@ mod tests {
         })
     }
 
-    fn keys_at(state: &State, revision: i64) -> Result<RangeResult, ReadError> {
-        let range = RawRange {
+    fn keys_at(state: &State, revision: i64) -> Result<RangeResult, ReadRequestError> {
+        let range = KeyAndRangeEnd {
             key: "a".into(),
             range_end: Bytes::new(),
         };
@@ -242,43 +242,43 @@ mod tests {
         let state = compacted();
         assert_eq!(
             keys_at(&state, 2),
-            Err(ReadError::Refused(ApplyError::Compacted))
+            Err(ReadRequestError::Refused(ApplyError::Compacted))
         );
         assert_eq!(keys_at(&state, 3).unwrap().kvs[0].mod_revision, 2);
         assert_eq!(keys_at(&state, 4).unwrap().kvs[0].mod_revision, 4);
         assert_eq!(
             keys_at(&state, 5),
-            Err(ReadError::Refused(ApplyError::FutureRevision))
+            Err(ReadRequestError::Refused(ApplyError::FutureRevision))
         );
         assert_eq!(
             state.kv_hash(2, &FailingStore),
-            Err(ReadError::Refused(ApplyError::Compacted))
+            Err(ReadRequestError::Refused(ApplyError::Compacted))
         );
         assert_eq!(
             state.kv_hash(5, &FailingStore),
-            Err(ReadError::Refused(ApplyError::FutureRevision))
+            Err(ReadRequestError::Refused(ApplyError::FutureRevision))
         );
     }
 
     #[test]
     fn unreadable_value_is_reported_as_a_store_failure() {
         let mut state = compacted();
-        let broken = |main| ValueError {
+        let broken = |main| KvValueReadError {
             at: KvRevision { main, sub: 0 },
             cause: "broken".to_owned(),
         };
         let range = Range {
-            range: RawRange {
+            range: KeyAndRangeEnd {
                 key: "a".into(),
                 range_end: Bytes::new(),
             },
             ..Range::default()
         };
         let read = state.range(&Caller::ANONYMOUS, &range, &FailingStore);
-        assert_eq!(read, Err(ReadError::Value(broken(4))));
+        assert_eq!(read, Err(ReadRequestError::Value(broken(4))));
         assert_eq!(
             state.kv_hash(3, &FailingStore),
-            Err(ReadError::Value(broken(2)))
+            Err(ReadRequestError::Value(broken(2)))
         );
         let put = Put {
             key: "a".into(),

@@ -2,7 +2,7 @@
 
 use super::index::ReadRevision;
 use super::{CompactionSweep, KvIndex};
-use crate::state::command::RawRange;
+use crate::state::command::KeyAndRangeEnd;
 use crate::state::lease::LeaseTable;
 use crate::state::record::{KvRecord, KvRevision};
 use bytes::Bytes;
@@ -54,7 +54,7 @@ impl KvIndexWithReferenceModel {
     }
 
     /// Returns the keys of `range` that exist at `revision`, each with its mod revision.
-    fn expected(&self, range: &RawRange, revision: i64) -> Vec<(Bytes, i64)> {
+    fn expected(&self, range: &KeyAndRangeEnd, revision: i64) -> Vec<(Bytes, i64)> {
         let mut newest = BTreeMap::new();
         for (at, record) in &self.versions {
             if at.main <= revision && range.contains(&record.key) {
@@ -72,12 +72,12 @@ impl KvIndexWithReferenceModel {
             .random_range(self.index.compact_revision.max(1)..=newest);
         let (key, range_end) = (self.key(), self.key());
         let ranges = [
-            RawRange::single(&key),
-            RawRange {
+            KeyAndRangeEnd::single(&key),
+            KeyAndRangeEnd {
                 key: "0".into(),
                 range_end: Bytes::from_static(b"\0"),
             },
-            RawRange { key, range_end },
+            KeyAndRangeEnd { key, range_end },
         ];
         for range in &ranges {
             for (read, revision) in [

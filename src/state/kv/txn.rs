@@ -6,7 +6,7 @@
 use super::super::command::{DeleteRange, Put, Range, Txn, TxnOp};
 use super::super::effects::ApplyEffects;
 use super::super::outcome::{ApplyError, DeleteResult, KeyValue, TxnOpResponse, TxnResponse};
-use super::super::values::{KvValueSource, ReadError, ValueError};
+use super::super::values::{KvValueReadError, KvValueSource, ReadRequestError};
 use super::compare::all_hold;
 use super::index::KvIndex;
 use super::range_read::{check_revision, read_range};
@@ -18,13 +18,13 @@ use bytes::Bytes;
 ///
 /// # Errors
 /// Returns [`ApplyError::LeaseNotFound`] or [`ApplyError::KeyNotFound`], checked in this order, and
-/// [`ReadError::Value`] if the store fails.
+/// [`ReadRequestError::Value`] if the store fails.
 pub(in crate::state) fn put(
     kv: &mut KvIndex,
     put: Put,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
-) -> Result<Option<KeyValue>, ReadError> {
+) -> Result<Option<KeyValue>, ReadRequestError> {
     check_lease(kv, &put)?;
     check_present(kv, &put)?;
     let mut writer = KvWriter::new(kv, values, effects);
@@ -62,7 +62,7 @@ pub(in crate::state) fn delete_range(
     delete: &DeleteRange,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
-) -> Result<DeleteResult, ValueError> {
+) -> Result<DeleteResult, KvValueReadError> {
     let mut writer = KvWriter::new(kv, values, effects);
     let deleted = writer.delete_range(delete)?;
     writer.finish();
@@ -74,13 +74,13 @@ pub(in crate::state) fn delete_range(
 /// # Errors
 /// Fails if an operation of the chosen branch is invalid. Puts are checked first and can fail with
 /// [`ApplyError::KeyNotFound`] or [`ApplyError::LeaseNotFound`]. Reads are checked next and can fail with
-/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`ReadError::Value`] if the store fails.
+/// [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`]. Returns [`ReadRequestError::Value`] if the store fails.
 pub(in crate::state) fn write_txn(
     kv: &mut KvIndex,
     txn: Txn,
     values: &dyn KvValueSource,
     effects: &mut ApplyEffects,
-) -> Result<TxnResponse, ReadError> {
+) -> Result<TxnResponse, ReadRequestError> {
     let txn = planted_ignore_compaction(txn, kv);
     let plan = TxnPlan::new(kv, txn, values)?;
     plan.check_puts(kv)?;
@@ -110,7 +110,7 @@ fn planted_ignore_compaction(mut txn: Txn, kv: &KvIndex) -> Txn {
 ///
 /// # Errors
 /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and
-/// [`ReadError::Value`] if the store fails.
+/// [`ReadRequestError::Value`] if the store fails.
 ///
 /// # Panics
 /// Panics if the transaction writes or is nested. Such transactions must go through the log, or their writes would be
@@ -119,7 +119,7 @@ pub(in crate::state) fn read_txn(
     kv: &KvIndex,
     txn: &Txn,
     values: &dyn KvValueSource,
-) -> Result<TxnResponse, ReadError> {
+) -> Result<TxnResponse, ReadRequestError> {
     assert!(
         txn.reads_only(),
         "read_txn requires a read-only transaction"
@@ -136,7 +136,10 @@ pub(in crate::state) fn read_txn(
             values,
         )?))
     };
-    let responses = branch.iter().map(read).collect::<Result<_, ReadError>>()?;
+    let responses = branch
+        .iter()
+        .map(read)
+        .collect::<Result<_, ReadRequestError>>()?;
     Ok(TxnResponse {
         succeeded,
         responses,
@@ -187,7 +190,11 @@ enum PlannedTxnOp {
 }
 
 impl TxnPlan {
-    fn new(kv: &KvIndex, txn: Txn, values: &dyn KvValueSource) -> Result<TxnPlan, ValueError> {
+    fn new(
+        kv: &KvIndex,
+        txn: Txn,
+        values: &dyn KvValueSource,
+    ) -> Result<TxnPlan, KvValueReadError> {
         let succeeded = all_hold(kv, &txn, values)?;
         let ops = if succeeded { txn.success } else { txn.failure };
         let step = |op| {
@@ -203,7 +210,7 @@ impl TxnPlan {
             steps: ops
                 .into_iter()
                 .map(step)
-                .collect::<Result<_, ValueError>>()?,
+                .collect::<Result<_, KvValueReadError>>()?,
         })
     }
 
@@ -232,7 +239,7 @@ impl TxnPlan {
         Ok(())
     }
 
-    fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, ValueError> {
+    fn run(self, writer: &mut KvWriter<'_>) -> Result<TxnResponse, KvValueReadError> {
         let run = |step| {
             Ok(match step {
                 PlannedTxnOp::Range(range) => TxnOpResponse::Range(writer.range(&range)?),
@@ -247,7 +254,7 @@ impl TxnPlan {
             .steps
             .into_iter()
             .map(run)
-            .collect::<Result<_, ValueError>>()?;
+            .collect::<Result<_, KvValueReadError>>()?;
         Ok(TxnResponse {
             succeeded: self.succeeded,
             responses,

@@ -7,7 +7,7 @@ use super::super::outcome::{
     DeleteResult, KeyOrAuthChangeEvent, KeyValue, RangeResult, StoreWrite,
 };
 use super::super::record::{KvRecord, KvRevision};
-use super::super::values::{KvValueSource, ValueError};
+use super::super::values::{KvValueReadError, KvValueSource};
 use super::index::{KvIndex, ReadRevision};
 use super::range_read::{key_value, read_at, select};
 use super::version::LiveKeyMetadata;
@@ -33,7 +33,7 @@ struct StoredAndPendingValues<'a> {
 }
 
 impl KvValueSource for StoredAndPendingValues<'_> {
-    fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
+    fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
         if at.main != self.main {
             return self.stored.value(at);
         }
@@ -74,7 +74,7 @@ impl<'a> KvWriter<'a> {
 
     /// Reads a range as part of the log entry that is being applied. The read sees that entry's own changes unless it
     /// requests an older revision.
-    pub(super) fn range(&self, range: &Range) -> Result<RangeResult, ValueError> {
+    pub(super) fn range(&self, range: &Range) -> Result<RangeResult, KvValueReadError> {
         select(self.kv, range, read_at(range), &self.values)
     }
 
@@ -83,7 +83,7 @@ impl<'a> KvWriter<'a> {
     /// If the put sets `ignore_value` or `ignore_lease`, the calling code has already checked that the key existed
     /// before this transaction. An earlier operation of the same transaction may have deleted the key since then. In
     /// that case, `ignore_value` results in an empty value, and `ignore_lease` results in no lease.
-    pub(super) fn put(&mut self, put: Put) -> Result<Option<KeyValue>, ValueError> {
+    pub(super) fn put(&mut self, put: Put) -> Result<Option<KeyValue>, KvValueReadError> {
         let Put {
             key,
             value,
@@ -137,7 +137,7 @@ impl<'a> KvWriter<'a> {
     pub(super) fn delete_range(
         &mut self,
         delete: &DeleteRange,
-    ) -> Result<DeleteResult, ValueError> {
+    ) -> Result<DeleteResult, KvValueReadError> {
         let mut keys = Vec::new();
         self.kv
             .visit(&delete.range, ReadRevision::Newest, |key, meta| {

@@ -14,7 +14,7 @@ const GRANTS: u32 = 256;
 /// A set of sample keys, stored as a bit mask. Bit `n` stands for the key at index `n` in the result of `sample_keys`.
 type SampleKeySet = u128;
 
-fn keys_of(range: &RawRange, probes: &[Bytes]) -> SampleKeySet {
+fn keys_of(range: &KeyAndRangeEnd, probes: &[Bytes]) -> SampleKeySet {
     let bits = probes.iter().enumerate();
     bits.filter(|(_, key)| range_contains(range, key))
         .fold(0, |keys, (at, _)| keys | 1 << at)
@@ -40,21 +40,21 @@ fn state(roles: BTreeMap<RoleName, Vec<Permission>>, holder: &str) -> State {
     })
 }
 
-fn get(range: &RawRange) -> Range {
+fn get(range: &KeyAndRangeEnd) -> Range {
     Range {
         range: range.clone(),
         ..Range::default()
     }
 }
 
-fn delete(range: &RawRange, prev_kv: bool) -> DeleteRange {
+fn delete(range: &KeyAndRangeEnd, prev_kv: bool) -> DeleteRange {
     DeleteRange {
         range: range.clone(),
         prev_kv,
     }
 }
 
-fn compare(range: &RawRange) -> Compare {
+fn compare(range: &KeyAndRangeEnd) -> Compare {
     Compare {
         range: range.clone(),
         relation: CompareOperator::Equal,
@@ -64,7 +64,7 @@ fn compare(range: &RawRange) -> Compare {
 
 /// Returns one request of every kind that operates on `range`. Each tuple holds the request, whether the request needs
 /// read permission, and whether it needs write permission.
-fn requests(range: &RawRange) -> Vec<(Op, bool, bool)> {
+fn requests(range: &KeyAndRangeEnd) -> Vec<(Op, bool, bool)> {
     let on_success = |op: TxnOp| Txn {
         success: vec![op],
         ..Txn::default()
@@ -115,7 +115,10 @@ fn by_certificate(user: &str) -> Caller {
 #[test]
 fn privileged_operations_are_denied_to_unprivileged_callers() {
     let state = state(BTreeMap::from([(ROOT.into(), Vec::new())]), "root");
-    let (range, grant) = (RawRange::single(&"k".into()), LeaseGrant { id: 7, ttl: 9 });
+    let (range, grant) = (
+        KeyAndRangeEnd::single(&"k".into()),
+        LeaseGrant { id: 7, ttl: 9 },
+    );
     let user = UserAdd {
         name: "bob".into(),
         password: PasswordHash::default(),
@@ -213,7 +216,7 @@ proptest! {
         let (state, alice) = (state(roles, "alice"), by_certificate("alice"));
         for range in raw_ranges() {
             // An empty range is checked by its start key.
-            let checked = if range.is_empty() { RawRange::single(&range.key) } else { range.clone() };
+            let checked = if range.is_empty() { KeyAndRangeEnd::single(&range.key) } else { range.clone() };
             let keys = keys_of(&checked, &probes);
             let (may_read, may_write) = (keys & !readable == 0, keys & !writable == 0);
             let expected = |reads: bool, writes: bool| {

@@ -2,8 +2,8 @@
 //! them. After a sequence of entries, it holds what a member would find on its disk.
 
 use crate::state::{
-    AppliedEntry, KvRevision, KvValueSource, PersistedStateRecords, StateMeta, StoreWrite,
-    ValueError,
+    AppliedEntry, KvRevision, KvValueReadError, KvValueSource, PersistedStateRecords, StateMeta,
+    StoreWrite,
 };
 #[cfg(simulated)]
 use crate::state::{ApplyError, ApplyResponse, Caller, CallerIdentity, Command, Op, State};
@@ -64,9 +64,9 @@ impl MemoryStore {
 }
 
 impl KvValueSource for MemoryStore {
-    fn value(&self, at: KvRevision) -> Result<Bytes, ValueError> {
+    fn value(&self, at: KvRevision) -> Result<Bytes, KvValueReadError> {
         let value = self.values.get(&at).cloned();
-        value.ok_or_else(|| ValueError {
+        value.ok_or_else(|| KvValueReadError {
             at,
             cause: "no such version".to_owned(),
         })

@@ -61,9 +61,9 @@ fn key() -> impl Strategy<Value = Bytes> {
     select(KEYS.to_vec()).prop_map(Bytes::from_static)
 }
 
-fn raw_range() -> impl Strategy<Value = RawRange> {
+fn raw_range() -> impl Strategy<Value = KeyAndRangeEnd> {
     let end = select(ENDS.to_vec()).prop_map(Bytes::from_static);
-    (key(), end).prop_map(|(key, range_end)| RawRange { key, range_end })
+    (key(), end).prop_map(|(key, range_end)| KeyAndRangeEnd { key, range_end })
 }
 
 fn permission() -> impl Strategy<Value = Permission> {
@@ -210,7 +210,7 @@ fn steps() -> impl Strategy<Value = Vec<GeneratedLogEntry>> {
 struct TestMember {
     state: State,
     store: MemoryStore,
-    issued: Vec<(UserName, TokenKey, u64)>,
+    issued: Vec<(UserName, SimpleTokenId, u64)>,
 }
 
 impl TestMember {
@@ -303,7 +303,7 @@ impl TestMember {
     }
 
     /// Picks one of the previously issued tokens, or returns `None` if none has been issued.
-    fn token(&self, token_index: usize) -> Option<TokenKey> {
+    fn token(&self, token_index: usize) -> Option<SimpleTokenId> {
         let token_index = token_index.checked_rem(self.issued.len())?;
         Some(self.issued[token_index].1)
     }
@@ -364,7 +364,7 @@ fn records_allow(
     };
     let gives = |permission: &Permission| {
         let kind = permission.kind == wanted || permission.kind == PermissionKind::ReadWrite;
-        let RawRange {
+        let KeyAndRangeEnd {
             key: start,
             range_end,
         } = &permission.range;
@@ -391,7 +391,7 @@ fn assert_access_matches_records(member: &TestMember) {
     for user in ["root", "alice", "bob", "nobody"].map(UserName::from) {
         let caller = member.caller(&GeneratedCaller::Certificate(user.clone(), 0));
         for key in KEYS {
-            let range = RawRange {
+            let range = KeyAndRangeEnd {
                 key: Bytes::from_static(key),
                 range_end: Bytes::new(),
             };
@@ -535,7 +535,7 @@ proptest! {
         for step in &steps {
             member.step(step);
         }
-        let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
+        let everything = KeyAndRangeEnd { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
         let cluster = member.caller(&GeneratedCaller::Internal);
         let meta = member.state.meta();
         let read = |member: &TestMember, revision| {
@@ -556,7 +556,7 @@ proptest! {
         prop_assert_eq!(applied.result, Ok(ApplyResponse::Done));
         prop_assert_eq!(applied.revision, meta.kv_revision);
         for (revision, before) in all.zip(before) {
-            let compacted = Err(ReadError::Refused(ApplyError::Compacted));
+            let compacted = Err(ReadRequestError::Refused(ApplyError::Compacted));
             prop_assert_eq!(read(&member, revision), if revision < at { compacted } else { before });
         }
         // Each key has at most one version at or below the compacted revision, and that version is not a tombstone.
@@ -570,7 +570,7 @@ proptest! {
     #[test]
     fn new_log_entries_do_not_change_the_data_at_old_revisions(steps in steps()) {
         let mut member = TestMember::new();
-        let everything = RawRange { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
+        let everything = KeyAndRangeEnd { key: Bytes::from_static(b"\0"), range_end: Bytes::from_static(b"\0") };
         let cluster = member.caller(&GeneratedCaller::Internal);
         let mut past = BTreeMap::new();
         for step in &steps {

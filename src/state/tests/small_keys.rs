@@ -1,7 +1,7 @@
 //! Test keys and ranges over a small alphabet. It includes the lowest and the highest byte, so that the ranges exercise
 //! every boundary case.
 
-use crate::state::RawRange;
+use crate::state::KeyAndRangeEnd;
 use bytes::Bytes;
 
 /// Returns the test keys. These are all keys of one or two bytes that can be formed from the bytes `\x00`, `a`, `b` and
@@ -18,10 +18,10 @@ fn keys() -> Vec<Bytes> {
 
 /// Returns all key ranges that the tests use. Every test key is combined with every possible range end. A range end is
 /// empty (a single key), unbounded, or a test key. Ranges whose end sorts before their start are included.
-pub(in crate::state) fn raw_ranges() -> Vec<RawRange> {
+pub(in crate::state) fn raw_ranges() -> Vec<KeyAndRangeEnd> {
     let mut ends = keys();
     ends.push(Bytes::new());
-    let range = |key: &Bytes, end: &Bytes| RawRange {
+    let range = |key: &Bytes, end: &Bytes| KeyAndRangeEnd {
         key: key.clone(),
         range_end: end.clone(),
     };
@@ -47,7 +47,7 @@ pub(in crate::state) fn sample_keys() -> Vec<Bytes> {
 }
 
 /// Whether `range` contains `key`. This is a reference implementation that does not use intervals.
-pub(in crate::state) fn range_contains(range: &RawRange, key: &Bytes) -> bool {
+pub(in crate::state) fn range_contains(range: &KeyAndRangeEnd, key: &Bytes) -> bool {
     match &range.range_end[..] {
         [] => *key == range.key,
         [0] => *key >= range.key,

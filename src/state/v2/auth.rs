@@ -1,7 +1,9 @@
 //! Users, roles and the auth flag of the v2 API. A change to them is first planned: it is validated and its writes are
 //! computed. Planning changes no state, so it can run either at apply or on the member that receives the request.
 
-use super::command::{AuthChange, AuthWrite, RoleChange, UserChange, UserOrRoleChange, UserWrite};
+use super::command::{
+    AuthChange, NewV2UserRecord, RoleChange, UserChange, UserOrRoleChange, V2AuthStoreWrite,
+};
 use super::error::AuthError;
 use super::record::{Role, User};
 use crate::state::name::{ROOT, RoleName, UserName};
@@ -22,7 +24,7 @@ pub(super) struct V2AuthStore {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthChangePlan {
     /// Writes that carry out the change.
-    pub writes: Vec<AuthWrite>,
+    pub writes: Vec<V2AuthStoreWrite>,
     /// Response for the client.
     pub answer: AuthChangeResponse,
 }
@@ -58,7 +60,7 @@ impl V2AuthStore {
         match change {
             AuthChange::Enable => self.enable(),
             AuthChange::Disable if !self.enabled => Err(AuthError::AlreadyDisabled),
-            AuthChange::Disable => Ok(AuthChangePlan::done(AuthWrite::Enabled(false))),
+            AuthChange::Disable => Ok(AuthChangePlan::done(V2AuthStoreWrite::Enabled(false))),
             AuthChange::PutUser(change) => self.put_user(change),
             AuthChange::DeleteUser(name) if self.enabled && name.as_str() == ROOT => {
                 Err(AuthError::RootIsNeeded)
@@ -66,7 +68,7 @@ impl V2AuthStore {
             AuthChange::DeleteUser(name) if !self.users.contains_key(name) => {
                 Err(AuthError::NoUserToDelete(name.clone()))
             }
-            AuthChange::DeleteUser(name) => Ok(AuthChangePlan::done(AuthWrite::User(
+            AuthChange::DeleteUser(name) => Ok(AuthChangePlan::done(V2AuthStoreWrite::User(
                 name.clone(),
                 UserOrRoleChange::Delete,
             ))),
@@ -77,7 +79,7 @@ impl V2AuthStore {
             AuthChange::DeleteRole(name) if !self.roles.contains_key(name) => {
                 Err(AuthError::NoRoleToDelete(name.clone()))
             }
-            AuthChange::DeleteRole(name) => Ok(AuthChangePlan::done(AuthWrite::Role(
+            AuthChange::DeleteRole(name) => Ok(AuthChangePlan::done(V2AuthStoreWrite::Role(
                 name.clone(),
                 UserOrRoleChange::Delete,
             ))),
@@ -103,12 +105,12 @@ impl V2AuthStore {
         if !self.users.contains_key(&UserName::from(ROOT)) {
             return Err(AuthError::NoRootUser);
         }
-        let mut plan = AuthChangePlan::done(AuthWrite::Enabled(true));
+        let mut plan = AuthChangePlan::done(V2AuthStoreWrite::Enabled(true));
         let guest = RoleName::from(GUEST);
         if !self.roles.contains_key(&guest) {
             plan.writes.insert(
                 0,
-                AuthWrite::Role(guest, UserOrRoleChange::Create(root_role())),
+                V2AuthStoreWrite::Role(guest, UserOrRoleChange::Create(root_role())),
             );
         }
         Ok(plan)
@@ -136,9 +138,9 @@ impl V2AuthStore {
                 }
                 // etcd reports a user as newly created only if the request named no roles.
                 let answer = AuthChangeResponse::User(name.clone(), roles.clone(), !has_roles);
-                let write = UserOrRoleChange::Create(UserWrite { password, roles });
+                let write = UserOrRoleChange::Create(NewV2UserRecord { password, roles });
                 Ok(AuthChangePlan {
-                    writes: vec![AuthWrite::User(name.clone(), write)],
+                    writes: vec![V2AuthStoreWrite::User(name.clone(), write)],
                     answer,
                 })
             }
@@ -168,12 +170,12 @@ impl V2AuthStore {
         }
         let password = change.password.clone();
         let password = password.unwrap_or_else(|| user.password.clone());
-        let write = UserOrRoleChange::Update(UserWrite {
+        let write = UserOrRoleChange::Update(NewV2UserRecord {
             password,
             roles: roles.clone(),
         });
         Ok(AuthChangePlan {
-            writes: vec![AuthWrite::User(name.clone(), write)],
+            writes: vec![V2AuthStoreWrite::User(name.clone(), write)],
             answer: AuthChangeResponse::User(name.clone(), roles, false),
         })
     }
@@ -205,7 +207,7 @@ impl V2AuthStore {
             false => UserOrRoleChange::Update(role.clone()),
         };
         Ok(AuthChangePlan {
-            writes: vec![AuthWrite::Role(name.clone(), write)],
+            writes: vec![V2AuthStoreWrite::Role(name.clone(), write)],
             answer: AuthChangeResponse::Role(name.clone(), role, is_new),
         })
     }
@@ -242,7 +244,7 @@ fn apply_role_change(
 }
 
 impl AuthChangePlan {
-    fn done(write: AuthWrite) -> AuthChangePlan {
+    fn done(write: V2AuthStoreWrite) -> AuthChangePlan {
         AuthChangePlan {
             writes: vec![write],
             answer: AuthChangeResponse::Done,

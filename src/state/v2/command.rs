@@ -35,7 +35,7 @@ pub enum Caller {
 
 /// Setting that selects where the permissions of v2 API requests are checked (`--v2-auth`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum V2Auth {
+pub enum V2PermissionCheckMode {
     /// Permissions are checked when the request's log entry is applied, as for the v3 API.
     Apply,
     /// Permissions are checked on the member that receives the request, against its local state, as in etcd.
@@ -55,7 +55,7 @@ pub enum Op {
     /// Stores changes to v2 users and roles that are already validated and computed. With `--v2-auth=receiver`, the
     /// member that received the request computes these writes from its local state before it proposes them. As in etcd,
     /// they overwrite any change that was applied in the meantime.
-    Store(Vec<AuthWrite>),
+    Store(Vec<V2AuthStoreWrite>),
 }
 
 /// The HTTP method of a v2 write.
@@ -202,11 +202,11 @@ pub struct RoleChange {
 
 /// One write to the v2 auth data. It stores or deletes a user or a role, or it enables or disables v2 auth.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AuthWrite {
+pub enum V2AuthStoreWrite {
     /// Enables v2 auth if the value is `true`, and disables it if the value is `false`.
     Enabled(bool),
     /// Creates, updates or deletes a user.
-    User(UserName, UserOrRoleChange<UserWrite>),
+    User(UserName, UserOrRoleChange<NewV2UserRecord>),
     /// Creates, updates or deletes a role.
     Role(RoleName, UserOrRoleChange<Role>),
 }
@@ -224,7 +224,7 @@ pub enum UserOrRoleChange<T> {
 
 /// The complete new contents of a v2 user record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UserWrite {
+pub struct NewV2UserRecord {
     /// Hash of the user's password.
     pub password: PasswordHash,
     /// The user's roles, or `None` if they have never been set.

@@ -2,7 +2,7 @@
 
 use super::V2State;
 use super::auth::{AuthChangePlan, root_role};
-use super::command::{AuthChange, AuthWrite, Caller, UserOrRoleChange, UserWrite};
+use super::command::{AuthChange, Caller, NewV2UserRecord, UserOrRoleChange, V2AuthStoreWrite};
 use super::error::{AuthError, V2Rejection};
 use super::record::{Role, User, V2Row};
 use crate::state::name::{ROOT, RoleName, UserName};
@@ -20,7 +20,7 @@ impl V2State {
     /// or deleted does not exist. Nothing is written in that case.
     pub(super) fn apply_auth_writes(
         &mut self,
-        writes: Vec<AuthWrite>,
+        writes: Vec<V2AuthStoreWrite>,
         rows: &mut Vec<V2Row>,
     ) -> Result<(), AuthError> {
         writes
@@ -29,15 +29,15 @@ impl V2State {
         for write in writes {
             self.meta.index += 1;
             match write {
-                AuthWrite::Enabled(enabled) => {
+                V2AuthStoreWrite::Enabled(enabled) => {
                     self.auth.enabled = enabled;
                     self.meta.auth_enabled = enabled;
                 }
-                AuthWrite::User(name, UserOrRoleChange::Delete) => {
+                V2AuthStoreWrite::User(name, UserOrRoleChange::Delete) => {
                     self.auth.users.remove(&name);
                     rows.push(V2Row::User(name, None));
                 }
-                AuthWrite::User(
+                V2AuthStoreWrite::User(
                     name,
                     UserOrRoleChange::Create(user) | UserOrRoleChange::Update(user),
                 ) => {
@@ -45,11 +45,11 @@ impl V2State {
                     self.auth.users.insert(name.clone(), user.clone());
                     rows.push(V2Row::User(name, Some(user)));
                 }
-                AuthWrite::Role(name, UserOrRoleChange::Delete) => {
+                V2AuthStoreWrite::Role(name, UserOrRoleChange::Delete) => {
                     self.auth.roles.remove(&name);
                     rows.push(V2Row::Role(name, None));
                 }
-                AuthWrite::Role(
+                V2AuthStoreWrite::Role(
                     name,
                     UserOrRoleChange::Create(role) | UserOrRoleChange::Update(role),
                 ) => {
@@ -61,16 +61,16 @@ impl V2State {
         Ok(())
     }
 
-    fn check_auth_write(&self, write: &AuthWrite) -> Result<(), AuthError> {
+    fn check_auth_write(&self, write: &V2AuthStoreWrite) -> Result<(), AuthError> {
         let (is_there, exists, missing) = match write {
-            AuthWrite::Enabled(_) => return Ok(()),
-            AuthWrite::User(name, put) => (
+            V2AuthStoreWrite::Enabled(_) => return Ok(()),
+            V2AuthStoreWrite::User(name, put) => (
                 self.auth.users.contains_key(name),
                 matches!(put, UserOrRoleChange::Create(_))
                     .then(|| AuthError::UserExists(name.clone())),
                 AuthError::NoUser(name.clone()),
             ),
-            AuthWrite::Role(name, put) => (
+            V2AuthStoreWrite::Role(name, put) => (
                 self.auth.roles.contains_key(name),
                 matches!(put, UserOrRoleChange::Create(_))
                     .then(|| AuthError::RoleExists(name.clone())),
@@ -87,8 +87,8 @@ impl V2State {
     /// Builds the record to store for a v2 user. If `write` does not change the password, the record keeps its old
     /// `password_index` (the v2 index at which the password was set). Requests in flight that were authenticated with
     /// that password then stay valid.
-    fn user_record(&self, name: &UserName, write: UserWrite) -> User {
-        let UserWrite { password, roles } = write;
+    fn user_record(&self, name: &UserName, write: NewV2UserRecord) -> User {
+        let NewV2UserRecord { password, roles } = write;
         let known = self.auth.users.get(name);
         let known = known.filter(|known| known.password == password);
         User {

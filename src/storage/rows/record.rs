@@ -3,7 +3,7 @@
 use crate::pb::gatehousepb as pb;
 use crate::state::{
     Alarm, KvRecord, LeaseRecord, MaintenanceRoleSet, MemberRecord, MemberRole, PasswordHash,
-    Permission, RoleName, StateMeta, TokenKey, TokenRecord, UserName, UserRecord, Version,
+    Permission, RoleName, SimpleTokenId, StateMeta, TokenRecord, UserName, UserRecord, Version,
 };
 use crate::storage::StorageError;
 use crate::wire::{alarm_from_pb, alarm_to_pb, permission_from_pb, permission_to_pb};
@@ -132,14 +132,14 @@ pub(in crate::storage) fn decode_token(row: &[u8]) -> Result<TokenRecord, Storag
 
 /// Encodes the key of a row in the `tokens` table. The key starts with the log index of the login that created the
 /// token, so the rows are sorted in the order of the logins.
-pub(in crate::storage) fn encode_token_key(key: &TokenKey) -> [u8; TOKEN_KEY_BYTES] {
+pub(in crate::storage) fn encode_token_key(key: &SimpleTokenId) -> [u8; TOKEN_KEY_BYTES] {
     let mut row = [0; TOKEN_KEY_BYTES];
     row[..8].copy_from_slice(&key.index.to_be_bytes());
     row[8..].copy_from_slice(&key.prefix_hash);
     row
 }
 
-pub(in crate::storage) fn decode_token_key(row: &[u8]) -> Result<TokenKey, StorageError> {
+pub(in crate::storage) fn decode_token_key(row: &[u8]) -> Result<SimpleTokenId, StorageError> {
     let parts = row.split_first_chunk::<8>().and_then(|(index, hash)| {
         Some((u64::from_be_bytes(*index), <[u8; 32]>::try_from(hash).ok()?))
     });
@@ -149,7 +149,7 @@ pub(in crate::storage) fn decode_token_key(row: &[u8]) -> Result<TokenKey, Stora
             row.len()
         ))
     })?;
-    Ok(TokenKey { index, prefix_hash })
+    Ok(SimpleTokenId { index, prefix_hash })
 }
 
 pub(in crate::storage) fn encode_lease(lease: &LeaseRecord) -> Vec<u8> {

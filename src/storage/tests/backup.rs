@@ -5,9 +5,9 @@ use crate::bolt::{PageWriter, TreeBuilder};
 use crate::pb::mvccpb;
 use crate::state::v2;
 use crate::state::{
-    DeleteRange, KvRevision, KvValueSource as _, LeaseGrant, LeaseRecord, Op, PasswordHash,
-    Permission, PermissionKind, PersistedStateRecords, Put, RawRange, State, StateMeta, UserAdd,
-    UserRecord, merge_role_rows,
+    DeleteRange, KeyAndRangeEnd, KvRevision, KvValueSource as _, LeaseGrant, LeaseRecord, Op,
+    PasswordHash, Permission, PermissionKind, PersistedStateRecords, Put, State, StateMeta,
+    UserAdd, UserRecord, merge_role_rows,
 };
 use crate::storage::{BackupError, BackupFile, BackupStream, Storage};
 use bytes::Bytes;
@@ -37,7 +37,7 @@ fn history() -> Vec<Op> {
             ..Put::default()
         })
     };
-    let range = |name: &str| RawRange::single(&key(name));
+    let range = |name: &str| KeyAndRangeEnd::single(&key(name));
     let delete = |name: &str| {
         Op::DeleteRange(DeleteRange {
             range: range(name),

@@ -13,8 +13,8 @@ use super::tables::FORMAT_KEY;
 use super::{CommitDurability, ExpectedStoreIdentity, LoadedStore, Storage, StorageError};
 use crate::platform::Disk;
 use crate::state::{
-    Authenticate, Caller, Command, KvRecord, KvRevision, KvValueSource as _, MemberRecord, Op,
-    PasswordHash, Permission, PermissionKind, PersistedStateRecords, Put, RawRange, State,
+    Authenticate, Caller, Command, KeyAndRangeEnd, KvRecord, KvRevision, KvValueSource as _,
+    MemberRecord, Op, PasswordHash, Permission, PermissionKind, PersistedStateRecords, Put, State,
     StoreWrite, TokenKind, TokenLimits, UserAdd, Version, v2,
 };
 use bytes::Bytes;
@@ -377,7 +377,7 @@ fn ops() -> Vec<Op> {
     };
     let permission = Permission {
         kind: PermissionKind::ReadWrite,
-        range: RawRange {
+        range: KeyAndRangeEnd {
             key: Bytes::from_static(b"a"),
             range_end: Bytes::from_static(b"b"),
         },

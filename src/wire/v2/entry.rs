@@ -5,8 +5,8 @@ use crate::pb::gatehousepb as pb;
 use crate::pb::gatehousepb::internal_v2_request::{Caller as PbCaller, Op as PbOp};
 use crate::pb::gatehousepb::v2_auth_write::What;
 use crate::state::v2::{
-    AuthChange, AuthWrite, Caller, Command, KeyWrite, Op, Path, RoleChange, UserChange,
-    UserOrRoleChange, UserWrite, V2WriteConditions, V2WriteMethod,
+    AuthChange, Caller, Command, KeyWrite, NewV2UserRecord, Op, Path, RoleChange, UserChange,
+    UserOrRoleChange, V2AuthStoreWrite, V2WriteConditions, V2WriteMethod,
 };
 use crate::state::{PasswordHash, RoleName, UserName};
 use bytes::Bytes;
@@ -153,13 +153,13 @@ fn role_change_from_pb(change: pb::V2PutRole) -> RoleChange {
     }
 }
 
-fn auth_write_to_pb(write: &AuthWrite) -> pb::V2AuthWrite {
+fn auth_write_to_pb(write: &V2AuthStoreWrite) -> pb::V2AuthWrite {
     match write {
-        AuthWrite::Enabled(enabled) => pb::V2AuthWrite {
+        V2AuthStoreWrite::Enabled(enabled) => pb::V2AuthWrite {
             what: Some(What::Enabled(*enabled)),
             ..Default::default()
         },
-        AuthWrite::User(name, put) => {
+        V2AuthStoreWrite::User(name, put) => {
             let (put, user) = put_to_pb(put);
             pb::V2AuthWrite {
                 what: Some(What::User(name.0.clone())),
@@ -172,7 +172,7 @@ fn auth_write_to_pb(write: &AuthWrite) -> pb::V2AuthWrite {
                 role_record: None,
             }
         }
-        AuthWrite::Role(name, put) => {
+        V2AuthStoreWrite::Role(name, put) => {
             let (put, role) = put_to_pb(put);
             pb::V2AuthWrite {
                 what: Some(What::Role(name.0.clone())),
@@ -184,20 +184,20 @@ fn auth_write_to_pb(write: &AuthWrite) -> pb::V2AuthWrite {
     }
 }
 
-fn auth_write_from_pb(write: pb::V2AuthWrite) -> Option<AuthWrite> {
+fn auth_write_from_pb(write: pb::V2AuthWrite) -> Option<V2AuthStoreWrite> {
     let put = pb::V2Put::try_from(write.put).ok()?;
     Some(match write.what? {
-        What::Enabled(enabled) => AuthWrite::Enabled(enabled),
+        What::Enabled(enabled) => V2AuthStoreWrite::Enabled(enabled),
         What::User(name) => {
-            let user = write.user_record.map(|user| UserWrite {
+            let user = write.user_record.map(|user| NewV2UserRecord {
                 password: PasswordHash(user.password_hash),
                 roles: user.roles.map(names_from_pb),
             });
-            AuthWrite::User(UserName(name), put_from_pb(put, user)?)
+            V2AuthStoreWrite::User(UserName(name), put_from_pb(put, user)?)
         }
         What::Role(name) => {
             let role = write.role_record.map(role_from_pb);
-            AuthWrite::Role(RoleName(name), put_from_pb(put, role)?)
+            V2AuthStoreWrite::Role(RoleName(name), put_from_pb(put, role)?)
         }
     })
 }

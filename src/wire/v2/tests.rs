@@ -131,13 +131,13 @@ fn put<T: Clone + std::fmt::Debug>(
     })
 }
 
-fn auth_write() -> impl Strategy<Value = AuthWrite> {
+fn auth_write() -> impl Strategy<Value = V2AuthStoreWrite> {
     let user = (hash(), option::of(role_names()));
-    let user = user.prop_map(|(password, roles)| UserWrite { password, roles });
+    let user = user.prop_map(|(password, roles)| NewV2UserRecord { password, roles });
     prop_oneof![
-        any::<bool>().prop_map(AuthWrite::Enabled),
-        (name(), put(user)).prop_map(|(name, put)| AuthWrite::User(name, put)),
-        (".{0,4}", put(role())).prop_map(|(name, put)| AuthWrite::Role(RoleName(name), put)),
+        any::<bool>().prop_map(V2AuthStoreWrite::Enabled),
+        (name(), put(user)).prop_map(|(name, put)| V2AuthStoreWrite::User(name, put)),
+        (".{0,4}", put(role())).prop_map(|(name, put)| V2AuthStoreWrite::Role(RoleName(name), put)),
     ]
 }
 

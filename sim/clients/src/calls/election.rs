@@ -3,7 +3,7 @@
 use super::request::unsupported_op;
 use super::{CallContext, reply};
 use gatehouse::pb::v3electionpb as pb;
-use gatehouse_judge::record::{Op, Pair, Reply, place_key};
+use gatehouse_judge::record::{Op, Reply, ReturnedKeyValue, place_key};
 use gatehouse_judge::text::Text;
 use tonic::Status;
 
@@ -27,7 +27,7 @@ impl CallContext<'_> {
                 let response = self
                     .await_response(elections.campaign(self.request(message)))
                     .await?;
-                let leader = response.leader.map(|leader| Pair {
+                let leader = response.leader.map(|leader| ReturnedKeyValue {
                     key: reply::text(&leader.key),
                     value: value.clone(),
                     create_revision: leader.rev,

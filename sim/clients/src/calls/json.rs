@@ -4,7 +4,7 @@ use super::request::unsupported_op;
 use super::{CallContext, reply};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use gatehouse_judge::record::{Op, Pair, Reply};
+use gatehouse_judge::record::{Op, Reply, ReturnedKeyValue};
 use gatehouse_judge::text::Text;
 use http::{Request, header};
 use serde_json::{Value, json};
@@ -103,12 +103,12 @@ fn number(value: &Value) -> i64 {
         .unwrap_or(0)
 }
 
-fn pair(kv: &Value) -> Pair {
+fn pair(kv: &Value) -> ReturnedKeyValue {
     let text = |value: &Value| {
         let bytes = BASE64_STANDARD.decode(value.as_str().unwrap_or_default());
         reply::text(&bytes.unwrap_or_default())
     };
-    Pair {
+    ReturnedKeyValue {
         key: text(&kv["key"]),
         value: text(&kv["value"]),
         create_revision: number(&kv["create_revision"]),

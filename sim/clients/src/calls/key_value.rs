@@ -3,7 +3,9 @@
 use super::request::{bytes, unsupported_op};
 use super::{CallContext, reply};
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::record::{self, GetOptions, Op, Operand, Relation, Reply, SortBy};
+use gatehouse_judge::record::{
+    self, CompareOperatorKind, CompareTargetValue, GetOptions, Op, Reply, SortBy,
+};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::range_request::{SortOrder, SortTarget};
 use pb::request_op::Request as TxnOp;
@@ -154,18 +156,24 @@ fn branch(ops: &[Op]) -> Result<Vec<pb::RequestOp>, Status> {
 fn comparison(compare: &record::Compare) -> pb::Compare {
     let (relation, operand) = compare.terms();
     let result = match relation {
-        Relation::Equals => CompareResult::Equal,
-        Relation::Differs => CompareResult::NotEqual,
-        Relation::Greater => CompareResult::Greater,
-        Relation::Less => CompareResult::Less,
+        CompareOperatorKind::Equals => CompareResult::Equal,
+        CompareOperatorKind::Differs => CompareResult::NotEqual,
+        CompareOperatorKind::Greater => CompareResult::Greater,
+        CompareOperatorKind::Less => CompareResult::Less,
     };
     let (target, operand) = match operand {
-        Operand::Condition(_) => unreachable!("conditions do not nest"),
-        Operand::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
-        Operand::Value(value) => (CompareTarget::Value, TargetUnion::Value(bytes(value))),
-        Operand::Version(version) => (CompareTarget::Version, TargetUnion::Version(*version)),
-        Operand::ModRevision(revision) => (CompareTarget::Mod, TargetUnion::ModRevision(*revision)),
-        Operand::CreateRevision(revision) => (
+        CompareTargetValue::Condition(_) => unreachable!("conditions do not nest"),
+        CompareTargetValue::Lease(lease) => (CompareTarget::Lease, TargetUnion::Lease(*lease)),
+        CompareTargetValue::Value(value) => {
+            (CompareTarget::Value, TargetUnion::Value(bytes(value)))
+        }
+        CompareTargetValue::Version(version) => {
+            (CompareTarget::Version, TargetUnion::Version(*version))
+        }
+        CompareTargetValue::ModRevision(revision) => {
+            (CompareTarget::Mod, TargetUnion::ModRevision(*revision))
+        }
+        CompareTargetValue::CreateRevision(revision) => (
             CompareTarget::Create,
             TargetUnion::CreateRevision(*revision),
         ),

@@ -37,7 +37,7 @@ use gatehouse::pb::etcdserverpb::{HashKvRequest, HashKvResponse};
 use gatehouse::pb::v3electionpb::election_client::ElectionClient;
 use gatehouse::pb::v3lockpb::lock_client::LockClient;
 use gatehouse::platform::{Channel, is_unsent};
-use gatehouse_judge::record::{Op, Outcome, Reply, What};
+use gatehouse_judge::record::{HistoryEventKind, Op, Outcome, Reply};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,7 +104,7 @@ impl RecordingClient {
         let name = name.into();
         let certificate = certificate.filter(|_| environment.plan().cluster.tls);
         if let Some(user) = certificate {
-            environment.event(What::Certified {
+            environment.event(HistoryEventKind::Certified {
                 client: name.as_str().into(),
                 user: user.into(),
             });
@@ -166,7 +166,7 @@ impl RecordingClient {
             outcome = ?outcome,
             "call"
         );
-        self.environment.event(What::Return {
+        self.environment.event(HistoryEventKind::Return {
             call: number,
             outcome: outcome.clone(),
         });
@@ -304,7 +304,7 @@ fn record_token(
     let signed = text.to_str().ok();
     let signed = signed.and_then(|text| environment.signed(call, text, is_forged));
     if let Some(signed) = signed {
-        environment.event(What::Signed(Box::new(signed)));
+        environment.event(HistoryEventKind::Signed(Box::new(signed)));
     }
     ClientToken { login: call, text }
 }

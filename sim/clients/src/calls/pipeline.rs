@@ -7,7 +7,7 @@ use super::{CallParams, CallTransport, CompletedCall, RecordingClient, reply};
 use futures_util::future::join_all;
 use futures_util::stream;
 use gatehouse::pb::etcdserverpb as pb;
-use gatehouse_judge::record::{Op, Reply, What};
+use gatehouse_judge::record::{HistoryEventKind, Op, Reply};
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Status, Streaming};
 
@@ -67,7 +67,7 @@ impl RecordingClient {
             .as_deref()
             .filter(|_| lane > self.max_concurrent_calls)
         {
-            self.environment.event(What::Certified {
+            self.environment.event(HistoryEventKind::Certified {
                 client: name.as_str().into(),
                 user: user.into(),
             });

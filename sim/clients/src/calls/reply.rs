@@ -4,7 +4,9 @@ use gatehouse::pb::authpb::{Permission, permission};
 use gatehouse::pb::etcdserverpb as pb;
 use gatehouse::pb::mvccpb::event::EventType;
 use gatehouse::pb::mvccpb::{Event, KeyValue};
-use gatehouse_judge::record::{Change, GetOptions, Grant, GrantKind, Op, Pair, Reply};
+use gatehouse_judge::record::{
+    GetOptions, Grant, GrantKind, Op, ReceivedWatchEvent, Reply, ReturnedKeyValue,
+};
 use gatehouse_judge::text::Text;
 use pb::response_op::Response as TxnOp;
 
@@ -22,8 +24,8 @@ pub(super) fn text(bytes: &[u8]) -> Text {
     String::from_utf8_lossy(bytes).as_ref().into()
 }
 
-pub(super) fn pair(kv: &KeyValue) -> Pair {
-    Pair {
+pub(super) fn pair(kv: &KeyValue) -> ReturnedKeyValue {
+    ReturnedKeyValue {
         key: text(&kv.key),
         value: text(&kv.value),
         create_revision: kv.create_revision,
@@ -103,11 +105,11 @@ pub(super) fn time_to_live(response: &pb::LeaseTimeToLiveResponse) -> Reply {
     }
 }
 
-/// Converts a protobuf watch event to a `Change`, the form in which histories store watch events.
-pub(super) fn change(event: &Event) -> Change {
+/// Converts a protobuf watch event to a `ReceivedWatchEvent`, the form in which histories store watch events.
+pub(super) fn change(event: &Event) -> ReceivedWatchEvent {
     let kv = event.kv.clone().unwrap_or_default();
     let is_put = event.r#type() == EventType::Put;
-    Change {
+    ReceivedWatchEvent {
         revision: kv.mod_revision,
         key: text(&kv.key),
         value: is_put.then(|| text(&kv.value)),

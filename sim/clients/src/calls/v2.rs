@@ -4,7 +4,7 @@ use super::CallContext;
 use super::request::unsupported_op;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use gatehouse_judge::record::{Op, Pair, Reply, V2Ask};
+use gatehouse_judge::record::{Op, Reply, ReturnedKeyValue, V2Ask};
 use gatehouse_judge::text::Text;
 use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
@@ -128,10 +128,10 @@ fn parse_response(status: StatusCode, v2_request: &V2Ask, body: &Value) -> Resul
     let Some(value) = body["node"]["value"].as_str() else {
         return Err(Status::unavailable("the response contains no value"));
     };
-    let pair = Pair {
+    let pair = ReturnedKeyValue {
         key: key.clone(),
         value: value.into(),
-        ..Pair::default()
+        ..ReturnedKeyValue::default()
     };
     Ok(Reply {
         kvs: vec![pair],

@@ -40,7 +40,7 @@ pub(super) fn next_revision(op: &Op, outcome: &Outcome) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_judge::record::{Change, Reply, Watched};
+    use gatehouse_judge::record::{ReceivedWatchEvent, Reply, WatchCallResult};
 
     #[test]
     fn watch_resumes_after_the_last_event_or_progress_notification() {
@@ -59,9 +59,9 @@ mod tests {
                 start_revision,
                 for_ms: 1,
             };
-            let changes = events.iter().map(|revision| Change {
+            let changes = events.iter().map(|revision| ReceivedWatchEvent {
                 revision: *revision,
-                ..Change::default()
+                ..ReceivedWatchEvent::default()
             });
             let progress = progress.map(|(revision, count)| Reply {
                 revision,
@@ -71,9 +71,9 @@ mod tests {
             let reply = Reply {
                 revision: 10,
                 responses: progress.into_iter().collect(),
-                watched: Some(Box::new(Watched {
+                watched: Some(Box::new(WatchCallResult {
                     changes: changes.collect(),
-                    ..Watched::default()
+                    ..WatchCallResult::default()
                 })),
                 ..Reply::default()
             };

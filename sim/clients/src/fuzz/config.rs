@@ -7,7 +7,7 @@ use crate::plan::{
 };
 use crate::rng::Rng;
 use gatehouse::window;
-use gatehouse_judge::record::Retention;
+use gatehouse_judge::record::RecordedCompactionRetention;
 
 /// Maximum clock drift in either direction, in parts per million.
 const DRIFT_PPM_MAX: u64 = 50_000;
@@ -73,7 +73,7 @@ const AUTO_COMPACTION_SHARE: f64 = 0.15;
 /// no generated plan runs that long.
 pub(super) fn add_auto_compaction(cluster: &mut ClusterSpec, rng: &mut Rng) {
     if rng.chance(AUTO_COMPACTION_SHARE) {
-        cluster.retention = Some(Retention::TimeMs(rng.between(100, 1_500)));
+        cluster.retention = Some(RecordedCompactionRetention::TimeMs(rng.between(100, 1_500)));
     }
 }
 

@@ -202,8 +202,8 @@ impl Plan {
 }
 
 /// Returns whether an upper bound on the duration of `op` can be calculated. Two conditions must hold. First,
-/// [`NetworkAndDiskLoadEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only for the
-/// cluster to process it, unlike a Lock call, for example.
+/// [`NetworkAndDiskLoadEstimate::of`] must not underestimate the work that `op` causes. Second, the call must wait only
+/// for the cluster to process it, unlike a Lock call, for example.
 fn has_known_cost(op: &Op) -> bool {
     match op {
         Op::Delete { range_end, .. } => range_end.is_empty(),

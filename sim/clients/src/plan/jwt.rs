@@ -1,7 +1,7 @@
 //! Plan settings for clusters that use JWTs, and for JWTs that a client signs itself.
 
 use super::RandomRange;
-use gatehouse_judge::record::SignedRules;
+use gatehouse_judge::record::ClusterJwtSettings;
 use serde::{Deserialize, Serialize};
 
 /// All signing methods that a member supports.
@@ -79,8 +79,8 @@ impl Default for JwtConfig {
 
 impl JwtConfig {
     /// Returns the JWT settings that the checker needs.
-    pub(super) fn rules(&self) -> SignedRules {
-        SignedRules {
+    pub(super) fn rules(&self) -> ClusterJwtSettings {
+        ClusterJwtSettings {
             ttl_s: self.ttl_s,
             verify_only: self.verify_only.clone(),
         }

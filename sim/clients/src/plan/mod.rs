@@ -31,7 +31,9 @@ pub use variation::{DelayExplorationSettings, RngBranchPoint, RunVariation};
 pub use write::text;
 
 use gatehouse::config::{SNAPSHOT_COUNT, SNAPSHOT_PART_BYTES};
-use gatehouse_judge::record::{Retention, SignedRules, TokenRules};
+use gatehouse_judge::record::{
+    ClusterJwtSettings, RecordedCompactionRetention, SimpleTokenSettings,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -165,7 +167,7 @@ pub struct ClusterSpec {
     pub tls: bool,
     /// The amount of key history that automatic compaction retains. `None` disables automatic compaction.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub retention: Option<Retention>,
+    pub retention: Option<RecordedCompactionRetention>,
     /// JWT settings. If set, logins return JWTs instead of simple tokens.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signed_tokens: Option<JwtConfig>,
@@ -281,12 +283,12 @@ pub struct SimpleTokenConfig {
 
 impl Default for SimpleTokenConfig {
     fn default() -> SimpleTokenConfig {
-        let TokenRules {
+        let SimpleTokenSettings {
             ttl_ms,
             per_user_max,
             total_max,
             drift_ppm: _,
-        } = TokenRules::default();
+        } = SimpleTokenSettings::default();
         SimpleTokenConfig {
             ttl_ms,
             per_user_max,
@@ -388,19 +390,19 @@ impl Plan {
     }
 
     /// Returns the JWT settings that the checker needs, or `None` if the plan uses simple tokens.
-    pub fn signed_rules(&self) -> Option<SignedRules> {
+    pub fn signed_rules(&self) -> Option<ClusterJwtSettings> {
         let signed = self.cluster.signed_tokens.as_ref();
         signed.map(JwtConfig::rules)
     }
 
     /// Returns the simple-token settings that the checker needs, including the largest clock drift in the plan.
-    pub fn token_rules(&self) -> TokenRules {
+    pub fn token_rules(&self) -> SimpleTokenSettings {
         let fault_drifts = self.faults.iter().filter_map(|fault| match &fault.kind {
             FaultKind::ClockDrift { ppm, .. } => Some(ppm),
             _ => None,
         });
         let drifts = self.cluster.drift_ppm.iter().chain(fault_drifts);
-        TokenRules {
+        SimpleTokenSettings {
             ttl_ms: self.tokens.ttl_ms,
             per_user_max: self.tokens.per_user_max,
             total_max: self.tokens.total_max,

@@ -9,7 +9,7 @@
 
 use super::evidence::{AgreedLogEntry, IndexedHistory};
 use super::findings::CheckFindings;
-use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, Op, V2Ask, What};
+use crate::record::{Event, FORCE_NEW_CLUSTER_FAULT, HistoryEventKind, Op, V2Ask};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -104,7 +104,7 @@ pub(super) fn check(evidence: &IndexedHistory<'_>, findings: &mut CheckFindings)
     let events = &evidence.history.events;
     if !events
         .iter()
-        .any(|event| matches!(event.what, What::AuditLog { .. }))
+        .any(|event| matches!(event.what, HistoryEventKind::AuditLog { .. }))
     {
         return;
     }
@@ -129,18 +129,18 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
     let mut members: BTreeMap<u64, MemberAuditEvents<'_>> = BTreeMap::new();
     for (event, Event { at_us, what }) in events.iter().enumerate() {
         match what {
-            What::Started { member, index } => {
+            HistoryEventKind::Started { member, index } => {
                 members.entry(*member).or_default().restart(*index, *at_us)
             }
-            What::Applied(applied) => {
+            HistoryEventKind::Applied(applied) => {
                 let member = members.entry(applied.member).or_default();
                 member.advance(applied.index, false, *at_us);
             }
-            What::Installed(installed) => {
+            HistoryEventKind::Installed(installed) => {
                 let member = members.entry(installed.member).or_default();
                 member.advance(installed.index, true, *at_us);
             }
-            What::Fault { what } => {
+            HistoryEventKind::Fault { what } => {
                 // After `--force-new-cluster`, the history omits what the member applied once the old cluster's log had
                 // diverged. A higher applied index at its next start therefore does not prove that it installed a
                 // snapshot.
@@ -152,7 +152,7 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
                     members.entry(member).or_default().has_had_disk_fault = true;
                 }
             }
-            What::AuditLagged {
+            HistoryEventKind::AuditLagged {
                 member,
                 first_index,
                 index,
@@ -162,7 +162,7 @@ fn events_by_member(events: &[Event]) -> BTreeMap<u64, MemberAuditEvents<'_>> {
                     member.excused.push(*first_index..=*index);
                 }
             }
-            What::AuditLog { member, lines } => {
+            HistoryEventKind::AuditLog { member, lines } => {
                 let member = members.entry(*member).or_default();
                 member.lines.extend(lines.iter().map(String::as_str));
                 member.read = Some((event, *at_us));

@@ -1,7 +1,7 @@
 //! Finds the periods in which the cluster was stable: no fault was active, there was a leader, and no member had just
 //! restarted or changed its role. Timing guarantees apply only in these periods.
 
-use crate::record::{Event, History, What};
+use crate::record::{Event, History, HistoryEventKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time that the checker allows a fault-free cluster for one action, in microseconds. Such actions are committing a log
@@ -146,20 +146,20 @@ impl ClusterStabilityTracker {
 
     /// Updates the set of current leaders and the set of active faults from the event `what`. Returns whether the event
     /// affects the cluster's stability.
-    fn observe(&mut self, what: &What) -> bool {
+    fn observe(&mut self, what: &HistoryEventKind) -> bool {
         match what {
-            What::Role { member, leader, .. } => {
+            HistoryEventKind::Role { member, leader, .. } => {
                 if *leader {
                     self.leaders.insert(*member);
                 } else {
                     self.leaders.remove(member);
                 }
             }
-            What::Started { member, .. } => {
+            HistoryEventKind::Started { member, .. } => {
                 self.leaders.remove(member);
             }
-            What::Fault { what } => self.observe_fault(what),
-            What::Healed => {
+            HistoryEventKind::Fault { what } => self.observe_fault(what),
+            HistoryEventKind::Healed => {
                 self.faults.clear();
                 self.unknown = false;
             }
@@ -232,8 +232,8 @@ impl ClusterStabilityTracker {
 /// Returns the length of an injected delay in microseconds, or `None` if the event does not report such a delay. The
 /// simulator injects these delays at named points in a member's code (see `sim/src/run/delay_windows.rs`). No separate
 /// event reports the end of the delay.
-fn injected_delay_us(what: &What) -> Option<u64> {
-    let What::Fault { what } = what else {
+fn injected_delay_us(what: &HistoryEventKind) -> Option<u64> {
+    let HistoryEventKind::Fault { what } = what else {
         return None;
     };
     let (_, length) = what.strip_prefix("hold ")?.rsplit_once(" for ")?;
@@ -258,8 +258,8 @@ mod tests {
     /// Builds a history from `events` and asserts when the cluster is unstable. `expected[i]` is `true` if the cluster
     /// must be unstable just after `events[i]`, and `false` if it must be stable. The events are one second apart, and
     /// member 1 is the leader from the start.
-    fn check(events: &[What], expected: &[bool]) {
-        let leads = What::Role {
+    fn check(events: &[HistoryEventKind], expected: &[bool]) {
+        let leads = HistoryEventKind::Role {
             member: 1,
             term: 1,
             leader: true,
@@ -284,8 +284,8 @@ mod tests {
         assert_eq!(actual, expected);
     }
 
-    fn fault(what: &str) -> What {
-        What::Fault { what: what.into() }
+    fn fault(what: &str) -> HistoryEventKind {
+        HistoryEventKind::Fault { what: what.into() }
     }
 
     #[test]
@@ -316,12 +316,12 @@ mod tests {
             fault("restart n3"),
             fault("heal"),
             fault("something new"),
-            What::Healed,
+            HistoryEventKind::Healed,
         ];
         check(&events, &[true, true, false, true, false]);
         let slow = "slow n1 -> n2, bursts of 5 to 9 ms";
         check(
-            &[fault(slow), fault("heal"), What::Healed],
+            &[fault(slow), fault("heal"), HistoryEventKind::Healed],
             &[true, true, false],
         );
     }
@@ -334,12 +334,12 @@ mod tests {
 
     #[test]
     fn cluster_without_a_leader_is_not_stable() {
-        let role = |member, leader| What::Role {
+        let role = |member, leader| HistoryEventKind::Role {
             member,
             term: 2,
             leader,
         };
-        let started = What::Started {
+        let started = HistoryEventKind::Started {
             member: 2,
             index: 0,
         };
@@ -351,12 +351,16 @@ mod tests {
 
     #[test]
     fn stable_period_ends_at_the_next_fault_or_the_end_of_the_history() {
-        let leads = What::Role {
+        let leads = HistoryEventKind::Role {
             member: 1,
             term: 1,
             leader: true,
         };
-        let events = [(5, leads), (9, What::Healed), (20, fault("kill n1"))];
+        let events = [
+            (5, leads),
+            (9, HistoryEventKind::Healed),
+            (20, fault("kill n1")),
+        ];
         let events = events.map(|(at_us, what)| Event { at_us, what });
         let disturbances = ClusterInstabilityPeriods::of(&History {
             header: crate::record::Header::default(),

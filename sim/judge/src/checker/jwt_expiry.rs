@@ -7,7 +7,7 @@
 use super::evidence::{ClientCall, EventPosition, IndexedHistory, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
-use crate::record::{Op, Signed};
+use crate::record::{IssuedJwt, Op};
 
 /// Tolerance for comparisons with a member's clock, in microseconds. A tolerance is needed for two reasons. A member
 /// does not read its clock at exactly the time that the history records. The history also rounds times to whole
@@ -80,7 +80,10 @@ fn check_use(
 }
 
 /// Returns a violation if a login issued a JWT whose expiry time does not match the configured TTL.
-fn check_issued_ttl(evidence: &IndexedHistory<'_>, signed: &Signed) -> Option<PropertyViolation> {
+fn check_issued_ttl(
+    evidence: &IndexedHistory<'_>,
+    signed: &IssuedJwt,
+) -> Option<PropertyViolation> {
     let login = evidence.run.call(signed.call);
     let (end, _) = login.returned?;
     let rules = evidence.history.header.signed.as_ref();

@@ -10,7 +10,7 @@ use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory,
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
-use crate::record::{History, Op, Outcome, TokenRules, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
 /// Lease TTL, in seconds, above which the server may write lease checkpoints. A checkpoint stores the lease's remaining
@@ -67,7 +67,7 @@ fn lease_restarts(history: &History) -> BTreeMap<u64, u64> {
         return BTreeMap::new();
     }
     let elections = history.events.iter().filter_map(|event| match event.what {
-        What::Role { term, leader, .. } if leader => Some((term, event.at_us)),
+        HistoryEventKind::Role { term, leader, .. } if leader => Some((term, event.at_us)),
         _ => None,
     });
     elections.collect()
@@ -90,7 +90,7 @@ struct TrackedLease<'r, 'h> {
 
 impl TrackedLease<'_, '_> {
     /// Returns the shortest and longest time that the lease may live without a renewal, in microseconds.
-    fn lifetime_bounds(&self, rules: TokenRules) -> (u64, u64) {
+    fn lifetime_bounds(&self, rules: SimpleTokenSettings) -> (u64, u64) {
         let own_us = u128::from(self.ttl.unsigned_abs()) * u128::from(SECOND_US);
         let (least, most) = drift_bounds(own_us, rules);
         let rounding = if self.ttl > CHECKPOINT_MIN_TTL_SECS {
@@ -106,7 +106,7 @@ impl TrackedLease<'_, '_> {
 /// expires too early or too late.
 struct LeaseTracker<'r, 'h> {
     disturbances: ClusterInstabilityPeriods,
-    rules: TokenRules,
+    rules: SimpleTokenSettings,
     /// Time at which each raft term's leader was elected, in microseconds, keyed by term. At that time, the leader must
     /// reset the remaining time of every lease to its full TTL. The map is empty if the history does not require this
     /// reset.

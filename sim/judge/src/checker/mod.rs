@@ -47,7 +47,7 @@ mod watches;
 #[cfg(test)]
 mod tests;
 
-pub use staleness::Staleness;
+pub use staleness::RevokedAccessStats;
 #[cfg(test)]
 pub(crate) use statistics::{CallCounts, count};
 
@@ -82,7 +82,7 @@ impl<'h> ParsedHistory<'h> {
 
     /// Checks the clients' calls against the events that the members recorded, such as applied log entries. Returns the
     /// verdict, and measurements of how long a revoked permission or token remained usable.
-    pub(crate) fn check(&self) -> (Verdict, Staleness) {
+    pub(crate) fn check(&self) -> (Verdict, RevokedAccessStats) {
         let mut findings = CheckFindings::default();
         let evidence = IndexedHistory::gather(self.history, &self.run, &mut findings);
         let mut rejections = RejectedCallChecker::of(&evidence, &mut findings);

@@ -5,7 +5,7 @@ use super::evidence::{ClientCall, IndexedHistory, describe};
 use super::findings::CheckFindings;
 use super::pass::RaftLogReplayState;
 use crate::model::WatcherIdentity;
-use crate::record::{Op, Outcome, Pair};
+use crate::record::{Op, Outcome, ReturnedKeyValue};
 use crate::words;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -23,7 +23,7 @@ struct OpenElectionObserveCall {
     watcher: WatcherIdentity,
     /// The responses that this Observe call should receive, in order. Each response is the key-value pair of the
     /// election's leader. There is one element for each change of the leader or its value since the call began.
-    leaders: Vec<Pair>,
+    leaders: Vec<ReturnedKeyValue>,
     /// Number of elements at the start of `leaders` that the Observe call is allowed to receive. The remaining elements
     /// were written after the caller lost read permission.
     permitted_len: usize,
@@ -103,7 +103,7 @@ impl OpenElectionObserveCall {
     fn find_violation(
         &self,
         call: &ClientCall<'_>,
-        received: &[Pair],
+        received: &[ReturnedKeyValue],
     ) -> Option<(&'static str, String)> {
         let call = describe::call(call);
         let wrong = received

@@ -3,7 +3,7 @@
 
 use super::evidence::{ClientCall, IndexedHistory};
 use crate::model::{AuthAccounts, ReferenceModel};
-use crate::record::{Op, What};
+use crate::record::{HistoryEventKind, Op};
 use std::collections::BTreeSet;
 
 /// An accepted auth change: its log index and the call that made it.
@@ -121,7 +121,7 @@ fn initial_members(evidence: &IndexedHistory<'_>) -> BTreeSet<u64> {
         .events
         .iter()
         .filter_map(|event| match event.what {
-            What::Started { member, .. } => Some(member),
+            HistoryEventKind::Started { member, .. } => Some(member),
             _ => None,
         });
     let (mut members, mut added): (BTreeSet<u64>, _) = (started.collect(), BTreeSet::new());

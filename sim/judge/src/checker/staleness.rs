@@ -6,7 +6,7 @@
 use super::evidence::{IndexedHistory, describe, log_position};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::view_reads::ReadAfterRevocation;
-use crate::record::{Event, What};
+use crate::record::{Event, HistoryEventKind};
 
 /// Maximum time for which a lagging member may keep serving reads with access that has been revoked, in microseconds.
 /// The time starts when all faults are healed, or when the revocation is acknowledged if that is later.
@@ -21,7 +21,7 @@ const AFTER_HEALING_MAX_US: u64 = 10_000_000;
 /// A revocation is any change that removes a permission or invalidates a token. Examples are a password change, the
 /// deletion of a user and the expiry of a token.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Staleness {
+pub struct RevokedAccessStats {
     /// Longest time for which revoked access stayed usable, in milliseconds. The time starts when the revocation is
     /// acknowledged. It ends when a client sends a read that still succeeds with the revoked access.
     pub max_ms: u64,
@@ -42,14 +42,14 @@ pub(super) fn measure(
     evidence: &IndexedHistory<'_>,
     stale: &[ReadAfterRevocation],
     findings: &mut CheckFindings,
-) -> Staleness {
-    let mut staleness = Staleness::default();
+) -> RevokedAccessStats {
+    let mut staleness = RevokedAccessStats::default();
     if stale.is_empty() {
         return staleness;
     }
     let answered = acknowledged_indices(evidence);
     let mut events = evidence.history.events.iter();
-    let healed = events.find(|e| e.what == What::Healed);
+    let healed = events.find(|e| e.what == HistoryEventKind::Healed);
     for ReadAfterRevocation {
         call,
         revoked_at: since,
@@ -95,7 +95,7 @@ pub(super) fn measure(
 fn acknowledged_indices(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {
-        let What::Return { call, .. } = what else {
+        let HistoryEventKind::Return { call, .. } = what else {
             continue;
         };
         let call = evidence.run.call(*call);

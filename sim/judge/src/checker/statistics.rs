@@ -1,7 +1,7 @@
 //! Counts calls by outcome, so that tests can verify that generated histories contain a useful mix of outcomes.
 
 use crate::model::Refusal;
-use crate::record::{History, Op, Outcome, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 
 /// Number of calls in a history, by outcome.
@@ -30,12 +30,12 @@ pub(crate) fn count(history: &History) -> CallCounts {
     let mut is_login = BTreeMap::new();
     for event in &history.events {
         match &event.what {
-            What::Invoke { call, op, .. } => {
+            HistoryEventKind::Invoke { call, op, .. } => {
                 counts.calls += 1;
                 counts.unknown += 1; // Until the call returns.
                 is_login.insert(*call, matches!(**op, Op::Login { .. }));
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 if let Some(is_login) = is_login.remove(call) {
                     counts.add_outcome(is_login, outcome);
                 }

@@ -9,7 +9,7 @@ use super::evidence::{AgreedLogEntry, ClientCall, EventPosition, IndexedHistory,
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::{RaftLogReplayState, TokenUse};
 use crate::model::IssuedToken;
-use crate::record::{TokenNote, TokenRules};
+use crate::record::{RefreshedOrExpiredToken, SimpleTokenSettings};
 use std::collections::BTreeMap;
 
 /// Tolerance for rounding errors, in microseconds. The members' clocks count whole milliseconds, so a member may reach
@@ -34,7 +34,7 @@ struct TokenTimeLimits {
 }
 
 impl TokenTimeLimits {
-    fn of(rules: TokenRules) -> TokenTimeLimits {
+    fn of(rules: SimpleTokenSettings) -> TokenTimeLimits {
         let quarters =
             |count: u128| drift_bounds(u128::from(rules.ttl_ms) * 1000 * count / 4, rules);
         TokenTimeLimits {
@@ -48,7 +48,7 @@ impl TokenTimeLimits {
 /// Converts a duration on a member's drifting clock to the simulator's virtual time. `own_us` is the duration on the
 /// member's clock. Returns the shortest and the longest virtual time that this duration can take. All values are in
 /// microseconds.
-pub(super) fn drift_bounds(own_us: u128, rules: TokenRules) -> (u64, u64) {
+pub(super) fn drift_bounds(own_us: u128, rules: SimpleTokenSettings) -> (u64, u64) {
     let drift = rules.drift_ppm.min(MILLION - 1);
     let by = |clock: u64| {
         let us = own_us * u128::from(MILLION) / u128::from(clock);
@@ -235,7 +235,7 @@ fn refresh_times(pass: &RaftLogReplayState<'_>) -> BTreeMap<u64, Vec<u64>> {
             reports.entry(login).or_default().push(at_us);
         }
         if entry.applied.kind == "token-refresh" {
-            for TokenNote { login_index, .. } in &entry.applied.tokens {
+            for RefreshedOrExpiredToken { login_index, .. } in &entry.applied.tokens {
                 if let Some(login) = logins.get(login_index) {
                     reports.entry(*login).or_default().push(at_us);
                 }

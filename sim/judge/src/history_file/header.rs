@@ -1,7 +1,7 @@
 //! Parses and validates the header line of a history file.
 
 use super::line_error::HistoryFileLineError;
-use crate::record::{FORMAT, FORMAT_VERSION, Header, Retention};
+use crate::record::{FORMAT, FORMAT_VERSION, Header, RecordedCompactionRetention};
 use serde::Deserialize;
 
 /// Maximum number of members in a history. It is far above the size of any real cluster.
@@ -97,7 +97,10 @@ fn find_invalid_field(header: &Header) -> Option<(&'static str, String)> {
             return Some(("verify_only", what));
         }
     }
-    if let Some(Retention::TimeMs(0) | Retention::Revisions(0)) = header.retention {
+    if let Some(
+        RecordedCompactionRetention::TimeMs(0) | RecordedCompactionRetention::Revisions(0),
+    ) = header.retention
+    {
         let what = "must be at least 1".to_owned();
         return Some(("retention", what));
     }

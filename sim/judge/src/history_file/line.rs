@@ -4,7 +4,8 @@
 //! would buffer each line again and lose the column numbers.
 
 use crate::record::{
-    Applied, Event, Failure, Installed, LeaseNote, Messages, Op, Outcome, Signed, TokenNote, What,
+    EntryAppliedEvent, Event, Failure, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op,
+    Outcome, RaftMessageGroup, RefreshedOrExpiredToken, SnapshotInstalledEvent,
 };
 use crate::text::Text;
 use serde::Deserialize;
@@ -66,8 +67,8 @@ pub(super) struct EventLine {
     compacted: Option<u32>,
     kv_revision: Option<i64>,
     digest: Option<u64>,
-    tokens: Option<Box<[TokenNote]>>,
-    lease: Option<Box<LeaseNote>>,
+    tokens: Option<Box<[RefreshedOrExpiredToken]>>,
+    lease: Option<Box<LeaseExpiryDetails>>,
     leader: Option<bool>,
     what: Option<String>,
     kv_hash: Option<u32>,
@@ -80,7 +81,7 @@ pub(super) struct EventLine {
     signing_key: Option<u64>,
     ahead_us: Option<i64>,
     drift_ppm: Option<i64>,
-    messages: Option<Box<[Messages]>>,
+    messages: Option<Box<[RaftMessageGroup]>>,
     lines: Option<Box<[String]>>,
     failure: Option<Box<Failure>>,
 }
@@ -108,73 +109,73 @@ impl EventLine {
         }
     }
 
-    fn take_what(&mut self) -> Result<What, String> {
+    fn take_what(&mut self) -> Result<HistoryEventKind, String> {
         Ok(match self.event {
-            EventKind::Invoke => What::Invoke {
+            EventKind::Invoke => HistoryEventKind::Invoke {
                 call: take_required("call", &mut self.call)?,
                 client: take_required("client", &mut self.client)?,
                 member: self.take_member()?,
                 token: self.token.take(),
                 op: take_required("op", &mut self.op)?,
             },
-            EventKind::Return => What::Return {
+            EventKind::Return => HistoryEventKind::Return {
                 call: take_required("call", &mut self.call)?,
                 outcome: take_required("outcome", &mut self.outcome)?,
             },
-            EventKind::Proposed => What::Proposed {
+            EventKind::Proposed => HistoryEventKind::Proposed {
                 member: self.take_member()?,
                 call: take_required("call", &mut self.call)?,
                 request_id: take_required("request_id", &mut self.request_id)?,
             },
-            EventKind::Served => What::Served {
+            EventKind::Served => HistoryEventKind::Served {
                 member: self.take_member()?,
                 call: take_required("call", &mut self.call)?,
                 index: take_required("index", &mut self.index)?,
             },
-            EventKind::Applied => What::Applied(Box::new(self.take_applied()?)),
-            EventKind::Started => What::Started {
+            EventKind::Applied => HistoryEventKind::Applied(Box::new(self.take_applied()?)),
+            EventKind::Started => HistoryEventKind::Started {
                 member: self.take_member()?,
                 index: take_required("index", &mut self.index)?,
             },
-            EventKind::Truncated => What::Truncated {
+            EventKind::Truncated => HistoryEventKind::Truncated {
                 member: self.take_member()?,
                 first_index: take_required("first_index", &mut self.first_index)?,
             },
-            EventKind::SnapshotSent => What::SnapshotSent {
+            EventKind::SnapshotSent => HistoryEventKind::SnapshotSent {
                 member: self.take_member()?,
                 to: take_required("to", &mut self.to)?,
                 index: take_required("index", &mut self.index)?,
             },
-            EventKind::Installed => What::Installed(Box::new(self.take_installed()?)),
-            EventKind::Compared => What::Compared {
+            EventKind::Installed => HistoryEventKind::Installed(Box::new(self.take_installed()?)),
+            EventKind::Compared => HistoryEventKind::Compared {
                 member: self.take_member()?,
                 index: take_required("index", &mut self.index)?,
                 equal: take_required("equal", &mut self.equal)?,
             },
-            EventKind::Role => What::Role {
+            EventKind::Role => HistoryEventKind::Role {
                 member: self.take_member()?,
                 term: take_required("term", &mut self.term)?,
                 leader: take_required("leader", &mut self.leader)?,
             },
-            EventKind::Fault => What::Fault {
+            EventKind::Fault => HistoryEventKind::Fault {
                 what: take_required("what", &mut self.what)?,
             },
-            EventKind::Certified => What::Certified {
+            EventKind::Certified => HistoryEventKind::Certified {
                 client: take_required("client", &mut self.client)?,
                 user: take_required("user", &mut self.user)?,
             },
-            EventKind::Signed => What::Signed(Box::new(self.take_signed()?)),
+            EventKind::Signed => HistoryEventKind::Signed(Box::new(self.take_signed()?)),
             EventKind::SignedWith => self.take_signed_with()?,
             EventKind::KeysLoaded => self.take_keys_loaded()?,
             EventKind::Clock => self.take_clock()?,
-            EventKind::Healed => What::Healed,
+            EventKind::Healed => HistoryEventKind::Healed,
             EventKind::Probe => self.take_probe()?,
-            EventKind::Messages => What::Messages {
+            EventKind::Messages => HistoryEventKind::Messages {
                 messages: take_required("messages", &mut self.messages)?,
             },
             EventKind::AuditLog => self.take_audit_log()?,
             EventKind::AuditLagged => self.take_audit_lagged()?,
-            EventKind::Over => What::Over {
+            EventKind::Over => HistoryEventKind::Over {
                 failure: self.failure.take(),
             },
         })
@@ -184,23 +185,23 @@ impl EventLine {
         take_required("member", &mut self.member)
     }
 
-    fn take_audit_log(&mut self) -> Result<What, String> {
-        Ok(What::AuditLog {
+    fn take_audit_log(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::AuditLog {
             member: self.take_member()?,
             lines: take_required("lines", &mut self.lines)?,
         })
     }
 
-    fn take_audit_lagged(&mut self) -> Result<What, String> {
-        Ok(What::AuditLagged {
+    fn take_audit_lagged(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::AuditLagged {
             member: self.take_member()?,
             first_index: take_required("first_index", &mut self.first_index)?,
             index: take_required("index", &mut self.index)?,
         })
     }
 
-    fn take_probe(&mut self) -> Result<What, String> {
-        Ok(What::Probe {
+    fn take_probe(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::Probe {
             member: self.take_member()?,
             index: take_required("index", &mut self.index)?,
             kv_hash: take_required("kv_hash", &mut self.kv_hash)?,
@@ -209,8 +210,8 @@ impl EventLine {
         })
     }
 
-    fn take_signed(&mut self) -> Result<Signed, String> {
-        Ok(Signed {
+    fn take_signed(&mut self) -> Result<IssuedJwt, String> {
+        Ok(IssuedJwt {
             call: take_required("call", &mut self.call)?,
             user: take_required("user", &mut self.user)?,
             revision: take_required("revision", &mut self.revision)?,
@@ -219,23 +220,23 @@ impl EventLine {
         })
     }
 
-    fn take_clock(&mut self) -> Result<What, String> {
-        Ok(What::Clock {
+    fn take_clock(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::Clock {
             member: self.take_member()?,
             ahead_us: take_required("ahead_us", &mut self.ahead_us)?,
             drift_ppm: take_required("drift_ppm", &mut self.drift_ppm)?,
         })
     }
 
-    fn take_signed_with(&mut self) -> Result<What, String> {
-        Ok(What::SignedWith {
+    fn take_signed_with(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::SignedWith {
             call: take_required("call", &mut self.call)?,
             signing_key: take_required("signing_key", &mut self.signing_key)?,
         })
     }
 
-    fn take_keys_loaded(&mut self) -> Result<What, String> {
-        Ok(What::KeysLoaded {
+    fn take_keys_loaded(&mut self) -> Result<HistoryEventKind, String> {
+        Ok(HistoryEventKind::KeysLoaded {
             member: self.take_member()?,
             oldest_key: take_required("oldest_key", &mut self.oldest_key)?,
             newest_key: take_required("newest_key", &mut self.newest_key)?,
@@ -243,8 +244,8 @@ impl EventLine {
         })
     }
 
-    fn take_installed(&mut self) -> Result<Installed, String> {
-        Ok(Installed {
+    fn take_installed(&mut self) -> Result<SnapshotInstalledEvent, String> {
+        Ok(SnapshotInstalledEvent {
             member: self.take_member()?,
             index: take_required("index", &mut self.index)?,
             term: take_required("term", &mut self.term)?,
@@ -255,8 +256,8 @@ impl EventLine {
         })
     }
 
-    fn take_applied(&mut self) -> Result<Applied, String> {
-        Ok(Applied {
+    fn take_applied(&mut self) -> Result<EntryAppliedEvent, String> {
+        Ok(EntryAppliedEvent {
             member: self.take_member()?,
             index: take_required("index", &mut self.index)?,
             term: take_required("term", &mut self.term)?,

@@ -5,8 +5,10 @@
 use super::line_error::column_of;
 use super::*;
 use crate::record::{
-    Applied, Event, FORMAT_VERSION, Header, Installed, MessageEnd, Messages, Op, Outcome,
-    Retention, Signed, SignedRules, TokenNote, TokenRules, What,
+    ClusterJwtSettings, EntryAppliedEvent, Event, FORMAT_VERSION, Header, HistoryEventKind,
+    IssuedJwt, Op, Outcome, RaftMessageDeliveryOutcome, RaftMessageGroup,
+    RecordedCompactionRetention, RefreshedOrExpiredToken, SimpleTokenSettings,
+    SnapshotInstalledEvent,
 };
 
 const HEADER: &str =
@@ -37,7 +39,7 @@ fn assert_error(lines: &[&str], expected: &str) {
     assert_eq!(error(text.as_bytes()), expected);
 }
 
-fn client_events() -> Vec<What> {
+fn client_events() -> Vec<HistoryEventKind> {
     let put = Op::Put {
         key: "a\n\"\0é".into(),
         value: "v".into(),
@@ -45,11 +47,11 @@ fn client_events() -> Vec<What> {
         lease: 0,
     };
     vec![
-        What::Started {
+        HistoryEventKind::Started {
             member: 1,
             index: 0,
         },
-        What::Invoke {
+        HistoryEventKind::Invoke {
             call: u64::MAX - 1,
             client: "b".into(),
             member: 3,
@@ -59,14 +61,14 @@ fn client_events() -> Vec<What> {
                 password: "p".into(),
             }),
         },
-        What::Return {
+        HistoryEventKind::Return {
             call: u64::MAX - 1,
             outcome: Outcome::Refused {
                 code: "FailedPrecondition".into(),
                 message: "m".into(),
             },
         },
-        What::Invoke {
+        HistoryEventKind::Invoke {
             call: u64::MAX,
             client: "a".into(),
             member: 1,
@@ -77,15 +79,15 @@ fn client_events() -> Vec<What> {
                 failure: vec![],
             }),
         },
-        What::Return {
+        HistoryEventKind::Return {
             call: u64::MAX,
             outcome: Outcome::Ok(Box::default()),
         },
-        What::Certified {
+        HistoryEventKind::Certified {
             client: "a".into(),
             user: "u".into(),
         },
-        What::Signed(Box::new(Signed {
+        HistoryEventKind::Signed(Box::new(IssuedJwt {
             call: u64::MAX,
             user: "u".into(),
             revision: u64::MAX,
@@ -95,8 +97,8 @@ fn client_events() -> Vec<What> {
     ]
 }
 
-fn member_events() -> Vec<What> {
-    let login = Applied {
+fn member_events() -> Vec<HistoryEventKind> {
+    let login = EntryAppliedEvent {
         member: 1,
         index: 3,
         term: 2,
@@ -113,83 +115,83 @@ fn member_events() -> Vec<What> {
         tokens: Box::default(),
         lease: None,
     };
-    let expiry = Applied {
+    let expiry = EntryAppliedEvent {
         index: 4,
         request_id: u64::MAX,
         kind: "token-expire".into(),
-        tokens: vec![TokenNote {
+        tokens: vec![RefreshedOrExpiredToken {
             login_index: 3,
             refresh_count: 1,
         }]
         .into(),
         ..login.clone()
     };
-    let compaction = Applied {
+    let compaction = EntryAppliedEvent {
         index: 5,
         kind: "auto-compact".into(),
         compacted: u32::MAX,
         ..login.clone()
     };
     vec![
-        What::Applied(Box::new(login)),
-        What::Applied(Box::new(expiry)),
-        What::Applied(Box::new(compaction)),
-        What::Proposed {
+        HistoryEventKind::Applied(Box::new(login)),
+        HistoryEventKind::Applied(Box::new(expiry)),
+        HistoryEventKind::Applied(Box::new(compaction)),
+        HistoryEventKind::Proposed {
             member: 1,
             call: u64::MAX,
             request_id: 1,
         },
-        What::Served {
+        HistoryEventKind::Served {
             member: 1,
             call: u64::MAX,
             index: u64::MAX,
         },
-        What::Role {
+        HistoryEventKind::Role {
             member: 3,
             term: 2,
             leader: false,
         },
-        What::Fault {
+        HistoryEventKind::Fault {
             what: "kill n2".into(),
         },
-        What::Probe {
+        HistoryEventKind::Probe {
             member: 1,
             index: 4,
             kv_hash: u32::MAX,
             auth_hash: u64::MAX,
             digest: 0,
         },
-        What::SignedWith {
+        HistoryEventKind::SignedWith {
             call: 1,
             signing_key: 2,
         },
-        What::KeysLoaded {
+        HistoryEventKind::KeysLoaded {
             member: 1,
             oldest_key: 1,
             newest_key: 3,
             signing_key: 2,
         },
-        What::Clock {
+        HistoryEventKind::Clock {
             member: 1,
             ahead_us: i64::MIN,
             drift_ppm: -3,
         },
-        What::Healed,
+        HistoryEventKind::Healed,
     ]
 }
 
-fn snapshot_events() -> Vec<What> {
+fn snapshot_events() -> Vec<HistoryEventKind> {
     vec![
-        What::Truncated {
+        HistoryEventKind::Truncated {
             member: 2,
             first_index: 3,
         },
-        What::SnapshotSent {
+        HistoryEventKind::SnapshotSent {
             member: 2,
             to: 3,
             index: u64::MAX,
         },
-        What::Installed(Box::new(Installed {
+        HistoryEventKind::Installed(Box::new(SnapshotInstalledEvent {
             member: 3,
             index: 9,
             term: 2,
@@ -198,25 +200,25 @@ fn snapshot_events() -> Vec<What> {
             kv_revision: 5,
             digest: u64::MAX,
         })),
-        What::Compared {
+        HistoryEventKind::Compared {
             member: 3,
             index: 9,
             equal: false,
         },
-        What::AuditLagged {
+        HistoryEventKind::AuditLagged {
             member: 3,
             first_index: 4,
             index: 9,
         },
-        What::AuditLog {
+        HistoryEventKind::AuditLog {
             member: 3,
             lines: [r#"{"event":"gap"}"#.to_owned(), "\0torn".to_owned()].into(),
         },
     ]
 }
 
-fn message_events() -> Vec<What> {
-    let messages = Messages {
+fn message_events() -> Vec<HistoryEventKind> {
+    let messages = RaftMessageGroup {
         from: 1,
         to: 3,
         kind: "app".into(),
@@ -225,16 +227,16 @@ fn message_events() -> Vec<What> {
         entries: 4,
         commit: 5,
         sent: vec![
-            (16, MessageEnd::Lost("partition".into())),
-            (16, MessageEnd::Open),
-            (19, MessageEnd::Arrived(u64::MAX)),
+            (16, RaftMessageDeliveryOutcome::Lost("partition".into())),
+            (16, RaftMessageDeliveryOutcome::Open),
+            (19, RaftMessageDeliveryOutcome::Arrived(u64::MAX)),
         ],
     };
-    let none = What::Messages {
+    let none = HistoryEventKind::Messages {
         messages: Box::default(),
     };
     let messages = Box::new([messages]);
-    vec![What::Messages { messages }, none]
+    vec![HistoryEventKind::Messages { messages }, none]
 }
 
 #[test]
@@ -248,12 +250,12 @@ fn saved_history_loads_unchanged() {
         bug: Some("authn-changepw-toctou/a".into()),
         commit: Some("1a2b3c4-dirty".into()),
         members: 3,
-        tokens: TokenRules::default(),
-        signed: Some(SignedRules {
+        tokens: SimpleTokenSettings::default(),
+        signed: Some(ClusterJwtSettings {
             ttl_s: 7,
             verify_only: vec![3],
         }),
-        retention: Some(Retention::TimeMs(u64::MAX)),
+        retention: Some(RecordedCompactionRetention::TimeMs(u64::MAX)),
         leader_restarts_leases: true,
         rules: Some(crate::record::RuleSet::Etcd),
     };

@@ -3,7 +3,7 @@
 
 use super::event::{JepsenEvent, JepsenEventType};
 use super::parse_error::JepsenParseError;
-use crate::linearizability::{History, Model, Pending};
+use crate::linearizability::{History, Model, PendingCallHandle};
 use std::collections::BTreeMap;
 
 /// Result of a call, according to the Jepsen `:ok` or `:fail` event that completed it.
@@ -37,7 +37,7 @@ pub(super) fn build_history<M: Model>(
 ) -> Result<History<M>, JepsenParseError> {
     let mut lines = LineCounter::of(text, events);
     let mut history = History::counted_in(if lines.is_some() { "line" } else { "event" });
-    let mut in_progress: BTreeMap<&str, (&JepsenEvent<'_>, Pending)> = BTreeMap::new();
+    let mut in_progress: BTreeMap<&str, (&JepsenEvent<'_>, PendingCallHandle)> = BTreeMap::new();
     let mut last_index = None;
     for event in events {
         if let Some(lines) = &mut lines {

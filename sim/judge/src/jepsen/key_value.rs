@@ -5,7 +5,9 @@ use super::edn::{EdnValue, EdnValueWithOffset};
 use super::event::{JepsenEvent, JepsenEventType};
 use super::keys::key;
 use super::parse_error::JepsenParseError;
-use crate::objects::{Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall};
+use crate::objects::{
+    AppendableString, KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse,
+};
 
 /// Decodes Jepsen's `:get`, `:put` and `:append` events as calls to a key-value store.
 pub(super) struct KeyValueEventDecoder;
@@ -13,9 +15,9 @@ pub(super) struct KeyValueEventDecoder;
 impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
     fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<KeyValueCall, JepsenParseError> {
         let act = match event.f.as_ref() {
-            "put" => KeyValueAct::Put(content(event.required_value()?)),
-            "append" => KeyValueAct::Append(content(event.required_value()?)),
-            _ => KeyValueAct::Get,
+            "put" => KeyValueOperation::Put(content(event.required_value()?)),
+            "append" => KeyValueOperation::Append(content(event.required_value()?)),
+            _ => KeyValueOperation::Get,
         };
         let key = key(event);
         Ok(KeyValueCall { key, act })
@@ -25,23 +27,23 @@ impl JepsenEventDecoder<KeyValue> for KeyValueEventDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<JepsenCallResult<KeyValueAnswer>, JepsenParseError> {
+    ) -> Result<JepsenCallResult<KeyValueResponse>, JepsenParseError> {
         if ended.stage == JepsenEventType::Fail {
             return Ok(JepsenCallResult::Withdrawn);
         }
         Ok(JepsenCallResult::Answer(match begun.f.as_ref() {
-            "get" => KeyValueAnswer::Value(content(ended.required_value()?)),
-            _ => KeyValueAnswer::Done,
+            "get" => KeyValueResponse::Value(content(ended.required_value()?)),
+            _ => KeyValueResponse::Done,
         }))
     }
 }
 
 /// Converts an EDN value to the string that is stored under a key. Some stores return `nil` for a missing key, so `nil`
 /// becomes the empty string.
-fn content(form: &EdnValueWithOffset<'_>) -> Content {
+fn content(form: &EdnValueWithOffset<'_>) -> AppendableString {
     match &form.kind {
-        _ if form.is_nil() => Content::default(),
-        EdnValue::Text(text) => Content::from(text.as_ref()),
-        _ => Content::from(form.canonical().as_ref()),
+        _ if form.is_nil() => AppendableString::default(),
+        EdnValue::Text(text) => AppendableString::from(text.as_ref()),
+        _ => AppendableString::from(form.canonical().as_ref()),
     }
 }

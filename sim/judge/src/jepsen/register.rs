@@ -6,7 +6,7 @@ use super::event::{JepsenEvent, JepsenEventType, abbreviate};
 use super::format::HistoryFormat;
 use super::keys::key;
 use super::parse_error::JepsenParseError;
-use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
+use crate::objects::{Register, RegisterCall, RegisterOperation, RegisterResponse};
 use crate::text::Text;
 
 /// Decodes Jepsen's `:read`, `:write` and `:cas` events as calls to a register. The field holds the file format of the
@@ -16,16 +16,16 @@ pub(super) struct RegisterEventDecoder(pub(super) HistoryFormat);
 impl JepsenEventDecoder<Register> for RegisterEventDecoder {
     fn decode_call(&self, event: &JepsenEvent<'_>) -> Result<RegisterCall, JepsenParseError> {
         let act = match event.f.as_ref() {
-            "write" => RegisterAct::Write(value(event.required_value()?)),
+            "write" => RegisterOperation::Write(value(event.required_value()?)),
             "cas" => {
                 let Some((from, to)) = pair(event.value.as_ref()) else {
                     let at = event.value.as_ref().map_or(event.at, |value| value.at);
                     let what = "`:cas` needs an expected and a new value, such as [1 2]";
                     return Err(JepsenParseError::new(at, what));
                 };
-                RegisterAct::Cas { from, to }
+                RegisterOperation::Cas { from, to }
             }
-            _ => RegisterAct::Read,
+            _ => RegisterOperation::Read,
         };
         let key = key(event);
         Ok(RegisterCall { key, act })
@@ -35,17 +35,17 @@ impl JepsenEventDecoder<Register> for RegisterEventDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<JepsenCallResult<RegisterAnswer>, JepsenParseError> {
+    ) -> Result<JepsenCallResult<RegisterResponse>, JepsenParseError> {
         if ended.stage == JepsenEventType::Fail {
             // In a log, a failed `:cas` with only its two values means that the comparison failed.
             let compared = self.0 == HistoryFormat::Log && begun.f == "cas";
             return Ok(match pair(ended.value.as_ref()).filter(|_| compared) {
-                Some(_) => JepsenCallResult::Answer(RegisterAnswer::Other),
+                Some(_) => JepsenCallResult::Answer(RegisterResponse::Other),
                 None => JepsenCallResult::Withdrawn,
             });
         }
         if begun.f == "read" {
-            return Ok(JepsenCallResult::Answer(RegisterAnswer::Value(value(
+            return Ok(JepsenCallResult::Answer(RegisterResponse::Value(value(
                 ended.required_value()?,
             ))));
         }
@@ -60,7 +60,7 @@ impl JepsenEventDecoder<Register> for RegisterEventDecoder {
                 );
                 Err(JepsenParseError::new(completed.at, what))
             }
-            _ => Ok(JepsenCallResult::Answer(RegisterAnswer::Done)),
+            _ => Ok(JepsenCallResult::Answer(RegisterResponse::Done)),
         }
     }
 }

@@ -6,7 +6,7 @@ use super::edn::EdnValue;
 use super::event::{JepsenEvent, JepsenEventType};
 use super::parse_error::JepsenParseError;
 use super::register::RegisterEventDecoder;
-use crate::objects::{Register, RegisterCall, VersionedAnswer, VersionedRegister};
+use crate::objects::{Register, RegisterCall, VersionedRegister, VersionedRegisterResponse};
 
 /// If every event's value is a `[version value]` pair, splits each pair into the event's version and value. Returns
 /// whether the values were split.
@@ -56,12 +56,12 @@ impl JepsenEventDecoder<VersionedRegister> for VersionedRegisterEventDecoder {
         &self,
         begun: &JepsenEvent<'_>,
         ended: &JepsenEvent<'_>,
-    ) -> Result<JepsenCallResult<VersionedAnswer>, JepsenParseError> {
+    ) -> Result<JepsenCallResult<VersionedRegisterResponse>, JepsenParseError> {
         let version = ended.version;
         Ok(
             match JepsenEventDecoder::<Register>::decode_completion(&self.0, begun, ended)? {
                 JepsenCallResult::Answer(told) => {
-                    JepsenCallResult::Answer(VersionedAnswer { told, version })
+                    JepsenCallResult::Answer(VersionedRegisterResponse { told, version })
                 }
                 JepsenCallResult::Withdrawn => JepsenCallResult::Withdrawn,
             },

@@ -65,7 +65,7 @@ struct BeamSearchState<S> {
 
 impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
     /// Creates a beam search for a linearization of the calls in `part`. Returns `None` if more calls are in progress
-    /// at once than a [`InProgressCallBitSet`] can hold.
+    /// at once than an [`InProgressCallBitSet`] can hold.
     pub(super) fn new(model: &'p M, part: &'p HistoryPartition<'h, M>) -> Option<Self> {
         if part.concurrency() > InProgressCallBitSet::CAPACITY {
             return None;

@@ -20,7 +20,7 @@ pub struct History<M: Model> {
 /// call's outcome is unknown. The call may then have taken effect at any time after it was sent, or not at all.
 #[derive(Debug)]
 #[must_use = "a call without a recorded response has an unknown outcome"]
-pub struct Pending(usize);
+pub struct PendingCallHandle(usize);
 
 /// A call and its outcome, as stored in a history.
 pub(super) struct RecordedCall<M: Model> {
@@ -80,7 +80,7 @@ impl<M: Model> History<M> {
     }
 
     /// Records that a client has sent a call.
-    pub fn invoke(&mut self, client: impl Into<Text>, call: M::Call) -> Pending {
+    pub fn invoke(&mut self, client: impl Into<Text>, call: M::Call) -> PendingCallHandle {
         let (sent, sent_place) = self.next_event();
         self.calls.push(RecordedCall {
             client: client.into(),
@@ -89,14 +89,14 @@ impl<M: Model> History<M> {
             sent_position: sent_place,
             end: CallOutcome::Unknown,
         });
-        Pending(self.calls.len() - 1)
+        PendingCallHandle(self.calls.len() - 1)
     }
 
     /// Records the response to a call.
     ///
     /// # Panics
     /// Panics if `call` comes from another history and is out of range for this one.
-    pub fn answer(&mut self, call: Pending, answer: M::Answer) {
+    pub fn answer(&mut self, call: PendingCallHandle, answer: M::Answer) {
         let (event, place) = self.next_event();
         self.calls[call.0].end = CallOutcome::Answered {
             answer,
@@ -110,7 +110,7 @@ impl<M: Model> History<M> {
     ///
     /// # Panics
     /// Panics if `call` comes from another history and is out of range for this one.
-    pub fn withdraw(&mut self, call: Pending) {
+    pub fn withdraw(&mut self, call: PendingCallHandle) {
         self.next_event();
         self.calls[call.0].end = CallOutcome::Withdrawn;
     }

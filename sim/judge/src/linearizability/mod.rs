@@ -23,8 +23,9 @@ mod undecided;
 #[cfg(test)]
 mod tests;
 
+pub use crate::deprecated::linearizability_aliases::*;
 pub use budget::Budget;
-pub use history::{History, Pending};
+pub use history::{History, PendingCallHandle};
 pub(crate) use list::IndexLinkedList;
 pub use model::Model;
 pub(crate) use undecided::NO_RESPONSES;

@@ -1,7 +1,7 @@
 //! The calls of a history, each with its request, its outcome and the interval between them.
 
 use crate::model::Refusal;
-use crate::record::{History, Op, Outcome, Reply, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome, Reply};
 use crate::words;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,7 +40,7 @@ pub(super) fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
     let mut calls = BTreeMap::new();
     for (index, event) in history.events.iter().enumerate() {
         match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call,
                 client,
                 member,
@@ -61,7 +61,7 @@ pub(super) fn read(history: &History) -> BTreeMap<u64, Call<'_>> {
                 };
                 calls.insert(*call, observed);
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 if let Some(call) = calls.get_mut(call) {
                     (call.ended, call.ended_us, call.outcome) = (index, event.at_us, Some(outcome));
                 }

@@ -6,7 +6,7 @@ use super::requirements::{CallAuthorisationCategory, LeasedKey};
 use super::rules::ToleratedServerBehaviour;
 use super::writes::PossibleWrites;
 use crate::model::{AuthAccounts, KeyRange};
-use crate::record::{History, Op, RuleSet, What};
+use crate::record::{History, HistoryEventKind, Op, RuleSet};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A history together with the lookup tables that the checks derive from it: its calls, writes, possible auth states,
@@ -210,7 +210,7 @@ impl<'h> IndexedHistory<'h> {
 fn outages(history: &History) -> Vec<(u64, HistoryIndexRange)> {
     let mut outages: Vec<(u64, HistoryIndexRange)> = Vec::new();
     for (index, event) in history.events.iter().enumerate() {
-        let What::Fault { what } = &event.what else {
+        let HistoryEventKind::Fault { what } = &event.what else {
             continue;
         };
         let member_after = |prefix| what.strip_prefix(prefix)?.parse::<u64>().ok();

@@ -6,7 +6,7 @@ use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements;
 use super::writes::{KeyOrLeaseMutation, PossibleWrite};
-use crate::record::{Op, Pair, Reply, place_key};
+use crate::record::{Op, Reply, ReturnedKeyValue, place_key};
 use crate::text::Text;
 use crate::words;
 
@@ -58,7 +58,7 @@ pub(super) fn check(indexed: &IndexedHistory<'_>, findings: &mut FindingCollecto
             }
             Op::Lock { .. } | Op::Campaign { .. } => check_sole_holder(indexed, call, findings),
             Op::Leader { .. } | Op::Observe { .. } => {
-                let is_unwritten = |pair: &&Pair| {
+                let is_unwritten = |pair: &&ReturnedKeyValue| {
                     indexed
                         .writes
                         .sources(&pair.key, Some(&pair.value))
@@ -132,7 +132,7 @@ fn check_listed_keys(
 fn check_not_revoked(
     indexed: &IndexedHistory<'_>,
     call: &Call<'_>,
-    pair: &Pair,
+    pair: &ReturnedKeyValue,
     findings: &mut FindingCollector,
 ) {
     let [put] = indexed.writes.sources(&pair.key, Some(&pair.value))[..] else {

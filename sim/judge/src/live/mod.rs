@@ -4,12 +4,12 @@
 //!
 //! ```
 //! use gatehouse_judge::live::{RuleSet, ToleratedServerBehaviour, check};
-//! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, What};
+//! use gatehouse_judge::record::{Event, Header, History, Op, Outcome, HistoryEventKind};
 //!
 //! let (code, message) = ("InvalidArgument".into(), "etcdserver: revision of auth store is old".into());
 //! let events = [
-//!     What::Invoke { call: 1, client: "alice".into(), member: 1, token: None, op: Box::new(Op::Leases {}) },
-//!     What::Return { call: 1, outcome: Outcome::Refused { code, message } },
+//!     HistoryEventKind::Invoke { call: 1, client: "alice".into(), member: 1, token: None, op: Box::new(Op::Leases {}) },
+//!     HistoryEventKind::Return { call: 1, outcome: Outcome::Refused { code, message } },
 //! ];
 //! let events = events.into_iter().map(|what| Event { at_us: 0, what }).collect();
 //! let history = History { header: Header::new("example", 1), events };
@@ -45,7 +45,7 @@ pub use report::{Finding, Report, ViolationImpact};
 pub use rules::ToleratedServerBehaviour;
 
 use crate::checker::ParsedHistory;
-use crate::record::{History, What};
+use crate::record::{History, HistoryEventKind};
 use crate::verdict::{Verdict, VerdictKind};
 use findings::FindingCollector;
 use indexed_history::IndexedHistory;
@@ -57,8 +57,12 @@ use indexed_history::IndexedHistory;
 /// claims of a JWT or the expiry of a lease.
 pub fn check(history: &History, rules: RuleSet) -> Report {
     let mut findings = FindingCollector::new(rules);
-    let is_other_credential =
-        |what: &What| matches!(what, What::Signed(_) | What::Certified { .. });
+    let is_other_credential = |what: &HistoryEventKind| {
+        matches!(
+            what,
+            HistoryEventKind::Signed(_) | HistoryEventKind::Certified { .. }
+        )
+    };
     if let Err(malformed) = ParsedHistory::parse(history) {
         findings.add_undecided(malformed);
     } else if history

@@ -11,7 +11,7 @@ use super::findings::FindingCollector;
 use super::indexed_history::IndexedHistory;
 use super::requirements::CallAuthorisationCategory;
 use super::writes::KeyOrLeaseMutation;
-use crate::record::{Compare, Event, History, Op, Operand, Outcome, What};
+use crate::record::{Compare, CompareTargetValue, Event, History, HistoryEventKind, Op, Outcome};
 use crate::search::{self, LinearizationSearchAssumptions};
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
@@ -82,7 +82,7 @@ fn is_left_out(call: &Call<'_>, is_authorised: bool) -> bool {
 /// Returns the invoke event of `call`, with `op` as its request.
 fn invoke(indexed: &IndexedHistory<'_>, call: &Call<'_>, op: Op) -> Event {
     let mut event = indexed.history.events[call.sent].clone();
-    if let What::Invoke { op: request, .. } = &mut event.what {
+    if let HistoryEventKind::Invoke { op: request, .. } = &mut event.what {
         **request = op;
     }
     event
@@ -94,7 +94,7 @@ fn response(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Option<Event> {
     let mut event = indexed.history.events.get(call.ended)?.clone();
     if let (
         Op::Compact { .. },
-        What::Return {
+        HistoryEventKind::Return {
             outcome: Outcome::Ok(reply),
             ..
         },
@@ -171,7 +171,7 @@ fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
             let deletions = pairs.into_iter().map(|(key, value)| {
                 let has_value = Compare {
                     key: key.clone(),
-                    equals: Operand::Value(value.clone()),
+                    equals: CompareTargetValue::Value(value.clone()),
                 };
                 txn(vec![has_value], vec![delete(key, Text::default())])
             });

@@ -9,7 +9,7 @@ use super::indexed_history::IndexedHistory;
 use super::rules::ToleratedServerBehaviour;
 use super::writes::{KeyOrLeaseMutation, PossibleWrite};
 use crate::model::KeyRange;
-use crate::record::{Change, Op};
+use crate::record::{Op, ReceivedWatchEvent};
 use crate::words;
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ struct Watch<'e, 'h> {
     start_revision: i64,
     /// The key-value revision that the member had reached when it created the watch.
     created_at: i64,
-    events: &'h [Change],
+    events: &'h [ReceivedWatchEvent],
 }
 
 impl<'e, 'h> Watch<'e, 'h> {
@@ -67,7 +67,7 @@ impl<'e, 'h> Watch<'e, 'h> {
     }
 
     /// Returns the writes that can have caused `event`.
-    fn sources(&self, event: &Change) -> Vec<&'e PossibleWrite<'h>> {
+    fn sources(&self, event: &ReceivedWatchEvent) -> Vec<&'e PossibleWrite<'h>> {
         let mut sources = self
             .indexed
             .writes

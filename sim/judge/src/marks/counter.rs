@@ -1,14 +1,16 @@
 //! Scans a history event by event and counts its coverage points.
 
-use super::mark::Mark;
+use super::mark::CoveragePoint;
 use crate::clocks::MemberClocks;
 use crate::model::{AuthAccounts, Refusal};
-use crate::record::{Applied, Event, Header, LeaseNote, Op, Outcome, Signed, What};
+use crate::record::{
+    EntryAppliedEvent, Event, Header, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome,
+};
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Minimum number of writes that one user must have in flight when the user loses a permission, for the coverage point
-/// [`Mark::RevokeWithEightWritesInFlight`] to count.
+/// [`CoveragePoint::RevokeWithEightWritesInFlight`] to count.
 const WRITES_IN_FLIGHT: usize = 8;
 
 /// A client call, together with the facts that the coverage counter needs about it. An example of such a fact is which
@@ -59,9 +61,9 @@ pub(super) struct CoverageCounter<'h> {
     /// Members that can verify but not sign JWTs.
     verifiers: BTreeSet<u64>,
     /// All JWTs seen so far. The map's key is the number of the call that issued the JWT.
-    signed: BTreeMap<u64, &'h Signed>,
+    signed: BTreeMap<u64, &'h IssuedJwt>,
     clocks: MemberClocks,
-    counts: BTreeMap<Mark, u64>,
+    counts: BTreeMap<CoveragePoint, u64>,
     calls: BTreeMap<u64, CallTrackedForCoverage<'h>>,
     /// For each request id in a raft proposal, the number of the client call that the proposal belongs to.
     requests: BTreeMap<u64, u64>,
@@ -97,59 +99,59 @@ impl<'h> CoverageCounter<'h> {
     }
 
     /// Returns how often the coverage point `mark` has been reached so far.
-    pub(super) fn count(&self, mark: Mark) -> u64 {
+    pub(super) fn count(&self, mark: CoveragePoint) -> u64 {
         self.counts.get(&mark).copied().unwrap_or(0)
     }
 
     /// Processes the next event.
     pub(super) fn observe(&mut self, event: &'h Event) {
         match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call,
                 member,
                 token,
                 op,
                 ..
             } => self.invoke(*call, *member, *token, op),
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 self.on_jwt_rejection(event.at_us, *call, outcome);
                 self.on_return(*call, outcome);
             }
-            What::Proposed {
+            HistoryEventKind::Proposed {
                 call, request_id, ..
             } => {
                 self.requests.insert(*request_id, *call);
             }
-            What::Applied(applied) => self.on_applied(event.at_us, applied),
-            What::Installed(installed) => {
+            HistoryEventKind::Applied(applied) => self.on_applied(event.at_us, applied),
+            HistoryEventKind::Installed(installed) => {
                 self.applied_indices
                     .insert(installed.member, installed.index);
-                self.hit(Mark::SnapshotInstalled);
+                self.hit(CoveragePoint::SnapshotInstalled);
             }
-            What::Started { member, index } => {
+            HistoryEventKind::Started { member, index } => {
                 self.down.remove(member);
                 self.applied_indices.insert(*member, *index);
             }
-            What::Role {
+            HistoryEventKind::Role {
                 leader: true,
                 member,
                 ..
             } => {
                 self.elections += 1;
                 if self.verifiers.contains(member) {
-                    self.hit(Mark::VerifierLeads);
+                    self.hit(CoveragePoint::VerifierLeads);
                 }
             }
-            What::Signed(signed) => {
+            HistoryEventKind::Signed(signed) => {
                 self.signed.insert(signed.call, signed);
             }
-            What::Clock { .. } => self.clocks.observe(event),
-            What::Fault { what } => self.fault(what),
+            HistoryEventKind::Clock { .. } => self.clocks.observe(event),
+            HistoryEventKind::Fault { what } => self.fault(what),
             _ => {}
         }
     }
 
-    fn hit(&mut self, mark: Mark) {
+    fn hit(&mut self, mark: CoveragePoint) {
         *self.counts.entry(mark).or_default() += 1;
     }
 
@@ -180,11 +182,11 @@ impl<'h> CoverageCounter<'h> {
             return;
         };
         match Refusal::from_message(message) {
-            Some(Refusal::OldRevision) => self.hit(Mark::ClaimTooOld),
+            Some(Refusal::OldRevision) => self.hit(CoveragePoint::ClaimTooOld),
             Some(Refusal::InvalidToken) => {
                 let (now_us, _) = self.clocks.reading_range(member, at_us, at_us);
                 if !signed.forged && now_us >= signed.expires_us {
-                    self.hit(Mark::ClaimExpired);
+                    self.hit(CoveragePoint::ClaimExpired);
                 }
             }
             _ => {}
@@ -200,7 +202,7 @@ impl<'h> CoverageCounter<'h> {
             && let Some(watched) = &reply.watched
             && watched.ended.is_some()
         {
-            self.hit(Mark::WatchEnded);
+            self.hit(CoveragePoint::WatchEnded);
         }
         let call = &self.calls[&number];
         let marks = match outcome {
@@ -219,7 +221,7 @@ impl<'h> CoverageCounter<'h> {
                 let is_from_member =
                     &**code == "Unavailable" && message.starts_with("etcdserver: ");
                 let timed_out = still_lagging && is_from_member && call.needs_token();
-                [timed_out.then_some(Mark::TokenWaitTimedOut), None]
+                [timed_out.then_some(CoveragePoint::TokenWaitTimedOut), None]
             }
         };
         for mark in marks.into_iter().flatten() {
@@ -227,22 +229,23 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    fn login_marks(&self, call: &CallTrackedForCoverage<'_>) -> [Option<Mark>; 2] {
+    fn login_marks(&self, call: &CallTrackedForCoverage<'_>) -> [Option<CoveragePoint>; 2] {
         let down_throughout = call.down.intersection(&self.down).count() as u64;
         let spans_election = self.elections > call.elections;
         [
-            spans_election.then_some(Mark::LoginOverLeaderChange),
+            spans_election.then_some(CoveragePoint::LoginOverLeaderChange),
             (down_throughout > 0 && 2 * down_throughout < self.members)
-                .then_some(Mark::MinorityDownWithLogins),
+                .then_some(CoveragePoint::MinorityDownWithLogins),
         ]
     }
 
-    fn token_marks(&self, call: &CallTrackedForCoverage<'_>) -> [Option<Mark>; 2] {
+    fn token_marks(&self, call: &CallTrackedForCoverage<'_>) -> [Option<CoveragePoint>; 2] {
         let issuer = call.token.and_then(|login| self.calls.get(&login));
         let is_other_member = issuer.is_some_and(|login| login.member != call.member);
         [
-            is_other_member.then_some(Mark::TokenUsedOnOtherMember),
-            call.unapplied_login_index.map(|_| Mark::TokenWaited),
+            is_other_member.then_some(CoveragePoint::TokenUsedOnOtherMember),
+            call.unapplied_login_index
+                .map(|_| CoveragePoint::TokenWaited),
         ]
     }
 
@@ -252,9 +255,12 @@ impl<'h> CoverageCounter<'h> {
         }
         // These texts come from the simulator's `run/cluster/` and `run/recorder/`.
         for (words, mark) in [
-            (" removed the log's entries ", Mark::ConflictingTailRemoved),
-            (" failed inside a commit", Mark::PowerCutInCommit),
-            (" stopped for its disk: ", Mark::StoppedForDisk),
+            (
+                " removed the log's entries ",
+                CoveragePoint::ConflictingTailRemoved,
+            ),
+            (" failed inside a commit", CoveragePoint::PowerCutInCommit),
+            (" stopped for its disk: ", CoveragePoint::StoppedForDisk),
         ] {
             if what.contains(words) {
                 self.hit(mark);
@@ -262,8 +268,8 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    fn on_applied(&mut self, at_us: u64, applied: &'h Applied) {
-        let Applied { member, index, .. } = *applied;
+    fn on_applied(&mut self, at_us: u64, applied: &'h EntryAppliedEvent) {
+        let EntryAppliedEvent { member, index, .. } = *applied;
         self.applied_indices.insert(member, index);
         let call = self.requests.get(&applied.request_id).copied();
         let op = call
@@ -273,7 +279,7 @@ impl<'h> CoverageCounter<'h> {
         if is_accepted && op.is_some_and(changes_auth) {
             let last = self.last_auth_change.insert(member, (at_us, index));
             if last == Some((at_us, index.saturating_sub(1))) {
-                self.hit(Mark::TwoAuthChangesAtOnce);
+                self.hit(CoveragePoint::TwoAuthChangesAtOnce);
             }
         }
         // Count an entry's effects once, when the first member applies it.
@@ -285,7 +291,7 @@ impl<'h> CoverageCounter<'h> {
         let was_looked_up_before = applied.header_auth_revision < applied.auth_revision;
         let is_checked = self.accounts.is_enabled() && op.is_some_and(Op::is_data);
         if is_accepted && has_user && was_looked_up_before && is_checked {
-            self.hit(Mark::AuthChangedInFlight);
+            self.hit(CoveragePoint::AuthChangedInFlight);
         }
         for token in &applied.tokens {
             if &*applied.kind == "token-expire" && is_accepted {
@@ -293,7 +299,7 @@ impl<'h> CoverageCounter<'h> {
             }
         }
         if &*applied.kind == "auto-compact" && is_accepted {
-            self.hit(Mark::AutoCompacted);
+            self.hit(CoveragePoint::AutoCompacted);
         }
         if let Some(lease) = applied.lease.as_deref().filter(|_| is_accepted) {
             self.on_lease_expiry(lease, applied.kv_revision);
@@ -301,7 +307,7 @@ impl<'h> CoverageCounter<'h> {
         self.kv_revision = applied.kv_revision;
         match (call, op) {
             (Some(_), Some(Op::Login { .. })) if &*applied.decision == "again" => {
-                self.hit(Mark::LoginRepeated);
+                self.hit(CoveragePoint::LoginRepeated);
             }
             (Some(call), Some(Op::Login { user, .. })) if is_accepted => {
                 self.logins.insert(call, index);
@@ -320,12 +326,12 @@ impl<'h> CoverageCounter<'h> {
     /// Counts the coverage point that a `lease-expire` log entry reaches, if any. There are two such coverage points.
     /// In the first, the expiry deleted keys. In the second, the expiry had no effect, because the lease was renewed
     /// after the entry was proposed.
-    fn on_lease_expiry(&mut self, note: &LeaseNote, kv_revision: i64) {
+    fn on_lease_expiry(&mut self, note: &LeaseExpiryDetails, kv_revision: i64) {
         let renewed = self.leases.get(&note.lease);
         if renewed.is_some_and(|renewed| *renewed > note.renewed_index) {
-            self.hit(Mark::LeaseExpiryOutrun);
+            self.hit(CoveragePoint::LeaseExpiryOutrun);
         } else if kv_revision > self.kv_revision {
-            self.hit(Mark::LeaseExpired);
+            self.hit(CoveragePoint::LeaseExpired);
         }
     }
 
@@ -339,11 +345,11 @@ impl<'h> CoverageCounter<'h> {
                 if !before.is_enabled()
                     && self.open_calls().any(|call| is_protected_read(call.op)) =>
             {
-                self.hit(Mark::EnableDuringRead);
+                self.hit(CoveragePoint::EnableDuringRead);
             }
             Op::AuthDisable {} => {
                 if before.is_enabled() && !self.tokens.is_empty() {
-                    self.hit(Mark::AuthOffWithLiveTokens);
+                    self.hit(CoveragePoint::AuthOffWithLiveTokens);
                 }
                 self.tokens.clear();
             }
@@ -359,14 +365,14 @@ impl<'h> CoverageCounter<'h> {
             Op::UserAdd { user, .. } => {
                 for call in self.admin_calls_of(user) {
                     if self.calls[&call].is_user_deleted {
-                        self.hit(Mark::AdminRecreatedInFlight);
+                        self.hit(CoveragePoint::AdminRecreatedInFlight);
                     }
                 }
             }
             _ => {}
         }
         if before.is_enabled() && self.accounts.is_enabled() && self.revokes_many_writes(&before) {
-            self.hit(Mark::RevokeWithEightWritesInFlight);
+            self.hit(CoveragePoint::RevokeWithEightWritesInFlight);
         }
     }
 

@@ -3,7 +3,7 @@
 /// A coverage point, which is a rare situation that tests should exercise. The simulator counts how often each of these
 /// situations occurs in a run. Test plans and reports call coverage points "marks", hence the name of this type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mark {
+pub enum CoveragePoint {
     /// A login was retried because its user was modified while the password was being verified.
     LoginRepeated,
     /// A key-value call took effect although the auth revision changed while the call was in flight. The change
@@ -59,60 +59,60 @@ pub enum Mark {
     AutoCompacted,
 }
 
-impl Mark {
+impl CoveragePoint {
     /// All coverage points, in the order in which coverage reports list them.
-    pub const ALL: [Mark; 23] = [
-        Mark::LoginRepeated,
-        Mark::AuthChangedInFlight,
-        Mark::TokenUsedOnOtherMember,
-        Mark::TokenWaited,
-        Mark::TokenWaitTimedOut,
-        Mark::RevokeWithEightWritesInFlight,
-        Mark::AuthOffWithLiveTokens,
-        Mark::EnableDuringRead,
-        Mark::LoginOverLeaderChange,
-        Mark::TwoAuthChangesAtOnce,
-        Mark::AdminRecreatedInFlight,
-        Mark::MinorityDownWithLogins,
-        Mark::ConflictingTailRemoved,
-        Mark::PowerCutInCommit,
-        Mark::StoppedForDisk,
-        Mark::SnapshotInstalled,
-        Mark::LeaseExpired,
-        Mark::LeaseExpiryOutrun,
-        Mark::WatchEnded,
-        Mark::ClaimTooOld,
-        Mark::ClaimExpired,
-        Mark::VerifierLeads,
-        Mark::AutoCompacted,
+    pub const ALL: [CoveragePoint; 23] = [
+        CoveragePoint::LoginRepeated,
+        CoveragePoint::AuthChangedInFlight,
+        CoveragePoint::TokenUsedOnOtherMember,
+        CoveragePoint::TokenWaited,
+        CoveragePoint::TokenWaitTimedOut,
+        CoveragePoint::RevokeWithEightWritesInFlight,
+        CoveragePoint::AuthOffWithLiveTokens,
+        CoveragePoint::EnableDuringRead,
+        CoveragePoint::LoginOverLeaderChange,
+        CoveragePoint::TwoAuthChangesAtOnce,
+        CoveragePoint::AdminRecreatedInFlight,
+        CoveragePoint::MinorityDownWithLogins,
+        CoveragePoint::ConflictingTailRemoved,
+        CoveragePoint::PowerCutInCommit,
+        CoveragePoint::StoppedForDisk,
+        CoveragePoint::SnapshotInstalled,
+        CoveragePoint::LeaseExpired,
+        CoveragePoint::LeaseExpiryOutrun,
+        CoveragePoint::WatchEnded,
+        CoveragePoint::ClaimTooOld,
+        CoveragePoint::ClaimExpired,
+        CoveragePoint::VerifierLeads,
+        CoveragePoint::AutoCompacted,
     ];
 
     /// Returns the coverage point's name, as used in plans and reports.
     pub fn name(self) -> &'static str {
         match self {
-            Mark::LoginRepeated => "login-repeated",
-            Mark::AuthChangedInFlight => "auth-changed-in-flight",
-            Mark::TokenUsedOnOtherMember => "token-used-on-other-member",
-            Mark::TokenWaited => "token-waited",
-            Mark::TokenWaitTimedOut => "token-wait-timed-out",
-            Mark::RevokeWithEightWritesInFlight => "revoke-with-8-writes-in-flight",
-            Mark::AuthOffWithLiveTokens => "auth-off-with-live-tokens",
-            Mark::EnableDuringRead => "enable-during-read",
-            Mark::LoginOverLeaderChange => "login-over-leader-change",
-            Mark::TwoAuthChangesAtOnce => "two-auth-changes-at-once",
-            Mark::AdminRecreatedInFlight => "admin-recreated-in-flight",
-            Mark::MinorityDownWithLogins => "minority-down-with-logins",
-            Mark::ConflictingTailRemoved => "conflicting-tail-removed",
-            Mark::PowerCutInCommit => "power-cut-in-commit",
-            Mark::StoppedForDisk => "stopped-for-disk",
-            Mark::SnapshotInstalled => "snapshot-installed",
-            Mark::LeaseExpired => "lease-expired",
-            Mark::LeaseExpiryOutrun => "lease-expiry-outrun",
-            Mark::WatchEnded => "watch-ended",
-            Mark::ClaimTooOld => "claim-too-old",
-            Mark::ClaimExpired => "claim-expired",
-            Mark::VerifierLeads => "verifier-leads",
-            Mark::AutoCompacted => "auto-compacted",
+            CoveragePoint::LoginRepeated => "login-repeated",
+            CoveragePoint::AuthChangedInFlight => "auth-changed-in-flight",
+            CoveragePoint::TokenUsedOnOtherMember => "token-used-on-other-member",
+            CoveragePoint::TokenWaited => "token-waited",
+            CoveragePoint::TokenWaitTimedOut => "token-wait-timed-out",
+            CoveragePoint::RevokeWithEightWritesInFlight => "revoke-with-8-writes-in-flight",
+            CoveragePoint::AuthOffWithLiveTokens => "auth-off-with-live-tokens",
+            CoveragePoint::EnableDuringRead => "enable-during-read",
+            CoveragePoint::LoginOverLeaderChange => "login-over-leader-change",
+            CoveragePoint::TwoAuthChangesAtOnce => "two-auth-changes-at-once",
+            CoveragePoint::AdminRecreatedInFlight => "admin-recreated-in-flight",
+            CoveragePoint::MinorityDownWithLogins => "minority-down-with-logins",
+            CoveragePoint::ConflictingTailRemoved => "conflicting-tail-removed",
+            CoveragePoint::PowerCutInCommit => "power-cut-in-commit",
+            CoveragePoint::StoppedForDisk => "stopped-for-disk",
+            CoveragePoint::SnapshotInstalled => "snapshot-installed",
+            CoveragePoint::LeaseExpired => "lease-expired",
+            CoveragePoint::LeaseExpiryOutrun => "lease-expiry-outrun",
+            CoveragePoint::WatchEnded => "watch-ended",
+            CoveragePoint::ClaimTooOld => "claim-too-old",
+            CoveragePoint::ClaimExpired => "claim-expired",
+            CoveragePoint::VerifierLeads => "verifier-leads",
+            CoveragePoint::AutoCompacted => "auto-compacted",
         }
     }
 }

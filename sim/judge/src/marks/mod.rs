@@ -15,9 +15,9 @@ mod tests;
 
 #[expect(deprecated, reason = "earlier releases had these paths")]
 pub use crate::deprecated::of_history;
-pub use mark::Mark;
+pub use mark::CoveragePoint;
 
-use crate::record::{History, What};
+use crate::record::{History, HistoryEventKind};
 use counter::CoverageCounter;
 use std::collections::BTreeMap;
 
@@ -35,10 +35,10 @@ pub type CoverageCounts = BTreeMap<String, u64>;
 pub fn count(history: &History) -> CoverageCounts {
     let mut counter = CoverageCounter::new(&history.header);
     let unhealed = history.events.iter();
-    for event in unhealed.take_while(|event| event.what != What::Healed) {
+    for event in unhealed.take_while(|event| event.what != HistoryEventKind::Healed) {
         counter.observe(event);
     }
-    Mark::ALL
+    CoveragePoint::ALL
         .into_iter()
         .map(|mark| (mark.name().to_owned(), counter.count(mark)))
         .collect()

@@ -2,11 +2,12 @@
 //!
 //! The file is long because there are many coverage points.
 
-use super::{CoverageCounts, Mark, count};
+use super::{CoverageCounts, CoveragePoint, count};
 use crate::model::Refusal;
 use crate::record::{
-    Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
-    Outcome, Reply, Signed, SignedRules, TokenNote, Watched, What,
+    ClusterJwtSettings, EntryAppliedEvent, Event, FORMAT_VERSION, Grant, GrantKind, Header,
+    History, HistoryEventKind, IssuedJwt, LeaseExpiryDetails, Op, Outcome, RefreshedOrExpiredToken,
+    Reply, SnapshotInstalledEvent, WatchCallResult,
 };
 
 /// Builds a history for the tests of coverage counting. Each event is one millisecond after the previous event. While
@@ -24,7 +25,7 @@ struct CoverageHistoryBuilder {
 }
 
 impl CoverageHistoryBuilder {
-    fn push(&mut self, what: What) {
+    fn push(&mut self, what: HistoryEventKind) {
         if !self.frozen {
             self.now_us += 1000;
         }
@@ -35,7 +36,7 @@ impl CoverageHistoryBuilder {
     fn send(&mut self, member: u64, token: Option<u64>, op: Op) -> u64 {
         self.calls += 1;
         let call = self.calls;
-        self.push(What::Invoke {
+        self.push(HistoryEventKind::Invoke {
             call,
             client: format!("c{call}").as_str().into(),
             member,
@@ -49,7 +50,7 @@ impl CoverageHistoryBuilder {
     fn commit(&mut self, call: u64, decision: &str) {
         self.index += 1;
         let (member, request_id) = (1, 100 + self.index);
-        self.push(What::Proposed {
+        self.push(HistoryEventKind::Proposed {
             member,
             call,
             request_id,
@@ -65,7 +66,7 @@ impl CoverageHistoryBuilder {
         } else {
             ("", 0)
         };
-        self.push(What::Applied(Box::new(Applied {
+        self.push(HistoryEventKind::Applied(Box::new(EntryAppliedEvent {
             member,
             index,
             term: 1,
@@ -90,7 +91,7 @@ impl CoverageHistoryBuilder {
     }
 
     fn respond(&mut self, call: u64, outcome: Outcome) {
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     fn execute(&mut self, member: u64, token: Option<u64>, op: Op) -> u64 {
@@ -105,12 +106,12 @@ impl CoverageHistoryBuilder {
     }
 
     fn fault(&mut self, what: &str) {
-        self.push(What::Fault { what: what.into() });
+        self.push(HistoryEventKind::Fault { what: what.into() });
     }
 
     fn elect(&mut self, member: u64) {
         let (term, leader) = (2, true);
-        self.push(What::Role {
+        self.push(HistoryEventKind::Role {
             member,
             term,
             leader,
@@ -234,10 +235,10 @@ fn unavailable(message: &str) -> Outcome {
 /// Asserts which coverage points the history in `script` reaches. Each coverage point in `expected` must be reached the
 /// given number of times. No other coverage point may be reached.
 #[track_caller]
-fn check(script: CoverageHistoryBuilder, expected: &[(Mark, u64)]) {
+fn check(script: CoverageHistoryBuilder, expected: &[(CoveragePoint, u64)]) {
     let marks = script.marks();
-    assert_eq!(marks.len(), Mark::ALL.len());
-    for mark in Mark::ALL {
+    assert_eq!(marks.len(), CoveragePoint::ALL.len());
+    for mark in CoveragePoint::ALL {
         let count = expected.iter().find(|(known, _)| *known == mark);
         assert_eq!(
             marks[mark.name()],
@@ -250,21 +251,23 @@ fn check(script: CoverageHistoryBuilder, expected: &[(Mark, u64)]) {
 #[test]
 fn coverage_counts_a_snapshot_only_once_installed() {
     let mut script = CoverageHistoryBuilder::default();
-    script.push(What::SnapshotSent {
+    script.push(HistoryEventKind::SnapshotSent {
         member: 1,
         to: 3,
         index: 7,
     });
-    script.push(What::Installed(Box::new(Installed {
-        member: 3,
-        index: 7,
-        term: 1,
-        auth_revision: 1,
-        auth_enabled: false,
-        kv_revision: 1,
-        digest: 0,
-    })));
-    check(script, &[(Mark::SnapshotInstalled, 1)]);
+    script.push(HistoryEventKind::Installed(Box::new(
+        SnapshotInstalledEvent {
+            member: 3,
+            index: 7,
+            term: 1,
+            auth_revision: 1,
+            auth_enabled: false,
+            kv_revision: 1,
+            digest: 0,
+        },
+    )));
+    check(script, &[(CoveragePoint::SnapshotInstalled, 1)]);
 }
 
 #[test]
@@ -275,7 +278,7 @@ fn coverage_counts_each_login_retry() {
     script.commit(call, "again");
     script.commit(call, "ok");
     script.respond(call, ok());
-    check(script, &[(Mark::LoginRepeated, 2)]);
+    check(script, &[(CoveragePoint::LoginRepeated, 2)]);
 }
 
 #[test]
@@ -290,7 +293,7 @@ fn coverage_counts_a_successful_kv_call_concurrent_with_an_auth_change() {
     script.commit(call, "permission denied");
     script.respond(call, denied());
     script.execute(1, Some(alice), put());
-    check(script, &[(Mark::AuthChangedInFlight, 1)]);
+    check(script, &[(CoveragePoint::AuthChangedInFlight, 1)]);
 }
 
 #[test]
@@ -301,7 +304,7 @@ fn coverage_counts_a_token_issued_by_one_member_and_used_on_another() {
     script.execute(2, Some(alice), put());
     // AuthStatus does not count, because it needs no token.
     script.execute(2, Some(alice), Op::AuthStatus {});
-    check(script, &[(Mark::TokenUsedOnOtherMember, 1)]);
+    check(script, &[(CoveragePoint::TokenUsedOnOtherMember, 1)]);
 }
 
 #[test]
@@ -313,7 +316,7 @@ fn coverage_counts_a_call_that_waits_for_its_token_to_replicate() {
     script.respond(call, ok());
     let call = script.send(3, Some(alice), get());
     script.respond(call, ok());
-    check(script, &[(Mark::TokenWaited, 1)]);
+    check(script, &[(CoveragePoint::TokenWaited, 1)]);
 }
 
 #[test]
@@ -325,7 +328,7 @@ fn coverage_counts_a_call_timing_out_before_the_token_has_replicated() {
     script.respond(calls[1], unavailable("connection reset"));
     script.catch_up(3);
     script.respond(calls[2], unavailable("etcdserver: request timed out"));
-    check(script, &[(Mark::TokenWaitTimedOut, 1)]);
+    check(script, &[(CoveragePoint::TokenWaitTimedOut, 1)]);
 }
 
 #[test]
@@ -340,7 +343,10 @@ fn coverage_counts_revocations_with_at_least_eight_writes_in_flight() {
         script.send(1, Some(alice), get());
         script.execute(1, None, user_add("bob"));
         script.execute(1, None, revoke());
-        check(script, &[(Mark::RevokeWithEightWritesInFlight, count)]);
+        check(
+            script,
+            &[(CoveragePoint::RevokeWithEightWritesInFlight, count)],
+        );
     }
 }
 
@@ -367,7 +373,7 @@ fn coverage_counts_disabling_auth_only_if_valid_tokens_exist() {
     script.log_in(1, "alice");
     script.execute(1, None, user_delete("alice"));
     script.execute(1, None, Op::AuthDisable {});
-    check(script, &[(Mark::AuthOffWithLiveTokens, 1)]);
+    check(script, &[(CoveragePoint::AuthOffWithLiveTokens, 1)]);
 }
 
 /// Commits a log entry that no client proposed, such as a token expiry. The entry gets the result `decision`. The
@@ -375,11 +381,11 @@ fn coverage_counts_disabling_auth_only_if_valid_tokens_exist() {
 fn commit_internal(
     script: &mut CoverageHistoryBuilder,
     decision: &str,
-    make: impl Fn(&mut Applied),
+    make: impl Fn(&mut EntryAppliedEvent),
 ) {
     script.commit(0, decision);
     for event in script.events.iter_mut().rev().take(2) {
-        if let What::Applied(applied) = &mut event.what {
+        if let HistoryEventKind::Applied(applied) = &mut event.what {
             make(applied);
         }
     }
@@ -392,7 +398,7 @@ fn coverage_does_not_count_disabling_auth_when_all_tokens_have_expired() {
     let login_index = script.index;
     commit_internal(&mut script, "ok", |applied| {
         applied.kind = "token-expire".into();
-        applied.tokens = vec![TokenNote {
+        applied.tokens = vec![RefreshedOrExpiredToken {
             login_index,
             refresh_count: 0,
         }]
@@ -411,7 +417,7 @@ fn coverage_counts_only_successful_automatic_compactions() {
             applied.kind = "auto-compact".into()
         });
     }
-    check(script, &[(Mark::AutoCompacted, 1)]);
+    check(script, &[(CoveragePoint::AutoCompacted, 1)]);
 }
 
 /// Commits a log entry that expires lease 7, provided that the lease was last renewed at log index `renewed_index`.
@@ -421,7 +427,7 @@ fn expire_lease(script: &mut CoverageHistoryBuilder, renewed_index: u64, revisio
         applied.kind = "lease-expire".into();
         applied.kv_revision = revision;
         let lease = 7;
-        applied.lease = Some(Box::new(LeaseNote {
+        applied.lease = Some(Box::new(LeaseExpiryDetails {
             lease,
             renewed_index,
         }));
@@ -438,14 +444,14 @@ fn coverage_counts_lease_expiries_by_outcome() {
     };
     let (mut script, index) = granted();
     expire_lease(&mut script, index, 1);
-    check(script, &[(Mark::LeaseExpired, 1)]);
+    check(script, &[(CoveragePoint::LeaseExpired, 1)]);
     let (mut without_keys, index) = granted();
     expire_lease(&mut without_keys, index, 0);
     check(without_keys, &[]);
     let (mut renewed, index) = granted();
     renewed.execute(1, None, Op::LeaseKeepAlive { lease: 7 });
     expire_lease(&mut renewed, index, 0);
-    check(renewed, &[(Mark::LeaseExpiryOutrun, 1)]);
+    check(renewed, &[(CoveragePoint::LeaseExpiryOutrun, 1)]);
 }
 
 #[test]
@@ -459,9 +465,9 @@ fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
             for_ms: 10,
         };
         let call = script.send(1, None, watch);
-        let watched = Watched {
+        let watched = WatchCallResult {
             ended,
-            ..Watched::default()
+            ..WatchCallResult::default()
         };
         let reply = Reply {
             watched: Some(Box::new(watched)),
@@ -469,7 +475,7 @@ fn coverage_counts_a_watch_only_if_the_server_cancels_it() {
         };
         script.respond(call, Outcome::Ok(Box::new(reply)));
     }
-    check(script, &[(Mark::WatchEnded, 1)]);
+    check(script, &[(CoveragePoint::WatchEnded, 1)]);
 }
 
 #[test]
@@ -483,7 +489,7 @@ fn coverage_counts_enabling_auth_only_if_a_read_is_in_flight() {
     script.send(2, None, get());
     script.execute(1, None, Op::AuthEnable {});
     script.execute(1, None, Op::AuthEnable {});
-    check(script, &[(Mark::EnableDuringRead, 1)]);
+    check(script, &[(CoveragePoint::EnableDuringRead, 1)]);
 }
 
 #[test]
@@ -495,7 +501,7 @@ fn coverage_counts_logins_in_flight_during_a_leader_change() {
     script.elect(2);
     script.commit(call, "ok");
     script.respond(call, ok());
-    check(script, &[(Mark::LoginOverLeaderChange, 1)]);
+    check(script, &[(CoveragePoint::LoginOverLeaderChange, 1)]);
 }
 
 #[test]
@@ -507,7 +513,7 @@ fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
     ];
     for (request_id, call) in [(900, calls[0]), (901, calls[1])] {
         let member = 1;
-        script.push(What::Proposed {
+        script.push(HistoryEventKind::Proposed {
             member,
             call,
             request_id,
@@ -520,7 +526,7 @@ fn coverage_counts_two_auth_changes_applied_at_the_same_time() {
         script.apply(member, next, 900, "ok");
         script.apply(member, next + 1, 901, "ok");
     }
-    check(script, &[(Mark::TwoAuthChangesAtOnce, 1)]);
+    check(script, &[(CoveragePoint::TwoAuthChangesAtOnce, 1)]);
 }
 
 #[test]
@@ -535,7 +541,7 @@ fn coverage_counts_recreating_an_admin_user_with_a_call_in_flight() {
     script.execute(1, None, user_delete("alice"));
     script.send(1, Some(alice), user_add("carol"));
     script.execute(1, None, user_add("alice"));
-    check(script, &[(Mark::AdminRecreatedInFlight, 1)]);
+    check(script, &[(CoveragePoint::AdminRecreatedInFlight, 1)]);
 }
 
 #[test]
@@ -546,7 +552,7 @@ fn coverage_counts_logins_while_a_minority_of_members_is_down() {
     // A member that is down for only part of the login does not count. Neither do two of three members, which are a
     // majority.
     let call = script.send(1, None, login("alice"));
-    script.push(What::Started {
+    script.push(HistoryEventKind::Started {
         member: 3,
         index: 0,
     });
@@ -555,7 +561,7 @@ fn coverage_counts_logins_while_a_minority_of_members_is_down() {
     script.fault("kill n3");
     script.fault("kill n2");
     script.log_in(1, "alice");
-    check(script, &[(Mark::MinorityDownWithLogins, 1)]);
+    check(script, &[(CoveragePoint::MinorityDownWithLogins, 1)]);
 }
 
 #[test]
@@ -570,9 +576,9 @@ fn coverage_counts_disk_faults_and_log_truncations() {
     check(
         script,
         &[
-            (Mark::PowerCutInCommit, 1),
-            (Mark::ConflictingTailRemoved, 1),
-            (Mark::StoppedForDisk, 2),
+            (CoveragePoint::PowerCutInCommit, 1),
+            (CoveragePoint::ConflictingTailRemoved, 1),
+            (CoveragePoint::StoppedForDisk, 2),
         ],
     );
 }
@@ -580,7 +586,7 @@ fn coverage_counts_disk_faults_and_log_truncations() {
 #[test]
 fn coverage_ignores_events_after_the_faults_are_healed() {
     let mut script = CoverageHistoryBuilder::with_auth();
-    script.push(What::Healed);
+    script.push(HistoryEventKind::Healed);
     let call = script.send(1, None, login("alice"));
     script.commit(call, "again");
     check(script, &[]);
@@ -590,7 +596,7 @@ fn coverage_ignores_events_after_the_faults_are_healed() {
 fn coverage_counts_jwts_rejected_for_expiry_or_an_old_auth_revision() {
     let signed = |script: &mut CoverageHistoryBuilder, expires_us| {
         let call = script.log_in(1, "alice");
-        script.push(What::Signed(Box::new(Signed {
+        script.push(HistoryEventKind::Signed(Box::new(IssuedJwt {
             call,
             user: "alice".into(),
             revision: 1,
@@ -617,7 +623,7 @@ fn coverage_counts_electing_a_leader_that_cannot_sign_jwts() {
     (1..3).for_each(|member| script.elect(member));
     let header = Header {
         members: 3,
-        signed: Some(SignedRules {
+        signed: Some(ClusterJwtSettings {
             ttl_s: 1,
             verify_only: vec![2, 3],
         }),

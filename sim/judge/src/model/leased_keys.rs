@@ -2,7 +2,7 @@
 
 use super::keyspace::Keyspace;
 use super::leases::ModelLease;
-use crate::record::{LeaseNote, Op, Reply};
+use crate::record::{LeaseExpiryDetails, Op, Reply};
 use crate::text::Text;
 use std::borrow::Cow;
 
@@ -106,7 +106,7 @@ impl Keyspace {
     }
 
     /// Applies a `lease-expire` log entry. It has no effect if the lease was renewed after the entry was proposed.
-    pub(super) fn expire_lease(&mut self, note: &LeaseNote) {
+    pub(super) fn expire_lease(&mut self, note: &LeaseExpiryDetails) {
         let held = self.leases.live.get(&note.lease);
         if held.is_some_and(|lease| lease.renewed_index == note.renewed_index) {
             self.remove_lease(note.lease);
@@ -377,7 +377,7 @@ mod tests {
         keys.perform_on_lease(1, &grant(7));
         keys.perform(&put_with("a", 7));
         keys.perform_on_lease(3, &Op::LeaseKeepAlive { lease: 7 });
-        let expiry = |renewed_index| LeaseNote {
+        let expiry = |renewed_index| LeaseExpiryDetails {
             lease: 7,
             renewed_index,
         };

@@ -27,7 +27,10 @@ pub use span::KeyRange;
 pub(crate) use tokens::{IssuedToken, TokenInvalidationCause};
 pub(crate) use watcher::WatcherIdentity;
 
-use crate::record::{AuthStatus, LeaseNote, Op, Reply, Signed, TokenNote, TokenRules};
+use crate::record::{
+    AuthStatus, IssuedJwt, LeaseExpiryDetails, Op, RefreshedOrExpiredToken, Reply,
+    SimpleTokenSettings,
+};
 use members::Membership;
 use tokens::TokenTable;
 
@@ -81,7 +84,7 @@ impl ReferenceModel {
     }
 
     /// Creates the reference model of a new cluster. `rules` sets the token TTL and the limits on the number of tokens.
-    pub(crate) fn with_rules(rules: TokenRules) -> Self {
+    pub(crate) fn with_rules(rules: SimpleTokenSettings) -> Self {
         ReferenceModel {
             tokens: TokenTable::new(rules),
             ..ReferenceModel::default()
@@ -199,7 +202,7 @@ impl ReferenceModel {
 
     /// Registers a JWT with the reference model. The model then accepts the JWT on the basis of its claims, even if no
     /// login issued it. A forged JWT is not registered.
-    pub(crate) fn register_jwt(&mut self, signed: &Signed) {
+    pub(crate) fn register_jwt(&mut self, signed: &IssuedJwt) {
         if !signed.forged {
             let token = IssuedToken {
                 user: signed.user.clone(),
@@ -318,7 +321,7 @@ impl ReferenceModel {
     }
 
     /// Applies a `lease-expire` log entry to the model.
-    pub(crate) fn expire_lease(&mut self, note: &LeaseNote) {
+    pub(crate) fn expire_lease(&mut self, note: &LeaseExpiryDetails) {
         self.keys.expire_lease(note);
     }
 
@@ -353,7 +356,7 @@ impl ReferenceModel {
             match token.claim {
                 None => of_epoch,
                 // A token from an identity provider needs only its user, who exists because there is an epoch.
-                Some(Signed::NO_REVISION) => true,
+                Some(IssuedJwt::NO_REVISION) => true,
                 // The signer cannot have known an auth revision that does not exist yet.
                 Some(claim) => {
                     let is_claimed = (epoch..=self.accounts.revision()).contains(&claim);
@@ -375,7 +378,7 @@ impl ReferenceModel {
 
     /// Applies a `token-refresh` log entry at log index `index`. `notes` lists the tokens to refresh. Refreshing a
     /// token that has already been invalidated has no effect.
-    pub(crate) fn refresh(&mut self, index: u64, notes: &[TokenNote]) {
+    pub(crate) fn refresh(&mut self, index: u64, notes: &[RefreshedOrExpiredToken]) {
         for note in notes {
             self.tokens.refresh(note.login_index, index);
         }
@@ -385,7 +388,7 @@ impl ReferenceModel {
     /// token stays valid if it was refreshed after the entry was proposed.
     ///
     /// Returns the tokens that expired. Each token is identified by the call number of its login.
-    pub(crate) fn expire(&mut self, index: u64, notes: &[TokenNote]) -> Vec<u64> {
+    pub(crate) fn expire(&mut self, index: u64, notes: &[RefreshedOrExpiredToken]) -> Vec<u64> {
         let mut ended = Vec::new();
         for note in notes {
             if self.tokens.refreshes(note.login_index) == Some(note.refresh_count) {

@@ -5,7 +5,7 @@
 //! JWTs and certificates are also registered here, but are never refreshed or evicted and do not count towards the
 //! limits.
 
-use crate::record::TokenRules;
+use crate::record::SimpleTokenSettings;
 use crate::text::Text;
 use imbl::{OrdMap, OrdSet};
 
@@ -76,7 +76,7 @@ pub(crate) enum TokenInvalidationCause {
 /// Table of all tokens that were ever issued. It also has an index, by user, of the tokens that are still valid.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TokenTable {
-    rules: TokenRules,
+    rules: SimpleTokenSettings,
     /// All tokens, keyed by the call number of the login that issued them.
     issued: OrdMap<u64, IssuedToken>,
     /// Map from the log index of each login to its call number in the history.
@@ -90,7 +90,7 @@ pub(super) struct TokenTable {
 }
 
 impl TokenTable {
-    pub(super) fn new(rules: TokenRules) -> TokenTable {
+    pub(super) fn new(rules: SimpleTokenSettings) -> TokenTable {
         TokenTable {
             rules,
             ..TokenTable::default()
@@ -205,13 +205,13 @@ fn live_token<'t>(
 mod tests {
     use super::TokenInvalidationCause;
     use crate::model::ReferenceModel;
-    use crate::record::{Op, TokenNote, TokenRules};
+    use crate::record::{Op, RefreshedOrExpiredToken, SimpleTokenSettings};
 
     fn model(per_user_max: u64, total_max: u64) -> ReferenceModel {
-        let mut model = ReferenceModel::with_rules(TokenRules {
+        let mut model = ReferenceModel::with_rules(SimpleTokenSettings {
             per_user_max,
             total_max,
-            ..TokenRules::default()
+            ..SimpleTokenSettings::default()
         });
         for (index, user) in (1..).zip(["alice", "bob"]) {
             let (user, password) = (user.into(), "p".into());
@@ -225,8 +225,8 @@ mod tests {
         assert!(model.issue(index, index, user, "p", index));
     }
 
-    fn note(login_index: u64, refresh_count: u64) -> [TokenNote; 1] {
-        [TokenNote {
+    fn note(login_index: u64, refresh_count: u64) -> [RefreshedOrExpiredToken; 1] {
+        [RefreshedOrExpiredToken {
             login_index,
             refresh_count,
         }]

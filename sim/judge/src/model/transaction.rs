@@ -2,7 +2,9 @@
 //! call see the earlier ones.
 
 use super::keyspace::Keyspace;
-use crate::record::{Compare, Op, Operand, Pair, Relation, Reply};
+use crate::record::{
+    Compare, CompareOperatorKind, CompareTargetValue, Op, Reply, ReturnedKeyValue,
+};
 use crate::text::Text;
 
 /// A key-value call that is being executed against the keyspace.
@@ -43,32 +45,32 @@ impl Keyspace {
                 // A missing key has 0 for its version, revisions and lease. It has no value, not even an empty one, so
                 // value comparisons fail.
                 let (_, operand) = compare.terms();
-                return !matches!(operand, Operand::Value(_))
-                    && self.satisfies(&Pair::default(), compare);
+                return !matches!(operand, CompareTargetValue::Value(_))
+                    && self.satisfies(&ReturnedKeyValue::default(), compare);
             }
             pairs.iter().all(|pair| self.satisfies(pair, compare))
         })
     }
 
-    fn satisfies(&self, pair: &Pair, compare: &Compare) -> bool {
+    fn satisfies(&self, pair: &ReturnedKeyValue, compare: &Compare) -> bool {
         let (relation, operand) = compare.terms();
         let order = match operand {
-            Operand::Value(value) => pair.value.cmp(value),
-            Operand::Version(version) => pair.version.cmp(version),
-            Operand::ModRevision(revision) => pair.mod_revision.cmp(revision),
-            Operand::CreateRevision(revision) => pair.create_revision.cmp(revision),
-            Operand::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
-            Operand::Condition(_) => {
+            CompareTargetValue::Value(value) => pair.value.cmp(value),
+            CompareTargetValue::Version(version) => pair.version.cmp(version),
+            CompareTargetValue::ModRevision(revision) => pair.mod_revision.cmp(revision),
+            CompareTargetValue::CreateRevision(revision) => pair.create_revision.cmp(revision),
+            CompareTargetValue::Lease(lease) => self.leases.of(&pair.key).cmp(lease),
+            CompareTargetValue::Condition(_) => {
                 unreachable!(
                     "the operand of a transaction's comparison is a plain value, never another comparison"
                 )
             }
         };
         match relation {
-            Relation::Equals => order.is_eq(),
-            Relation::Differs => order.is_ne(),
-            Relation::Greater => order.is_gt(),
-            Relation::Less => order.is_lt(),
+            CompareOperatorKind::Equals => order.is_eq(),
+            CompareOperatorKind::Differs => order.is_ne(),
+            CompareOperatorKind::Greater => order.is_gt(),
+            CompareOperatorKind::Less => order.is_lt(),
         }
     }
 
@@ -159,7 +161,7 @@ impl KeyspaceTxn<'_> {
 
     fn put(&mut self, key: &Text, value: &Text, prev_kv: bool) -> Reply {
         let previous = self.keys.pair(key).cloned();
-        let pair = Pair {
+        let pair = ReturnedKeyValue {
             key: key.clone(),
             value: value.clone(),
             create_revision: previous
@@ -179,7 +181,7 @@ impl KeyspaceTxn<'_> {
 
     pub(super) fn delete(&mut self, key: &str, range_end: &str, prev_kv: bool) -> Reply {
         let found = self.keys.pairs(key, range_end, i64::MAX);
-        let deleted: Vec<Pair> = found.into_iter().cloned().collect();
+        let deleted: Vec<ReturnedKeyValue> = found.into_iter().cloned().collect();
         for pair in &deleted {
             self.keys.write(&pair.key, self.revision, None);
             self.changed = true;
@@ -227,8 +229,13 @@ mod tests {
         }
     }
 
-    fn pair(value: &str, create_revision: i64, mod_revision: i64, version: i64) -> Pair {
-        Pair {
+    fn pair(
+        value: &str,
+        create_revision: i64,
+        mod_revision: i64,
+        version: i64,
+    ) -> ReturnedKeyValue {
+        ReturnedKeyValue {
             key: "a".into(),
             value: value.into(),
             create_revision,
@@ -262,7 +269,7 @@ mod tests {
         keys.perform(&put("a", "1"));
         let compare = Compare {
             key: "a".into(),
-            equals: Operand::Value("1".into()),
+            equals: CompareTargetValue::Value("1".into()),
         };
         let txn = Op::Txn {
             compare: vec![compare],
@@ -284,7 +291,7 @@ mod tests {
         let inner = |value: &str| Op::Txn {
             compare: vec![Compare {
                 key: "a".into(),
-                equals: Operand::Value(value.into()),
+                equals: CompareTargetValue::Value(value.into()),
             }],
             success: vec![get("a", 0)],
             failure: vec![],
@@ -309,11 +316,11 @@ mod tests {
                 equals,
             }])
         };
-        assert!(holds(Operand::Version(0)));
-        assert!(holds(Operand::ModRevision(0)));
-        assert!(holds(Operand::CreateRevision(0)));
-        assert!(!holds(Operand::CreateRevision(1)));
-        assert!(!holds(Operand::Version(1)));
-        assert!(!holds(Operand::Value(Text::default())));
+        assert!(holds(CompareTargetValue::Version(0)));
+        assert!(holds(CompareTargetValue::ModRevision(0)));
+        assert!(holds(CompareTargetValue::CreateRevision(0)));
+        assert!(!holds(CompareTargetValue::CreateRevision(1)));
+        assert!(!holds(CompareTargetValue::Version(1)));
+        assert!(!holds(CompareTargetValue::Value(Text::default())));
     }
 }

@@ -2,7 +2,7 @@
 //! expiry of the token that opened the watch.
 
 use super::{Caller, IssuedToken, ReferenceModel, Refusal};
-use crate::record::{Op, Signed};
+use crate::record::{IssuedJwt, Op};
 use crate::text::Text;
 
 /// The identity under which a watch was opened.
@@ -44,7 +44,7 @@ impl ReferenceModel {
         }
         if let Some((token, claim)) = self.token(login).and_then(|t| Some((t, t.claim?))) {
             let name = token.user.clone();
-            return match claim <= self.accounts.revision() || claim == Signed::NO_REVISION {
+            return match claim <= self.accounts.revision() || claim == IssuedJwt::NO_REVISION {
                 true => WatcherIdentity::Claimed { name, claim },
                 false => WatcherIdentity::Anonymous, // A JWT with a future auth revision is ignored.
             };

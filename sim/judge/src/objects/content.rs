@@ -16,25 +16,25 @@ const DISPLAY_CHARS_MAX: usize = 60;
 /// The string value of a key in the `KeyValue` model. It is immutable, and cheap to clone, to compare and to append to.
 /// Appending creates a new string that shares its memory with the original.
 #[derive(Clone, Debug, Default)]
-pub struct Content {
+pub struct AppendableString {
     last: Option<Arc<AppendedStringFragment>>,
     /// Length of the string in bytes.
     bytes: usize,
     fingerprint: RollingHash,
 }
 
-/// A node in the linked list that stores a `Content` string. Each node holds the text of one append, and points to the
-/// node of the previous append.
+/// A node in the linked list that stores an `AppendableString`. Each node holds the text of one append, and
+/// points to the node of the previous append.
 #[derive(Debug)]
 struct AppendedStringFragment {
     text: Text,
     before: Option<Arc<AppendedStringFragment>>,
 }
 
-impl Content {
+impl AppendableString {
     /// Returns this string with `more` appended.
     #[must_use]
-    pub fn followed_by(&self, more: &Content) -> Content {
+    pub fn followed_by(&self, more: &AppendableString) -> AppendableString {
         let append = |before: Option<Arc<AppendedStringFragment>>, text: &Text| {
             let text = text.clone();
             Some(Arc::new(AppendedStringFragment { text, before }))
@@ -48,7 +48,7 @@ impl Content {
                 pieces.fold(self.last.clone(), append)
             }
         };
-        Content {
+        AppendableString {
             last,
             bytes: self.bytes + more.bytes,
             fingerprint: self.fingerprint.followed_by(more.fingerprint),
@@ -56,7 +56,7 @@ impl Content {
     }
 
     /// Returns whether this string is a prefix of `other`.
-    pub fn begins(&self, other: &Content) -> bool {
+    pub fn begins(&self, other: &AppendableString) -> bool {
         let pieces: Vec<&str> = other.pieces().map(Text::as_str).collect();
         let joined;
         let other = match pieces.as_slice() {
@@ -93,12 +93,12 @@ impl Drop for AppendedStringFragment {
     }
 }
 
-impl From<&str> for Content {
-    fn from(text: &str) -> Content {
+impl From<&str> for AppendableString {
+    fn from(text: &str) -> AppendableString {
         if text.is_empty() {
-            return Content::default();
+            return AppendableString::default();
         }
-        Content {
+        AppendableString {
             last: Some(Arc::new(AppendedStringFragment {
                 text: Text::from(text),
                 before: None,
@@ -109,21 +109,21 @@ impl From<&str> for Content {
     }
 }
 
-impl PartialEq for Content {
-    fn eq(&self, other: &Content) -> bool {
+impl PartialEq for AppendableString {
+    fn eq(&self, other: &AppendableString) -> bool {
         self.fingerprint == other.fingerprint
     }
 }
 
-impl Eq for Content {}
+impl Eq for AppendableString {}
 
-impl Hash for Content {
+impl Hash for AppendableString {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.fingerprint.hash(state);
     }
 }
 
-impl fmt::Display for Content {
+impl fmt::Display for AppendableString {
     /// Formats the string in quotes. Only the end of a long string is shown.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut end = Vec::new();
@@ -211,21 +211,24 @@ mod tests {
     #[test]
     fn equal_strings_built_from_different_pieces_compare_equal() {
         let concatenate = |pieces: &[&str]| {
-            let pieces = pieces.iter().map(|piece| Content::from(*piece));
-            pieces.fold(Content::default(), |all, piece| all.followed_by(&piece))
+            let pieces = pieces.iter().map(|piece| AppendableString::from(*piece));
+            pieces.fold(AppendableString::default(), |all, piece| {
+                all.followed_by(&piece)
+            })
         };
         assert_eq!(concatenate(&["a", "bc", ""]), concatenate(&["ab", "c"]));
-        assert_eq!(concatenate(&["a", "bc"]), Content::from("abc"));
+        assert_eq!(concatenate(&["a", "bc"]), AppendableString::from("abc"));
         for other in ["acb", "ab", "abcd", "", "\0abc", "abc\0"] {
-            assert_ne!(Content::from("abc"), Content::from(other));
+            assert_ne!(AppendableString::from("abc"), AppendableString::from(other));
         }
         assert_eq!(concatenate(&["x 1", "\ny"]).to_string(), "\"x 1\\ny\"");
     }
 
     #[test]
     fn dropping_a_string_with_many_pieces_does_not_overflow_the_stack() {
-        let more = Content::from("a");
-        let long = (0..1_000_000).fold(Content::default(), |all, _| all.followed_by(&more));
+        let more = AppendableString::from("a");
+        let long =
+            (0..1_000_000).fold(AppendableString::default(), |all, _| all.followed_by(&more));
         drop(long.clone());
         assert!(long.to_string().ends_with("aaa\""));
     }
@@ -233,8 +236,8 @@ mod tests {
     #[test]
     fn string_prefix_test_is_true_only_for_prefixes() {
         let begins = |pieces: [&str; 2], whole: &str| {
-            let [one, two] = pieces.map(Content::from);
-            one.followed_by(&two).begins(&Content::from(whole))
+            let [one, two] = pieces.map(AppendableString::from);
+            one.followed_by(&two).begins(&AppendableString::from(whole))
         };
         for right in [["a", "b"], ["", ""], ["ab", "é"], ["", "a"]] {
             assert!(begins(right, "abé"), "{right:?}");
@@ -242,14 +245,15 @@ mod tests {
         for wrong in [["b", "a"], ["ab", "\u{c3}"], ["abé", "d"], ["a", "a"]] {
             assert!(!begins(wrong, "abé"), "{wrong:?}");
         }
-        let whole = Content::from("ab").followed_by(&Content::from("cd"));
-        assert!(Content::from("abc").begins(&whole));
+        let whole = AppendableString::from("ab").followed_by(&AppendableString::from("cd"));
+        assert!(AppendableString::from("abc").begins(&whole));
     }
 
     #[test]
     fn display_shows_only_the_end_of_a_long_string() {
-        let long =
-            Content::from("a").followed_by(&Content::from("bc".repeat(DISPLAY_CHARS_MAX).as_str()));
+        let long = AppendableString::from("a").followed_by(&AppendableString::from(
+            "bc".repeat(DISPLAY_CHARS_MAX).as_str(),
+        ));
         let shown = long.to_string();
         assert!(
             shown.starts_with("\"…bcb") && shown.ends_with("bc\""),

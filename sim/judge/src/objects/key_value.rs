@@ -1,6 +1,6 @@
 //! Model of a key-value store with string values: get, put and append.
 
-use super::content::Content;
+use super::content::AppendableString;
 use crate::linearizability::Model;
 use crate::text::Text;
 
@@ -14,66 +14,73 @@ pub struct KeyValueCall {
     /// Key that the call accesses.
     pub key: Text,
     /// Operation on the key.
-    pub act: KeyValueAct,
+    pub act: KeyValueOperation,
 }
 
 /// An operation on one key of the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyValueAct {
+pub enum KeyValueOperation {
     /// Returns the key's value.
     Get,
     /// Replaces the key's value.
-    Put(Content),
+    Put(AppendableString),
     /// Appends to the key's value.
-    Append(Content),
+    Append(AppendableString),
 }
 
 /// A response of the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyValueAnswer {
+pub enum KeyValueResponse {
     /// The value that a get returned.
-    Value(Content),
+    Value(AppendableString),
     /// A put or an append succeeded.
     Done,
 }
 
 impl Model for KeyValue {
     type Call = KeyValueCall;
-    type Answer = KeyValueAnswer;
-    type State = Content;
+    type Answer = KeyValueResponse;
+    type State = AppendableString;
 
-    fn begin(&self) -> Content {
-        Content::default()
+    fn begin(&self) -> AppendableString {
+        AppendableString::default()
     }
 
     fn step(
         &self,
-        current: &Content,
+        current: &AppendableString,
         call: &KeyValueCall,
-        answer: Option<&KeyValueAnswer>,
-    ) -> Option<Content> {
+        answer: Option<&KeyValueResponse>,
+    ) -> Option<AppendableString> {
         match (&call.act, answer) {
-            (KeyValueAct::Get, Some(KeyValueAnswer::Value(returned))) if returned != current => {
+            (KeyValueOperation::Get, Some(KeyValueResponse::Value(returned)))
+                if returned != current =>
+            {
                 None
             }
-            (KeyValueAct::Get, _) => Some(current.clone()),
-            (KeyValueAct::Put(value), _) => Some(value.clone()),
-            (KeyValueAct::Append(more), _) => Some(current.followed_by(more)),
+            (KeyValueOperation::Get, _) => Some(current.clone()),
+            (KeyValueOperation::Put(value), _) => Some(value.clone()),
+            (KeyValueOperation::Append(more), _) => Some(current.followed_by(more)),
         }
     }
 
-    fn is_read(&self, call: &KeyValueCall, _answer: Option<&KeyValueAnswer>) -> bool {
-        call.act == KeyValueAct::Get
+    fn is_read(&self, call: &KeyValueCall, _answer: Option<&KeyValueResponse>) -> bool {
+        call.act == KeyValueOperation::Get
     }
 
     fn is_write(&self, call: &KeyValueCall) -> bool {
-        matches!(call.act, KeyValueAct::Put(_))
+        matches!(call.act, KeyValueOperation::Put(_))
     }
 
-    fn can_reach(&self, current: &Content, _read: &KeyValueCall, answer: &KeyValueAnswer) -> bool {
+    fn can_reach(
+        &self,
+        current: &AppendableString,
+        _read: &KeyValueCall,
+        answer: &KeyValueResponse,
+    ) -> bool {
         match answer {
-            KeyValueAnswer::Value(returned) => current.begins(returned),
-            KeyValueAnswer::Done => true,
+            KeyValueResponse::Value(returned) => current.begins(returned),
+            KeyValueResponse::Done => true,
         }
     }
 
@@ -81,20 +88,20 @@ impl Model for KeyValue {
         &call.key
     }
 
-    fn tell(&self, call: &KeyValueCall, answer: Option<&KeyValueAnswer>) -> String {
+    fn tell(&self, call: &KeyValueCall, answer: Option<&KeyValueResponse>) -> String {
         let what = match &call.act {
-            KeyValueAct::Get => "get".to_owned(),
-            KeyValueAct::Put(value) => format!("put {value}"),
-            KeyValueAct::Append(more) => format!("append {more}"),
+            KeyValueOperation::Get => "get".to_owned(),
+            KeyValueOperation::Put(value) => format!("put {value}"),
+            KeyValueOperation::Append(more) => format!("append {more}"),
         };
         match answer {
-            Some(KeyValueAnswer::Value(value)) => format!("{what} {value}"),
-            Some(KeyValueAnswer::Done) => what,
+            Some(KeyValueResponse::Value(value)) => format!("{what} {value}"),
+            Some(KeyValueResponse::Done) => what,
             None => format!("{what}, never answered"),
         }
     }
 
-    fn tell_state(&self, current: &Content) -> String {
+    fn tell_state(&self, current: &AppendableString) -> String {
         current.to_string()
     }
 }

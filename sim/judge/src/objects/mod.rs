@@ -8,9 +8,10 @@ mod mutex;
 mod register;
 mod versioned;
 
-pub use content::Content;
-pub use key_value::{KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall};
+pub use crate::deprecated::objects_aliases::*;
+pub use content::AppendableString;
+pub use key_value::{KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse};
 pub(crate) use multi_register::{MultiRegister, MultiRegisterCall, RegisterAccess};
 pub(crate) use mutex::{Mutex, MutexCall};
-pub use register::{Register, RegisterAct, RegisterAnswer, RegisterCall};
-pub use versioned::{VersionedAnswer, VersionedRegister};
+pub use register::{Register, RegisterCall, RegisterOperation, RegisterResponse};
+pub use versioned::{VersionedRegister, VersionedRegisterResponse};

@@ -16,26 +16,26 @@ pub struct RegisterCall {
     /// Key of the register, or the empty string if there is only one register.
     pub key: Text,
     /// Operation on the register.
-    pub act: RegisterAct,
+    pub act: RegisterOperation,
 }
 
 impl RegisterCall {
     /// Creates a call that reads the register `key`.
     pub fn read(key: impl Into<Text>) -> RegisterCall {
-        let (key, act) = (key.into(), RegisterAct::Read);
+        let (key, act) = (key.into(), RegisterOperation::Read);
         RegisterCall { key, act }
     }
 
     /// Creates a call that writes `value` to the register `key`.
     pub fn write(key: impl Into<Text>, value: impl Into<Text>) -> RegisterCall {
-        let (key, act) = (key.into(), RegisterAct::Write(value.into()));
+        let (key, act) = (key.into(), RegisterOperation::Write(value.into()));
         RegisterCall { key, act }
     }
 }
 
 /// An operation on a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RegisterAct {
+pub enum RegisterOperation {
     /// Returns the register's value.
     Read,
     /// Sets the register to this value.
@@ -51,7 +51,7 @@ pub enum RegisterAct {
 
 /// A response of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RegisterAnswer {
+pub enum RegisterResponse {
     /// The value that a read returned.
     Value(Text),
     /// A write or a compare-and-set succeeded.
@@ -71,7 +71,7 @@ impl Default for Register {
 
 impl Model for Register {
     type Call = RegisterCall;
-    type Answer = RegisterAnswer;
+    type Answer = RegisterResponse;
     type State = Text;
 
     fn begin(&self) -> Text {
@@ -82,41 +82,41 @@ impl Model for Register {
         &self,
         held: &Text,
         call: &RegisterCall,
-        answer: Option<&RegisterAnswer>,
+        answer: Option<&RegisterResponse>,
     ) -> Option<Text> {
-        use RegisterAnswer::{Done, Other, Value};
+        use RegisterResponse::{Done, Other, Value};
         let (after, expected) = match &call.act {
-            RegisterAct::Read => (held, Value(held.clone())),
-            RegisterAct::Write(value) => (value, Done),
-            RegisterAct::Cas { from, to } if from == held => (to, Done),
-            RegisterAct::Cas { .. } => (held, Other),
+            RegisterOperation::Read => (held, Value(held.clone())),
+            RegisterOperation::Write(value) => (value, Done),
+            RegisterOperation::Cas { from, to } if from == held => (to, Done),
+            RegisterOperation::Cas { .. } => (held, Other),
         };
         let fits = answer.is_none_or(|answer| *answer == expected);
         fits.then(|| after.clone())
     }
 
-    fn is_read(&self, call: &RegisterCall, answer: Option<&RegisterAnswer>) -> bool {
-        call.act == RegisterAct::Read || answer == Some(&RegisterAnswer::Other)
+    fn is_read(&self, call: &RegisterCall, answer: Option<&RegisterResponse>) -> bool {
+        call.act == RegisterOperation::Read || answer == Some(&RegisterResponse::Other)
     }
 
     fn is_write(&self, call: &RegisterCall) -> bool {
-        matches!(call.act, RegisterAct::Write(_))
+        matches!(call.act, RegisterOperation::Write(_))
     }
 
     fn part<'c>(&self, call: &'c RegisterCall) -> &'c str {
         &call.key
     }
 
-    fn tell(&self, call: &RegisterCall, answer: Option<&RegisterAnswer>) -> String {
+    fn tell(&self, call: &RegisterCall, answer: Option<&RegisterResponse>) -> String {
         let what = match &call.act {
-            RegisterAct::Read => "read".to_owned(),
-            RegisterAct::Write(value) => format!("write {value}"),
-            RegisterAct::Cas { from, to } => format!("cas from {from} to {to}"),
+            RegisterOperation::Read => "read".to_owned(),
+            RegisterOperation::Write(value) => format!("write {value}"),
+            RegisterOperation::Cas { from, to } => format!("cas from {from} to {to}"),
         };
         match answer {
-            Some(RegisterAnswer::Value(value)) => format!("{what} {value}"),
-            Some(RegisterAnswer::Done) => what,
-            Some(RegisterAnswer::Other) => format!("{what}, refused"),
+            Some(RegisterResponse::Value(value)) => format!("{what} {value}"),
+            Some(RegisterResponse::Done) => what,
+            Some(RegisterResponse::Other) => format!("{what}, refused"),
             None => format!("{what}, never answered"),
         }
     }

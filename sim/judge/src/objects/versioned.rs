@@ -1,6 +1,6 @@
 //! Model of registers that count their changes, like the version of an etcd key.
 
-use super::{Register, RegisterAct, RegisterAnswer, RegisterCall};
+use super::{Register, RegisterCall, RegisterOperation, RegisterResponse};
 use crate::linearizability::Model;
 use crate::text::Text;
 
@@ -14,9 +14,9 @@ pub struct VersionedRegister {
 
 /// A response of a versioned register.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VersionedAnswer {
+pub struct VersionedRegisterResponse {
     /// The part of the response that a register without versions would also give, such as the value that was read.
-    pub told: RegisterAnswer,
+    pub told: RegisterResponse,
     /// The register's version after this call, which is the number of times that the register has been changed. `None`
     /// if the response did not report a version.
     pub version: Option<u64>,
@@ -24,7 +24,7 @@ pub struct VersionedAnswer {
 
 impl Model for VersionedRegister {
     type Call = RegisterCall;
-    type Answer = VersionedAnswer;
+    type Answer = VersionedRegisterResponse;
     type State = (u64, Text);
 
     fn begin(&self) -> (u64, Text) {
@@ -35,14 +35,14 @@ impl Model for VersionedRegister {
         &self,
         (version, held): &(u64, Text),
         call: &RegisterCall,
-        answer: Option<&VersionedAnswer>,
+        answer: Option<&VersionedRegisterResponse>,
     ) -> Option<(u64, Text)> {
         let told = answer.map(|answer| &answer.told);
         let after = self.register.step(held, call, told)?;
         let changes = match &call.act {
-            RegisterAct::Read => false,
-            RegisterAct::Write(_) => true,
-            RegisterAct::Cas { from, .. } => from == held,
+            RegisterOperation::Read => false,
+            RegisterOperation::Write(_) => true,
+            RegisterOperation::Cas { from, .. } => from == held,
         };
         let version = version + u64::from(changes);
         let reported = answer.and_then(|answer| answer.version);
@@ -50,7 +50,7 @@ impl Model for VersionedRegister {
         fits.then_some((version, after))
     }
 
-    fn is_read(&self, call: &RegisterCall, answer: Option<&VersionedAnswer>) -> bool {
+    fn is_read(&self, call: &RegisterCall, answer: Option<&VersionedRegisterResponse>) -> bool {
         let told = answer.map(|answer| &answer.told);
         self.register.is_read(call, told)
     }
@@ -59,7 +59,7 @@ impl Model for VersionedRegister {
         self.register.part(call)
     }
 
-    fn tell(&self, call: &RegisterCall, answer: Option<&VersionedAnswer>) -> String {
+    fn tell(&self, call: &RegisterCall, answer: Option<&VersionedRegisterResponse>) -> String {
         let what = self.register.tell(call, answer.map(|answer| &answer.told));
         match answer.and_then(|answer| answer.version) {
             Some(version) => format!("{what} at version {version}"),

@@ -12,15 +12,15 @@ pub struct Compare {
     /// The field of the key to test, and the value that this field must equal.
     ///
     /// An equality test on a single key is the common case. For any other comparison this field holds an
-    /// [`Operand::Condition`], which has its own operator and key range.
-    pub equals: Operand,
+    /// [`CompareTargetValue::Condition`], which has its own operator and key range.
+    pub equals: CompareTargetValue,
 }
 
 /// The operand of a transaction comparison. The variant selects the field of the key to test, and holds the value with
 /// which that field is compared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Operand {
+pub enum CompareTargetValue {
     /// Compares the key's value with this text.
     Value(Text),
     /// Compares the key's version with this number. The version is the number of puts since the key was created. A key
@@ -35,22 +35,22 @@ pub enum Operand {
     /// Holds the details of a comparison that tests a range of keys, or that uses an operator other than equality. Use
     /// [`Compare::new`] to create this variant.
     #[serde(skip)]
-    Condition(Box<Condition>),
+    Condition(Box<RangeOrInequalityCompare>),
 }
 
 /// The details of a transaction comparison that is not a plain equality test on one key. It holds the end of the key
 /// range, the operator and the operand. Every key in the range must satisfy the comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Condition {
+pub struct RangeOrInequalityCompare {
     range_end: Text,
-    relation: Relation,
-    operand: Operand,
+    relation: CompareOperatorKind,
+    operand: CompareTargetValue,
 }
 
 /// Operator of a transaction comparison, such as "equals" or "greater than". The key's field is on the left of the
 /// operator, and the operand is on the right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relation {
+pub enum CompareOperatorKind {
     /// The tested field of the key is equal to the operand.
     Equals,
     /// The tested field of the key is not equal to the operand.
@@ -64,15 +64,20 @@ pub enum Relation {
 impl Compare {
     /// Creates a transaction comparison that holds if every key from `key` up to `range_end` has `relation` to
     /// `operand`. If `range_end` is empty, only `key` is tested.
-    pub fn new(key: Text, range_end: Text, relation: Relation, operand: Operand) -> Compare {
+    pub fn new(
+        key: Text,
+        range_end: Text,
+        relation: CompareOperatorKind,
+        operand: CompareTargetValue,
+    ) -> Compare {
         let operand = match operand {
-            Operand::Condition(condition) => condition.operand,
+            CompareTargetValue::Condition(condition) => condition.operand,
             plain => plain,
         };
-        let equals = if range_end.is_empty() && relation == Relation::Equals {
+        let equals = if range_end.is_empty() && relation == CompareOperatorKind::Equals {
             operand
         } else {
-            Operand::Condition(Box::new(Condition {
+            CompareTargetValue::Condition(Box::new(RangeOrInequalityCompare {
                 range_end,
                 relation,
                 operand,
@@ -84,18 +89,18 @@ impl Compare {
     /// Returns the end of the key range, which is empty for a single key.
     pub fn range_end(&self) -> &str {
         match &self.equals {
-            Operand::Condition(condition) => &condition.range_end,
+            CompareTargetValue::Condition(condition) => &condition.range_end,
             _ => "",
         }
     }
 
     /// Returns the operator and the operand of the comparison. If the comparison is stored as an
-    /// [`Operand::Condition`], this returns the operator and the operand inside that condition. The returned operand is
-    /// therefore never a condition itself.
-    pub fn terms(&self) -> (Relation, &Operand) {
+    /// [`CompareTargetValue::Condition`], this returns the operator and the operand inside that condition. The returned
+    /// operand is therefore never a condition itself.
+    pub fn terms(&self) -> (CompareOperatorKind, &CompareTargetValue) {
         match &self.equals {
-            Operand::Condition(condition) => (condition.relation, &condition.operand),
-            plain => (Relation::Equals, plain),
+            CompareTargetValue::Condition(condition) => (condition.relation, &condition.operand),
+            plain => (CompareOperatorKind::Equals, plain),
         }
     }
 }
@@ -109,13 +114,13 @@ struct SerialisedCompare {
     #[serde(default, skip_serializing_if = "Text::is_empty")]
     range_end: Text,
     #[serde(skip_serializing_if = "Option::is_none")]
-    equals: Option<Operand>,
+    equals: Option<CompareTargetValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    differs: Option<Operand>,
+    differs: Option<CompareTargetValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    greater: Option<Operand>,
+    greater: Option<CompareTargetValue>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    less: Option<Operand>,
+    less: Option<CompareTargetValue>,
 }
 
 impl TryFrom<SerialisedCompare> for Compare {
@@ -128,10 +133,10 @@ impl TryFrom<SerialisedCompare> for Compare {
             written.greater,
             written.less,
         ) {
-            (Some(operand), None, None, None) => (Relation::Equals, operand),
-            (None, Some(operand), None, None) => (Relation::Differs, operand),
-            (None, None, Some(operand), None) => (Relation::Greater, operand),
-            (None, None, None, Some(operand)) => (Relation::Less, operand),
+            (Some(operand), None, None, None) => (CompareOperatorKind::Equals, operand),
+            (None, Some(operand), None, None) => (CompareOperatorKind::Differs, operand),
+            (None, None, Some(operand), None) => (CompareOperatorKind::Greater, operand),
+            (None, None, None, Some(operand)) => (CompareOperatorKind::Less, operand),
             _ => {
                 return Err(
                     "a transaction comparison must have exactly one of `equals`, `differs`, `greater` and `less`",
@@ -154,10 +159,10 @@ impl From<Compare> for SerialisedCompare {
         SerialisedCompare {
             key: compare.key.clone(),
             range_end: compare.range_end().into(),
-            equals: operand_for(Relation::Equals),
-            differs: operand_for(Relation::Differs),
-            greater: operand_for(Relation::Greater),
-            less: operand_for(Relation::Less),
+            equals: operand_for(CompareOperatorKind::Equals),
+            differs: operand_for(CompareOperatorKind::Differs),
+            greater: operand_for(CompareOperatorKind::Greater),
+            less: operand_for(CompareOperatorKind::Less),
         }
     }
 }

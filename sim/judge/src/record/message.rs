@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A group of raft messages from one member to another that differ only in their send and arrival times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "SerialisedMessages", into = "SerialisedMessages")]
-pub struct Messages {
+pub struct RaftMessageGroup {
     /// Member that sent the messages.
     pub from: u64,
     /// Member to which the messages were sent.
@@ -30,12 +30,12 @@ pub struct Messages {
     pub commit: u64,
     /// One element for each message in this group, in the order of sending. Each element holds the time at which the
     /// message was sent, and whether it arrived. Times are in milliseconds since the start of the run.
-    pub sent: Vec<(u64, MessageEnd)>,
+    pub sent: Vec<(u64, RaftMessageDeliveryOutcome)>,
 }
 
 /// Delivery outcome of a raft message. Times are in milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MessageEnd {
+pub enum RaftMessageDeliveryOutcome {
     /// The message arrived at this time.
     Arrived(u64),
     /// The message was lost for this reason.
@@ -44,7 +44,7 @@ pub enum MessageEnd {
     Open,
 }
 
-/// Compact form in which [`Messages`] is serialised. The fields are in the same order as in that struct.
+/// Compact form in which [`RaftMessageGroup`] is serialised. The fields are in the same order as in that struct.
 ///
 /// The last field holds two consecutive values for each message. The first value is the time since the previous message
 /// was sent. The second value is the message's latency or, if the message did not arrive, the reason.
@@ -59,16 +59,18 @@ enum MessageTimeOrLoss {
     Open,
 }
 
-impl From<Messages> for SerialisedMessages {
-    fn from(messages: Messages) -> SerialisedMessages {
+impl From<RaftMessageGroup> for SerialisedMessages {
+    fn from(messages: RaftMessageGroup) -> SerialisedMessages {
         let mut before = 0;
         let mut values = Vec::with_capacity(2 * messages.sent.len());
         for (sent, end) in messages.sent {
             values.push(MessageTimeOrLoss::Time(sent.saturating_sub(before)));
             values.push(match end {
-                MessageEnd::Arrived(at) => MessageTimeOrLoss::Time(at.saturating_sub(sent)),
-                MessageEnd::Lost(reason) => MessageTimeOrLoss::Reason(reason),
-                MessageEnd::Open => MessageTimeOrLoss::Open,
+                RaftMessageDeliveryOutcome::Arrived(at) => {
+                    MessageTimeOrLoss::Time(at.saturating_sub(sent))
+                }
+                RaftMessageDeliveryOutcome::Lost(reason) => MessageTimeOrLoss::Reason(reason),
+                RaftMessageDeliveryOutcome::Open => MessageTimeOrLoss::Open,
             });
             before = sent;
         }
@@ -85,10 +87,10 @@ impl From<Messages> for SerialisedMessages {
     }
 }
 
-impl TryFrom<SerialisedMessages> for Messages {
+impl TryFrom<SerialisedMessages> for RaftMessageGroup {
     type Error = &'static str;
 
-    fn try_from(row: SerialisedMessages) -> Result<Messages, &'static str> {
+    fn try_from(row: SerialisedMessages) -> Result<RaftMessageGroup, &'static str> {
         const TIME_OUT_OF_RANGE: &str = "a raft message's send or arrival time is out of range";
         let SerialisedMessages(from, to, kind, term, index, entries, commit, values) = row;
         let mut sent = Vec::with_capacity(values.len() / 2);
@@ -102,15 +104,15 @@ impl TryFrom<SerialisedMessages> for Messages {
             };
             at = at.checked_add(after).ok_or(TIME_OUT_OF_RANGE)?;
             let end = match end {
-                MessageTimeOrLoss::Time(took) => {
-                    MessageEnd::Arrived(at.checked_add(took).ok_or(TIME_OUT_OF_RANGE)?)
-                }
-                MessageTimeOrLoss::Reason(reason) => MessageEnd::Lost(reason),
-                MessageTimeOrLoss::Open => MessageEnd::Open,
+                MessageTimeOrLoss::Time(took) => RaftMessageDeliveryOutcome::Arrived(
+                    at.checked_add(took).ok_or(TIME_OUT_OF_RANGE)?,
+                ),
+                MessageTimeOrLoss::Reason(reason) => RaftMessageDeliveryOutcome::Lost(reason),
+                MessageTimeOrLoss::Open => RaftMessageDeliveryOutcome::Open,
             };
             sent.push((at, end));
         }
-        Ok(Messages {
+        Ok(RaftMessageGroup {
             from,
             to,
             kind,

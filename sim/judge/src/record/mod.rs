@@ -13,11 +13,14 @@ mod response;
 mod rule_set;
 mod v2;
 
-pub use compare::{Compare, Condition, Operand, Relation};
-pub use message::{MessageEnd, Messages};
+pub use compare::{Compare, CompareOperatorKind, CompareTargetValue, RangeOrInequalityCompare};
+pub use message::{RaftMessageDeliveryOutcome, RaftMessageGroup};
 pub use op::{HealthProbe, Op, place_key};
 pub use options::{GetOptions, PutOptions, SortBy, WatchOptions};
-pub use response::{AuthStatus, Change, Grant, GrantKind, Outcome, Pair, Reply, Watched};
+pub use response::{
+    AuthStatus, Grant, GrantKind, Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue,
+    WatchCallResult,
+};
 pub use rule_set::RuleSet;
 pub use v2::V2Ask;
 
@@ -32,13 +35,13 @@ pub const FORMAT: &str = "gatehouse-history";
 /// version.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// Prefix that marks a [`What::Fault`] event as a `--force-new-cluster` restart. In this fault, all members stop and
-/// one of them restarts with that flag. In the event's description, the number of the restarted member follows the
-/// prefix.
+/// Prefix that marks a [`HistoryEventKind::Fault`] event as a `--force-new-cluster` restart. In this fault, all members
+/// stop and one of them restarts with that flag. In the event's description, the number of the restarted member follows
+/// the prefix.
 #[doc(hidden)]
 pub const FORCE_NEW_CLUSTER_FAULT: &str = "force a new cluster from n";
 
-/// The [`Applied::kind`] of the first log entry that a member writes when it starts with `--force-new-cluster`.
+/// The [`EntryAppliedEvent::kind`] of the first log entry that a member writes when it starts with `--force-new-cluster`.
 #[doc(hidden)]
 pub const FORCE_NEW_CLUSTER_KIND: &str = "force-new-cluster";
 
@@ -80,14 +83,14 @@ pub struct Header {
     pub members: u64,
     /// Settings for simple tokens: how long a token lives, and how many tokens may exist.
     #[serde(default)]
-    pub tokens: TokenRules,
+    pub tokens: SimpleTokenSettings,
     /// JWT settings, if logins issue JWTs instead of simple tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub signed: Option<SignedRules>,
+    pub signed: Option<ClusterJwtSettings>,
     /// Setting that says how many old revisions automatic compaction keeps, or `None` if automatic compaction is
     /// disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retention: Option<Retention>,
+    pub retention: Option<RecordedCompactionRetention>,
     /// Whether a newly elected leader must reset the remaining time of every lease to the lease's full TTL. It is false
     /// for a cluster with lease checkpoints, and in histories of releases before 0.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -121,7 +124,7 @@ impl Header {
 /// members have the same setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Retention {
+pub enum RecordedCompactionRetention {
     /// Keep the revisions of the last period of this many milliseconds. A revision is kept if it was the current
     /// revision at any time during that period. Each member measures the period on its own clock.
     TimeMs(u64),
@@ -132,7 +135,7 @@ pub enum Retention {
 /// Settings for the signed tokens (JWTs) of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SignedRules {
+pub struct ClusterJwtSettings {
     /// Lifetime of a JWT in seconds. It starts at the login, and is measured on the wall clock of the member that signs
     /// the JWT.
     pub ttl_s: u64,
@@ -145,7 +148,7 @@ pub struct SignedRules {
 /// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct TokenRules {
+pub struct SimpleTokenSettings {
     /// Time after its last use at which a token expires, in milliseconds. Each member measures this time on its own
     /// clock.
     pub ttl_ms: u64,
@@ -158,9 +161,9 @@ pub struct TokenRules {
     pub drift_ppm: u64,
 }
 
-impl Default for TokenRules {
-    fn default() -> TokenRules {
-        TokenRules {
+impl Default for SimpleTokenSettings {
+    fn default() -> SimpleTokenSettings {
+        SimpleTokenSettings {
             ttl_ms: 300_000,
             per_user_max: 10_000,
             total_max: 200_000,
@@ -176,7 +179,7 @@ pub struct Event {
     pub at_us: u64,
     /// Kind and details of the event.
     #[serde(flatten)]
-    pub what: What,
+    pub what: HistoryEventKind,
 }
 
 impl History {
@@ -188,7 +191,7 @@ impl History {
         let failure = objection.map(|verdict| Box::new(Failure::from(verdict)));
         Event {
             at_us: self.events.last().map_or(0, |event| event.at_us),
-            what: What::Over { failure },
+            what: HistoryEventKind::Over { failure },
         }
     }
 
@@ -196,7 +199,7 @@ impl History {
     /// detected a failure during the run. The result is `None` if the history lacks its final `Over` event.
     pub fn end(&self) -> Option<Result<(), &Failure>> {
         match &self.events.last()?.what {
-            What::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
+            HistoryEventKind::Over { failure } => Some(failure.as_deref().map_or(Ok(()), Err)),
             _ => None,
         }
     }
@@ -204,13 +207,13 @@ impl History {
 
 // Histories hold millions of events, so large or rare data is boxed.
 const _: () = assert!(size_of::<Event>() <= 56);
-const _: () = assert!(size_of::<Applied>() <= 120);
+const _: () = assert!(size_of::<EntryAppliedEvent>() <= 120);
 
 /// Kind and details of an event in a history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum What {
+pub enum HistoryEventKind {
     /// A client sends a call.
     Invoke {
         /// Number of the call. Numbers start at 1 and are unique within the run.
@@ -221,7 +224,7 @@ pub enum What {
         member: u64,
         /// The auth token that the call presents, if any. The history does not store the token itself. A simple token
         /// is identified by the call number of the login that issued it. A JWT is identified by the number in
-        /// [`Signed::call`].
+        /// [`IssuedJwt::call`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<u64>,
         /// The request that the client sends. It contains no secrets: a short id stands in for each password and each
@@ -255,7 +258,7 @@ pub enum What {
         index: u64,
     },
     /// A member applied a log entry.
-    Applied(Box<Applied>),
+    Applied(Box<EntryAppliedEvent>),
     /// A member started and loaded its store.
     Started {
         /// Member that started.
@@ -281,7 +284,7 @@ pub enum What {
     },
     /// A member installed a snapshot from the leader. The member therefore never applies the log entries between its
     /// previous applied index and the snapshot's index.
-    Installed(Box<Installed>),
+    Installed(Box<SnapshotInstalledEvent>),
     /// A member compared its in-memory state with the state that it would rebuild from its disk after a restart. A
     /// member does this after it starts, after it installs a snapshot, and when it is asked for the hashes of its
     /// state.
@@ -317,10 +320,10 @@ pub enum What {
         user: Text,
     },
     /// A client obtained a signed token (JWT).
-    Signed(Box<Signed>),
+    Signed(Box<IssuedJwt>),
     /// Names the key that signed a JWT. This event is recorded only in runs whose JWT keys can rotate.
     SignedWith {
-        /// The call number that identifies the JWT, as in [`Signed::call`].
+        /// The call number that identifies the JWT, as in [`IssuedJwt::call`].
         call: u64,
         /// Number of the key that signed the JWT. Signing keys are numbered from 1, in the order in which they are
         /// introduced.
@@ -377,7 +380,7 @@ pub enum What {
     Messages {
         /// The raft messages. Messages that differ only in their send and arrival times form one group. The groups are
         /// sorted by the send time of their first message.
-        messages: Box<[Messages]>,
+        messages: Box<[RaftMessageGroup]>,
     },
     /// A batch of consecutive lines of a member's audit log, which was read at the end of the run. The batches of one
     /// member together are the whole file.
@@ -443,7 +446,7 @@ impl From<&Failure> for Verdict {
 
 /// Record of one member applying one log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Applied {
+pub struct EntryAppliedEvent {
     /// Member that applied the entry.
     pub member: u64,
     /// Log index of the entry.
@@ -469,8 +472,8 @@ pub struct Applied {
     pub auth_enabled: bool,
     /// For an `auto-compact` log entry, the key-value revision up to which the entry compacts the store.
     ///
-    /// The field is only 32 bits wide. No history has larger revisions, and a wider field would make every `Applied`
-    /// record larger.
+    /// The field is only 32 bits wide. No history has larger revisions, and a wider field would make every
+    /// `EntryAppliedEvent` record larger.
     #[serde(default, skip_serializing_if = "is_zero_revision")]
     pub compacted: u32,
     /// Key-value revision after the log entry was applied.
@@ -480,16 +483,16 @@ pub struct Applied {
     /// For a `token-refresh` log entry, the tokens that the entry refreshes. For a `token-expire` log entry, the tokens
     /// that the entry expires. Empty for all other entries.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
-    pub tokens: Box<[TokenNote]>,
+    pub tokens: Box<[RefreshedOrExpiredToken]>,
     /// For a `lease-expire` log entry, the lease that has expired. `None` for all other entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lease: Option<Box<LeaseNote>>,
+    pub lease: Option<Box<LeaseExpiryDetails>>,
 }
 
 /// A signed token (JWT) that a client obtained. The record holds the JWT's claims, not the JWT itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Signed {
+pub struct IssuedJwt {
     /// The call number that identifies this JWT in the history.
     ///
     /// Usually this is the number of the login call that issued the JWT. A test client can also sign a JWT itself,
@@ -498,7 +501,7 @@ pub struct Signed {
     pub call: u64,
     /// User name in the token.
     pub user: Text,
-    /// The auth revision that is stored in the JWT's claims, or [`Signed::NO_REVISION`].
+    /// The auth revision that is stored in the JWT's claims, or [`IssuedJwt::NO_REVISION`].
     pub revision: u64,
     /// Expiry time of the JWT, in microseconds since the start of the run. It is measured on the simulation's exact
     /// clock, not on a member's drifting clock. It is negative if the JWT expired before the run began.
@@ -510,15 +513,15 @@ pub struct Signed {
     pub forged: bool,
 }
 
-impl Signed {
-    /// Value of [`Signed::revision`] for a token from an identity provider, which claims no auth revision. Such a token
-    /// is valid whenever its user exists.
+impl IssuedJwt {
+    /// Value of [`IssuedJwt::revision`] for a token from an identity provider, which claims no auth revision. Such a
+    /// token is valid whenever its user exists.
     pub const NO_REVISION: u64 = u64::MAX;
 }
 
 /// Record of one member installing a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Installed {
+pub struct SnapshotInstalledEvent {
     /// Member that installed the snapshot.
     pub member: u64,
     /// Applied index of the snapshot.
@@ -538,7 +541,7 @@ pub struct Installed {
 /// Identifies one simple token that a `token-refresh` or `token-expire` log entry refreshes or expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct TokenNote {
+pub struct RefreshedOrExpiredToken {
     /// Log index of the login that issued the token.
     pub login_index: u64,
     /// In a `token-expire` log entry, the number of times that the token had been refreshed, as far as the proposing
@@ -550,7 +553,7 @@ pub struct TokenNote {
 /// Identifies the lease that a `lease-expire` log entry expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LeaseNote {
+pub struct LeaseExpiryDetails {
     /// Id of the lease.
     pub lease: i64,
     /// Log index of the lease's last renewal, as far as the proposing member knew when it proposed the expiry. If the

@@ -1,6 +1,6 @@
 //! The operations that clients send. Plans and histories use the same type.
 
-use super::compare::{Compare, Operand};
+use super::compare::{Compare, CompareTargetValue};
 use super::options::{GetOptions, PutOptions, WatchOptions};
 use super::response::{Grant, is_zero};
 use super::v2::V2Ask;
@@ -458,8 +458,9 @@ impl Op {
                 success,
                 failure,
             } => {
+                use CompareTargetValue::{Condition, Lease};
                 let mut operands = compare.iter().map(|compare| &compare.equals);
-                operands.any(|operand| matches!(operand, Operand::Lease(_) | Operand::Condition(_)))
+                operands.any(|operand| matches!(operand, Lease(_) | Condition(_)))
                     || success.iter().chain(failure).any(Op::has_options)
             }
             _ => false,
@@ -508,7 +509,7 @@ impl Op {
         let as_leader = |elected: i64, op: Op| Op::Txn {
             compare: vec![Compare {
                 key: key.as_str().into(),
-                equals: Operand::CreateRevision(elected),
+                equals: CompareTargetValue::CreateRevision(elected),
             }],
             success: vec![op],
             failure: Vec::new(),

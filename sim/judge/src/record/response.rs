@@ -36,7 +36,7 @@ pub struct Reply {
     /// For a range read, the key-value pairs that it returned. For a put or a delete, the affected pairs as they were
     /// before the write.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub kvs: Vec<Pair>,
+    pub kvs: Vec<ReturnedKeyValue>,
     /// For a range read, the number of keys in the range. For a delete, the number of keys that were deleted.
     #[serde(skip_serializing_if = "is_zero")]
     pub count: i64,
@@ -63,16 +63,16 @@ pub struct Reply {
     /// For a watch call, the events that the watch received and how it ended. The `revision` field of such a response
     /// holds the revision at which the watch was created.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub watched: Option<Box<Watched>>,
+    pub watched: Option<Box<WatchCallResult>>,
 }
 
 /// The result of a watch call: the events that the client received, and how the watch ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Watched {
+pub struct WatchCallResult {
     /// Events in the order in which they were received.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub changes: Vec<Change>,
+    pub changes: Vec<ReceivedWatchEvent>,
     /// The error message with which the member cancelled the watch, or `None` if the member did not cancel it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended: Option<Text>,
@@ -87,7 +87,7 @@ pub struct Watched {
 /// A watch event: a put or a deletion of one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Change {
+pub struct ReceivedWatchEvent {
     /// Key-value revision of the change.
     pub revision: i64,
     /// Key that was written or deleted.
@@ -104,7 +104,7 @@ pub(super) fn is_zero(number: &i64) -> bool {
 /// A key-value pair with its revisions and version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Pair {
+pub struct ReturnedKeyValue {
     /// The key.
     pub key: Text,
     /// The value.

@@ -3,7 +3,7 @@
 
 use crate::inconclusive_errors::is_inconclusive;
 use crate::model::Refusal;
-use crate::record::{History, Op, Outcome, Reply, TokenRules, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome, Reply, SimpleTokenSettings};
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,7 +86,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
     let mut users: BTreeMap<u64, &str> = BTreeMap::new();
     for (event, at) in history.events.iter().enumerate() {
         match &at.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call: number,
                 client,
                 member,
@@ -125,10 +125,10 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     revision_max: i64::MAX,
                 });
             }
-            What::Certified { client, .. } => {
+            HistoryEventKind::Certified { client, .. } => {
                 certified.insert(client);
             }
-            What::Signed(signed) => {
+            HistoryEventKind::Signed(signed) => {
                 return Err(UnsupportedCall {
                     sentence: format!(
                         "call {} obtained a JWT, which the search does not support: the validity of a JWT depends \
@@ -138,7 +138,7 @@ pub(super) fn read(history: &History) -> Result<Vec<ObservedCall<'_>>, Unsupport
                     call: signed.call,
                 });
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 let Some(index) = indices.get(call) else {
                     continue; // Unreachable: validation ensures that every return has an invoke.
                 };
@@ -226,7 +226,7 @@ fn depends_on_compaction(op: &Op) -> bool {
 pub(super) fn with_answers_of<'h>(
     calls: &[ObservedCall<'h>],
     set: &BTreeSet<usize>,
-    rules: TokenRules,
+    rules: SimpleTokenSettings,
 ) -> Vec<ObservedCall<'h>> {
     let mut copy: Vec<ObservedCall<'h>> = calls.to_vec();
     for (id, call) in copy.iter_mut().enumerate() {
@@ -288,7 +288,7 @@ fn classify_outcome<'h>(
 ///
 /// As a result, the search may fail to notice that a member wrongly rejected a token. However, the search never reports
 /// a correct rejection as a violation.
-fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: TokenRules) {
+fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: SimpleTokenSettings) {
     let slack = rules.ttl_ms.saturating_mul(rules.drift_ppm) / 1000; // Microseconds.
     let lifetime_us = rules.ttl_ms.saturating_mul(1000).saturating_sub(slack);
     let mut issued_us: BTreeMap<u64, u64> = BTreeMap::new();

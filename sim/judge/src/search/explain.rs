@@ -11,7 +11,7 @@ use super::solve::NonLinearizabilityProof;
 use super::state::{CallExecutionResult, LinearizationSearchScope, SearchState};
 use crate::linearizability::Budget;
 use crate::model::Refusal;
-use crate::record::{Op, TokenRules};
+use crate::record::{Op, SimpleTokenSettings};
 use crate::words;
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ const GENERIC_EXPLANATION: &str = "the calls' times and responses contradict eac
 /// Builds a readable explanation, with a minimised counterexample, from a proof that the history is not linearizable.
 pub(super) fn explain<'h>(
     calls: &[ObservedCall<'h>],
-    rules: TokenRules,
+    rules: SimpleTokenSettings,
     proof: &NonLinearizabilityProof<'h>,
     budget: Budget,
 ) -> NonLinearizabilityExplanation {

@@ -15,7 +15,7 @@ use super::slice::CallsOnOneUserOrRole;
 use super::solve::{LinearizationResult, NonLinearizabilityProof, solve};
 use super::state::LinearizationSearchScope;
 use crate::linearizability::Budget;
-use crate::record::{Op, TokenRules};
+use crate::record::{Op, SimpleTokenSettings};
 use std::collections::BTreeSet;
 
 /// Divisor that limits the cost of one trial search. A trial may use at most the minimiser's step budget divided by
@@ -62,7 +62,7 @@ pub(super) struct MinimisedCounterexample {
 /// the violation.
 pub(super) struct CounterexampleMinimiser<'c, 's, 'h> {
     calls: &'c [ObservedCall<'h>],
-    rules: TokenRules,
+    rules: SimpleTokenSettings,
     scope: LinearizationSearchScope<'s, 'h>,
     budget: Budget,
     /// Number of search steps that the minimiser may still spend, in total, on its remaining trial searches.
@@ -112,7 +112,7 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
     /// Creates a minimiser for `calls`. `proof` is the proof that these calls are not linearizable.
     pub(super) fn new(
         calls: &'c [ObservedCall<'h>],
-        rules: TokenRules,
+        rules: SimpleTokenSettings,
         proof: &'s NonLinearizabilityProof<'h>,
         budget: Budget,
     ) -> CounterexampleMinimiser<'c, 's, 'h> {

@@ -8,7 +8,7 @@ use super::{
     find_order, find_order_assuming,
 };
 use crate::model::Refusal;
-use crate::record::{History, Outcome, What};
+use crate::record::{History, HistoryEventKind, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
 
 /// Limits on the steps and the stored states of the linearization search, for a history that no other check covers. A
@@ -44,7 +44,9 @@ pub(crate) fn is_client_only(history: &History) -> bool {
     !history.events.iter().any(|event| {
         matches!(
             event.what,
-            What::Applied(_) | What::Served { .. } | What::Proposed { .. }
+            HistoryEventKind::Applied(_)
+                | HistoryEventKind::Served { .. }
+                | HistoryEventKind::Proposed { .. }
         )
     })
 }
@@ -96,11 +98,11 @@ pub(crate) fn check_order(
 /// wrong when the cluster uses simple tokens, so no linearization search is needed.
 fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
     let mut events = history.events.iter();
-    if events.any(|event| matches!(event.what, What::Signed(_))) {
+    if events.any(|event| matches!(event.what, HistoryEventKind::Signed(_))) {
         return None; // A JWT can have an old auth revision.
     }
     let calls = history.events.iter().filter_map(|event| match &event.what {
-        What::Return {
+        HistoryEventKind::Return {
             call,
             outcome: Outcome::Refused { message, .. },
         } => (Refusal::from_message(message) == Some(Refusal::OldRevision)).then_some(*call),
@@ -119,7 +121,7 @@ fn find_old_revision_rejection(history: &History) -> Option<Verdict> {
 /// findings of that search.
 pub(crate) fn cross_check(history: &History, verdict: Verdict) -> Verdict {
     let calls = || {
-        let sent = |what: &What| matches!(what, What::Invoke { .. });
+        let sent = |what: &HistoryEventKind| matches!(what, HistoryEventKind::Invoke { .. });
         let events = history.events.iter();
         events.filter(|event| sent(&event.what)).count()
     };
@@ -181,7 +183,7 @@ fn annotate_violation(history: &History, mut verdict: Verdict) -> Verdict {
 /// Returns a copy of `history` that ends with the last response to any of the given `calls`. All later events are left
 /// out.
 fn until_answered(history: &History, calls: &[u64]) -> History {
-    let is_answer = |what: &What| matches!(what, What::Return { call, .. } if calls.contains(call));
+    let is_answer = |what: &HistoryEventKind| matches!(what, HistoryEventKind::Return { call, .. } if calls.contains(call));
     let last = history
         .events
         .iter()

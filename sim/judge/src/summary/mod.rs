@@ -3,7 +3,7 @@
 
 mod properties;
 
-use crate::record::{History, Outcome, What};
+use crate::record::{History, HistoryEventKind, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
 use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +101,7 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
     let mut calls = BTreeMap::new();
     for event in &history.events {
         match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call,
                 client,
                 member,
@@ -118,7 +118,7 @@ fn calls_of(history: &History) -> BTreeMap<u64, CallSummaryLine<'_>> {
                     },
                 );
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 if let Some(line) = calls.get_mut(call) {
                     line.response = Some((event.at_us, outcome));
                 }
@@ -171,7 +171,7 @@ mod tests {
     fn puts(key: &str, count: u64) -> History {
         let invoke = |call| Event {
             at_us: call * 1000,
-            what: What::Invoke {
+            what: HistoryEventKind::Invoke {
                 call,
                 client: "alice".into(),
                 member: 3,
@@ -194,7 +194,7 @@ mod tests {
     fn violation_summary_has_a_headline_and_a_line_for_each_call() {
         let mut history = puts("a(b)", 3);
         let (code, message) = ("Unauthenticated".into(), "invalid".into());
-        let what = What::Return {
+        let what = HistoryEventKind::Return {
             call: 2,
             outcome: Outcome::Refused { code, message },
         };

@@ -3,7 +3,7 @@
 
 use super::cluster::FakeCluster;
 use crate::model::{Caller, Refusal};
-use crate::record::{Applied, Op, Reply, What};
+use crate::record::{EntryAppliedEvent, HistoryEventKind, Op, Reply};
 use crate::words::op_name;
 
 /// Processing stage that a call has reached in the fake cluster, from being sent to being answered.
@@ -64,7 +64,7 @@ impl FakeCall {
             }
             CallProcessingStage::Authenticated { stamp } => {
                 let request_id = cluster.next_request_id(self.member);
-                cluster.recorder.push(What::Proposed {
+                cluster.recorder.push(HistoryEventKind::Proposed {
                     member: self.member,
                     call: self.number,
                     request_id,
@@ -184,7 +184,7 @@ impl FakeCall {
         };
         let decision = response.as_ref().err().map_or("ok", |error| error.text());
         let issued = self.token.and_then(|login| cluster.model.token(login));
-        cluster.append(Applied {
+        cluster.append(EntryAppliedEvent {
             user: issued.map(|token| token.user.clone()).unwrap_or_default(),
             header_auth_revision: self.token.map_or(0, |_| stamp),
             ..cluster.entry(request_id, op_name(&self.op), decision)
@@ -206,7 +206,7 @@ impl FakeCall {
 
     fn record_served(&self, cluster: &mut FakeCluster<'_>) {
         let (index, _) = cluster.applied_state(self.member);
-        cluster.recorder.push(What::Served {
+        cluster.recorder.push(HistoryEventKind::Served {
             member: self.member,
             call: self.number,
             index,

@@ -5,7 +5,7 @@ use super::options::HistoryGeneratorOptions;
 use super::recorder::{MEMBERS, SyntheticHistoryRecorder};
 use crate::model::ReferenceModel;
 use crate::random::Rng;
-use crate::record::{Applied, TokenNote, What};
+use crate::record::{EntryAppliedEvent, HistoryEventKind, RefreshedOrExpiredToken};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Maximum number of entries that a member applies again after a restart.
@@ -26,7 +26,7 @@ pub(super) struct FakeCluster<'a> {
     pub(super) accepts_next_put: bool,
     /// The most recent log entries, starting with the oldest entry that a member may still need. Each entry is paired
     /// with the model's state after that entry.
-    log: VecDeque<(Applied, ReferenceModel)>,
+    log: VecDeque<(EntryAppliedEvent, ReferenceModel)>,
     /// The applied index of each member, keyed by member number.
     applied: BTreeMap<u64, u64>,
     /// Paused members, which apply no new log entries.
@@ -64,9 +64,11 @@ impl<'a> FakeCluster<'a> {
             rng,
         };
         for member in 1..=MEMBERS {
-            cluster.recorder.push(What::Started { member, index: 0 });
+            cluster
+                .recorder
+                .push(HistoryEventKind::Started { member, index: 0 });
         }
-        cluster.recorder.push(What::Role {
+        cluster.recorder.push(HistoryEventKind::Role {
             member: 1,
             term: 1,
             leader: true,
@@ -80,11 +82,11 @@ impl<'a> FakeCluster<'a> {
     /// recorder.
     pub(super) fn stop(mut self) -> SyntheticHistoryRecorder {
         if !self.options.leaves_calls_open {
-            self.recorder.push(What::Healed);
+            self.recorder.push(HistoryEventKind::Healed);
         }
         self.resume_all();
         for member in 1..=MEMBERS {
-            self.recorder.push(What::Probe {
+            self.recorder.push(HistoryEventKind::Probe {
                 member,
                 index: self.index,
                 kv_hash: 1,
@@ -101,13 +103,13 @@ impl<'a> FakeCluster<'a> {
         *last
     }
 
-    /// Builds the `Applied` record for the next log entry. The record's `user` field is left empty.
+    /// Builds the `EntryAppliedEvent` record for the next log entry. The record's `user` field is left empty.
     ///
     /// The caller must first execute the entry on `self.model`, because the record copies the auth revision and the
     /// key-value revision from that model.
-    pub(super) fn entry(&self, request_id: u64, kind: &str, decision: &str) -> Applied {
+    pub(super) fn entry(&self, request_id: u64, kind: &str, decision: &str) -> EntryAppliedEvent {
         let index = self.index + 1;
-        Applied {
+        EntryAppliedEvent {
             member: 0,
             index,
             term: 1,
@@ -128,7 +130,7 @@ impl<'a> FakeCluster<'a> {
 
     /// Appends `entry` to the log and commits it. Each member that now lags by more than `lag_max` entries applies the
     /// excess entries. Old entries that no member needs any more are then removed from the log.
-    pub(super) fn append(&mut self, entry: Applied) {
+    pub(super) fn append(&mut self, entry: EntryAppliedEvent) {
         (self.index, self.digest) = (entry.index, entry.digest);
         self.log.push_back((entry, self.model.clone()));
         for member in 1..=MEMBERS {
@@ -140,7 +142,7 @@ impl<'a> FakeCluster<'a> {
         }
     }
 
-    fn log_at(&self, index: u64) -> &(Applied, ReferenceModel) {
+    fn log_at(&self, index: u64) -> &(EntryAppliedEvent, ReferenceModel) {
         let offset = usize::try_from(index - self.log[0].0.index);
         &self.log[offset.expect("an offset into the in-memory log fits in usize")]
     }
@@ -163,8 +165,8 @@ impl<'a> FakeCluster<'a> {
     fn apply_until(&mut self, member: u64, index: u64) {
         for next in self.applied[&member] + 1..=index {
             let entry = self.log_at(next).0.clone();
-            let applied = Box::new(Applied { member, ..entry });
-            self.recorder.push(What::Applied(applied));
+            let applied = Box::new(EntryAppliedEvent { member, ..entry });
+            self.recorder.push(HistoryEventKind::Applied(applied));
             self.applied.insert(member, next);
         }
     }
@@ -191,7 +193,8 @@ impl<'a> FakeCluster<'a> {
     pub(super) fn restart(&mut self, member: u64) {
         let reapplied = self.rng.between(0, REAPPLIED_MAX);
         let index = self.applied[&member].saturating_sub(reapplied);
-        self.recorder.push(What::Started { member, index });
+        self.recorder
+            .push(HistoryEventKind::Started { member, index });
         self.applied.insert(member, index);
         self.apply_until(member, self.index);
     }
@@ -213,7 +216,7 @@ impl<'a> FakeCluster<'a> {
             3..9 if is_due => Some(refreshes),
             _ => None,
         };
-        let notes = [TokenNote {
+        let notes = [RefreshedOrExpiredToken {
             login_index,
             refresh_count: expiry_count.unwrap_or(0),
         }];
@@ -225,7 +228,7 @@ impl<'a> FakeCluster<'a> {
             "token-refresh"
         };
         let request_id = self.next_request_id(1);
-        self.append(Applied {
+        self.append(EntryAppliedEvent {
             tokens: notes.into(),
             ..self.entry(request_id, kind, "ok")
         });

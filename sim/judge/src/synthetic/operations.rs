@@ -2,7 +2,7 @@
 //! choose from, and the relative frequency of each kind of operation.
 
 use crate::random::Rng;
-use crate::record::{Compare, Grant, GrantKind, Op, Operand};
+use crate::record::{Compare, CompareTargetValue, Grant, GrantKind, Op};
 use crate::text::Text;
 
 /// The name `root`, which is the name of both the administrator user and the administrator role.
@@ -187,17 +187,17 @@ impl SyntheticWorkload {
             }
             KeyValueOpKind::CreateTxn => {
                 let success = vec![put(&key, &value, false), read.clone()];
-                txn(Operand::Version(0), success, vec![read])
+                txn(CompareTargetValue::Version(0), success, vec![read])
             }
             KeyValueOpKind::UpdateTxn => {
                 let success = vec![put(&key, &value, false)];
-                txn(Operand::Version(1), success, vec![read])
+                txn(CompareTargetValue::Version(1), success, vec![read])
             }
             KeyValueOpKind::ValueTxn => {
                 let other = choose(rng, keys);
                 let success = vec![put(&other, &value, true), get(other, false)];
                 let failure = vec![read, put(&key, &value, true)];
-                txn(Operand::Value(value), success, failure)
+                txn(CompareTargetValue::Value(value), success, failure)
             }
         }
     }

@@ -2,7 +2,7 @@
 //! checker's tests.
 
 use super::operations::{AdminOpKind, KeyValueOpKind, ROOT, SyntheticWorkload, prefix};
-use crate::record::TokenRules;
+use crate::record::SimpleTokenSettings;
 use crate::text::Text;
 
 /// Strategy by which generated clients choose the users, passwords and tokens that they send.
@@ -47,7 +47,7 @@ pub(crate) struct HistoryGeneratorOptions {
     /// further.
     pub(super) lag_max: u64,
     /// Settings for the lifetime of tokens and the limits on their number, or `None` to use the defaults.
-    pub(super) token_rules: Option<TokenRules>,
+    pub(super) token_rules: Option<SimpleTokenSettings>,
     /// Whether to record only the clients' invoke and return events, and no events of the members.
     pub(super) is_client_only: bool,
     /// Whether the history ends as soon as the last call is sent, so that some calls never return.
@@ -150,7 +150,7 @@ impl HistoryGeneratorOptions {
     /// Returns the options for the histories with which the checker is tested. These histories are short but eventful:
     /// members pause and restart, tokens expire, auth is enabled and disabled, and many calls are rejected.
     #[cfg_attr(not(test), expect(dead_code, reason = "only tests use this preset"))]
-    pub(crate) fn with_faults(token_rules: TokenRules) -> HistoryGeneratorOptions {
+    pub(crate) fn with_faults(token_rules: SimpleTokenSettings) -> HistoryGeneratorOptions {
         let ranges = [("/app/", "/app0"), ("/app/x", ""), ("/b", "\0"), ("z", "a")];
         let workload = SyntheticWorkload {
             users: texts(&["alice", "alice", "bob", ROOT]),

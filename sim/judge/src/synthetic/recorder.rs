@@ -2,7 +2,9 @@
 
 use crate::history_file::FORMAT;
 use crate::model::Refusal;
-use crate::record::{Event, FORMAT_VERSION, Header, History, Outcome, Reply, TokenRules, What};
+use crate::record::{
+    Event, FORMAT_VERSION, Header, History, HistoryEventKind, Outcome, Reply, SimpleTokenSettings,
+};
 
 /// Number of members in the fake cluster.
 pub(super) const MEMBERS: u64 = 3;
@@ -30,8 +32,13 @@ impl SyntheticHistoryRecorder {
         }
     }
 
-    pub(super) fn push(&mut self, what: What) {
-        if !self.is_client_only || matches!(what, What::Invoke { .. } | What::Return { .. }) {
+    pub(super) fn push(&mut self, what: HistoryEventKind) {
+        if !self.is_client_only
+            || matches!(
+                what,
+                HistoryEventKind::Invoke { .. } | HistoryEventKind::Return { .. }
+            )
+        {
             let at_us = self.now_us;
             self.events.push(Event { at_us, what });
         }
@@ -50,12 +57,12 @@ impl SyntheticHistoryRecorder {
                 message: "the call's deadline passed".into(),
             },
         };
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     /// Returns the finished history. Also returns a list of call numbers, in the order in which the fake cluster
     /// executed the calls.
-    pub(super) fn finish(self, seed: u64, tokens: TokenRules) -> (History, Vec<u64>) {
+    pub(super) fn finish(self, seed: u64, tokens: SimpleTokenSettings) -> (History, Vec<u64>) {
         let header = Header {
             format: FORMAT.into(),
             version: FORMAT_VERSION,

@@ -8,7 +8,7 @@ use super::operations::choose_weighted;
 use super::options::HistoryGeneratorOptions;
 use super::recorder::MEMBERS;
 use crate::random::Rng;
-use crate::record::{History, Op, What};
+use crate::record::{History, HistoryEventKind, Op};
 use std::collections::BTreeMap;
 
 /// Factor by which the processing of a call may be slowed down if the call's response is lost. The slowdown lets such a
@@ -143,7 +143,7 @@ impl CallScheduler<'_> {
     fn invoke(&mut self, client: usize, token: Option<u64>, op: Op, is_lost: bool) -> FakeCall {
         self.last_call += 1;
         let member = self.rng.between(1, MEMBERS);
-        self.cluster.recorder.push(What::Invoke {
+        self.cluster.recorder.push(HistoryEventKind::Invoke {
             call: self.last_call,
             client: format!("c{client}").into(),
             member,

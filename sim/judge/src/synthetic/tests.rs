@@ -3,7 +3,7 @@
 use super::*;
 use crate::checker::count;
 use crate::judgement::verdict_of;
-use crate::record::{Event, Outcome, What};
+use crate::record::{Event, HistoryEventKind, Outcome};
 use crate::verdict::{Verdict, VerdictKind};
 
 #[test]
@@ -29,15 +29,15 @@ fn checker_finds_one_wrong_auth_decision_among_thousands() {
         let mut history = original.clone();
         // Flip the last put that has this decision.
         let is_target = |event: &Event| {
-            matches!(&event.what, What::Applied(applied)
+            matches!(&event.what, HistoryEventKind::Applied(applied)
             if applied.kind == "put" && applied.decision == from)
         };
         let at = history.events.iter().rposition(is_target).unwrap();
-        let What::Applied(chosen) = history.events[at].what.clone() else {
+        let HistoryEventKind::Applied(chosen) = history.events[at].what.clone() else {
             unreachable!("the position is that of an applied event");
         };
         for event in &mut history.events {
-            if let What::Applied(applied) = &mut event.what
+            if let HistoryEventKind::Applied(applied) = &mut event.what
                 && applied.index == chosen.index
             {
                 applied.decision = to.into();
@@ -57,11 +57,11 @@ fn checker_finds_one_wrong_auth_decision_among_thousands() {
 fn checker_finds_one_wrongly_denied_read_among_thousands_of_calls() {
     let mut history = generate(20_000, 3);
     let is_read = |event: &Event| {
-        matches!(&event.what, What::Return { outcome: Outcome::Ok(reply), .. }
+        matches!(&event.what, HistoryEventKind::Return { outcome: Outcome::Ok(reply), .. }
         if !reply.kvs.is_empty())
     };
     let at = history.events.iter().rposition(is_read).unwrap();
-    let What::Return { call, outcome } = &mut history.events[at].what else {
+    let HistoryEventKind::Return { call, outcome } = &mut history.events[at].what else {
         unreachable!("the position is that of a return event");
     };
     *outcome = Outcome::Refused {

@@ -14,8 +14,8 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-use crate::linearizability::{History as Calls, Pending, check};
-use crate::record::{Event, History, Op, Outcome, V2Ask, What};
+use crate::linearizability::{History as Calls, PendingCallHandle, check};
+use crate::record::{Event, History, HistoryEventKind, Op, Outcome, V2Ask};
 use crate::verdict::{Verdict, VerdictKind};
 use call::{AuthChangesCompletedBeforeCall, V2Call, V2Response};
 use model::V2Model;
@@ -39,7 +39,7 @@ pub(crate) struct HistorySplitByApiVersion {
 /// Separates the v2 calls from the rest of a history. Returns `None` if there are no v2 calls.
 pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
     let is_v2 = |event: &&Event| match &event.what {
-        What::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
+        HistoryEventKind::Invoke { op, .. } => matches!(**op, Op::V2 { .. }),
         _ => false,
     };
     history.events.iter().find(is_v2)?;
@@ -48,14 +48,14 @@ pub(crate) fn split(history: &History) -> Option<HistorySplitByApiVersion> {
     let mut rest = Vec::with_capacity(history.events.len());
     for event in &history.events {
         let is_v2_event = match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call, op, member, ..
             } if matches!(**op, Op::V2 { .. }) => members.insert(*call, *member).is_none(),
-            What::Return { call, .. } => members.contains_key(call),
+            HistoryEventKind::Return { call, .. } => members.contains_key(call),
             _ => false,
         };
         if !is_v2_event {
-            others += usize::from(matches!(event.what, What::Invoke { .. }));
+            others += usize::from(matches!(event.what, HistoryEventKind::Invoke { .. }));
             rest.push(event.clone());
         }
     }
@@ -83,7 +83,7 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
     let mut changes: Vec<(u64, u64)> = Vec::new();
     for event in &history.events {
         match &event.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call,
                 client,
                 member,
@@ -121,7 +121,7 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
                     pending.insert(*call, pending_call);
                 }
             }
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 let Some(pending_call) = pending.remove(call) else {
                     continue;
                 };
@@ -148,7 +148,7 @@ fn read(history: &History, with_context: bool) -> Calls<V2Model> {
 
 /// A v2 call that has not returned yet.
 struct PendingV2Call {
-    pending: Pending,
+    pending: PendingCallHandle,
     member: u64,
     is_read: bool,
     is_put: bool,

@@ -2,7 +2,8 @@
 
 use super::split;
 use crate::record::{
-    Event, FORMAT_VERSION, Header, History, Op, Outcome, Pair, Reply, V2Ask, What,
+    Event, FORMAT_VERSION, Header, History, HistoryEventKind, Op, Outcome, Reply, ReturnedKeyValue,
+    V2Ask,
 };
 use crate::verdict::VerdictKind;
 
@@ -34,7 +35,7 @@ fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History
             ask: request,
         });
         let token = None;
-        events.push(What::Invoke {
+        events.push(HistoryEventKind::Invoke {
             call,
             client: "client".into(),
             member,
@@ -50,9 +51,9 @@ fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History
             "refused" => refused("FailedPrecondition"),
             "" => Outcome::Ok(Box::default()),
             value => {
-                let pair = Pair {
+                let pair = ReturnedKeyValue {
                     value: value.into(),
-                    ..Pair::default()
+                    ..ReturnedKeyValue::default()
                 };
                 Outcome::Ok(Box::new(Reply {
                     kvs: vec![pair],
@@ -60,7 +61,7 @@ fn history_of(calls: Vec<(u64, TestCall)>, (late, after): (u64, u64)) -> History
                 }))
             }
         };
-        let answer = What::Return { call, outcome };
+        let answer = HistoryEventKind::Return { call, outcome };
         if call == late {
             last = Some(answer);
             continue;

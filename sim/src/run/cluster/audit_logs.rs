@@ -2,7 +2,7 @@
 
 use super::SimulatedCluster;
 use gatehouse_clients::plan::Plan;
-use gatehouse_judge::record::What;
+use gatehouse_judge::record::HistoryEventKind;
 use std::time::Duration;
 
 /// Time to wait before the members' audit logs are read, in milliseconds. It lets the members write their last audit
@@ -35,7 +35,8 @@ impl SimulatedCluster {
             let lines: Vec<String> = lines.map(str::to_owned).collect();
             for lines in lines.chunks(LINES_PER_EVENT_MAX) {
                 let lines = lines.into();
-                self.recorder.event(What::AuditLog { member, lines });
+                self.recorder
+                    .event(HistoryEventKind::AuditLog { member, lines });
             }
         }
     }

@@ -10,18 +10,19 @@ use crate::run::credentials::key_files::SimulatedJwtKeys;
 use crate::run::credentials::tls;
 use crate::run::recorder::{HistoryRecorder, LinkOrMemberOutage, MemberStopReason};
 use gatehouse::config::{
-    AuditConfig, Config, CorruptionCheckConfig, OptionalMemberConfig, Retention, V2Auth,
+    AuditConfig, AutoCompactionRetention, Config, CorruptionCheckConfig, OptionalMemberConfig,
+    V2PermissionCheckMode,
 };
 use gatehouse::node::MemberError;
 use gatehouse::platform::{
     Channel, ChannelOptions, ClientTls, Clock, Disk, Keepalive, SimClock, SimDisk,
 };
-use gatehouse::server::{Parts, ServerError, Tls, run_with};
+use gatehouse::server::{MemberDependencies, MemberTlsConfig, ServerError, run_with};
 use gatehouse::state::{TokenLimits, Version};
 use gatehouse_clients::plan::{Fault, FaultKind, Plan, RandomRange};
 use gatehouse_clients::rng::{Rng, RngPurpose};
-use gatehouse_judge::record::{self, What};
-use gatehouse_madsim::{CLIENT_PORT, Condition, KEEPALIVE, Machine, settings};
+use gatehouse_judge::record::{self, HistoryEventKind};
+use gatehouse_madsim::{CLIENT_PORT, KEEPALIVE, Machine, MachineRunState, settings};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use std::net::IpAddr;
@@ -107,7 +108,7 @@ impl SimulatedCluster {
     fn record_clock(&self, member: u64) {
         if self.records_clocks {
             let (ahead_us, drift_ppm) = self.machine(member).clock().error();
-            self.recorder.event(What::Clock {
+            self.recorder.event(HistoryEventKind::Clock {
                 member,
                 ahead_us,
                 drift_ppm,
@@ -127,7 +128,7 @@ impl SimulatedCluster {
 
     /// Whether the server of `member` is running or paused.
     pub(crate) fn has_process(&self, member: u64) -> bool {
-        self.machine(member).condition() != Condition::Down && !self.is_out_of_service(member)
+        self.machine(member).condition() != MachineRunState::Down && !self.is_out_of_service(member)
     }
 
     /// Returns the machine on which all clients run.
@@ -151,7 +152,7 @@ impl SimulatedCluster {
     /// nothing if the member is already down.
     pub(crate) fn kill(&self, member: u64) {
         let machine = self.machine(member);
-        if machine.condition() == Condition::Down {
+        if machine.condition() == MachineRunState::Down {
             return;
         }
         self.recorder.fault(format!("kill n{member}"));
@@ -169,7 +170,7 @@ impl SimulatedCluster {
         if self.is_out_of_service(member) {
             return;
         }
-        if machine.condition() != Condition::Down {
+        if machine.condition() != MachineRunState::Down {
             self.recorder
                 .start_outage(LinkOrMemberOutage::DownOrPaused(member));
             machine.cut_power();
@@ -333,7 +334,7 @@ impl SimulatedCluster {
             self.boot_if_failed(member);
             self.machine(member).disk().heal();
             self.kill_if_power_was_cut(member);
-            if self.machine(member).condition() == Condition::Down {
+            if self.machine(member).condition() == MachineRunState::Down {
                 self.restart(member);
             }
         }
@@ -413,7 +414,7 @@ fn boot_member(
     let init = move || {
         let (disk, clock) = (boot_disk.clone(), boot_clock.clone());
         let (observer, jwt_keys) = (recorder.observer(member), jwt_keys.clone());
-        let parts = move || Parts {
+        let parts = move || MemberDependencies {
             disk: Disk::simulated(disk.clone()),
             clock: Clock::simulated(clock.clone()),
             observer: Arc::clone(&observer),
@@ -421,7 +422,7 @@ fn boot_member(
             tls: if uses_tls {
                 tls::for_member()
             } else {
-                Tls::default()
+                MemberTlsConfig::default()
             },
         };
         let (config, mut extras, recorder) = (config.clone(), extras.clone(), recorder.clone());
@@ -516,18 +517,22 @@ fn parse_version(version: &str) -> Version {
 }
 
 /// Converts the plan's auto-compaction retention to the server's setting.
-fn retention(planned: record::Retention) -> Retention {
+fn retention(planned: record::RecordedCompactionRetention) -> AutoCompactionRetention {
     match planned {
-        record::Retention::TimeMs(ms) => Retention::Time(Duration::from_millis(ms)),
-        record::Retention::Revisions(count) => Retention::Revisions(
-            i64::try_from(count).expect("a validated plan's revision count fits in i64"),
-        ),
+        record::RecordedCompactionRetention::TimeMs(ms) => {
+            AutoCompactionRetention::Time(Duration::from_millis(ms))
+        }
+        record::RecordedCompactionRetention::Revisions(count) => {
+            AutoCompactionRetention::Revisions(
+                i64::try_from(count).expect("a validated plan's revision count fits in i64"),
+            )
+        }
     }
 }
 
 fn extras(plan: &Plan) -> OptionalMemberConfig {
     let mut extras = OptionalMemberConfig::default();
-    extras.http.v2 = Some(V2Auth::Apply);
+    extras.http.v2 = Some(V2PermissionCheckMode::Apply);
     extras.audit = plan
         .cluster
         .audit

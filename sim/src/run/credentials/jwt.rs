@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gatehouse::credential::jwt::Jwt;
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig};
-use gatehouse_judge::record::{AuthStatus, Signed};
+use gatehouse_judge::record::{AuthStatus, IssuedJwt};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use madsim::time::TimeHandle;
 use serde::{Deserialize, Serialize};
@@ -93,12 +93,12 @@ pub(crate) fn issue(config: &JwtConfig, status: AuthStatus, issue: &ExternalJwt)
 
 /// Decodes the claims of `token` without verifying its signature. `call` is the number of the call that returned the
 /// token. Returns `None` if the token is not a JWT.
-pub(crate) fn decode(call: u64, token: &str, forged: bool) -> Option<Signed> {
+pub(crate) fn decode(call: u64, token: &str, forged: bool) -> Option<IssuedJwt> {
     let mut parts = token.split('.');
     let (_, body, _) = (parts.next()?, parts.next()?, parts.next()?);
     let body = URL_SAFE_NO_PAD.decode(body).ok()?;
     let claims: JwtClaims = serde_json::from_slice(&body).ok()?;
-    Some(Signed {
+    Some(IssuedJwt {
         call,
         user: claims.username.into(),
         revision: claims.revision,

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use gatehouse::credential::jwt::{Jwt, JwtSettings, KeyFileReader};
 use gatehouse_clients::plan::{ExternalJwt, JwtConfig, KEY_ROTATIONS_MAX};
-use gatehouse_judge::record::{AuthStatus, Signed, What};
+use gatehouse_judge::record::{AuthStatus, HistoryEventKind, IssuedJwt};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use serde_json::{Value, json};
@@ -123,7 +123,7 @@ pub(crate) struct SimulatedJwtKeys {
     config: Option<JwtConfig>,
     files: Arc<Mutex<SimulatedKeyFiles>>,
     /// Callback that adds an event to the run's history, for example when a member loads its key files.
-    record: Arc<dyn Fn(What) + Send + Sync>,
+    record: Arc<dyn Fn(HistoryEventKind) + Send + Sync>,
 }
 
 impl SimulatedJwtKeys {
@@ -131,7 +131,7 @@ impl SimulatedJwtKeys {
     /// event to the run's history.
     pub(crate) fn new(
         config: Option<JwtConfig>,
-        record: impl Fn(What) + Send + Sync + 'static,
+        record: impl Fn(HistoryEventKind) + Send + Sync + 'static,
     ) -> SimulatedJwtKeys {
         let files = SimulatedKeyFiles {
             members: BTreeMap::new(),
@@ -243,7 +243,7 @@ impl SimulatedJwtKeys {
     /// Decodes the claims of the JWT `token`. `call` is the number of the call that returned the token. If the plan
     /// uses key files, also records in the history which key signed the token. Returns `None` if the token is not a
     /// JWT.
-    pub(crate) fn decode(&self, call: u64, token: &str, forged: bool) -> Option<Signed> {
+    pub(crate) fn decode(&self, call: u64, token: &str, forged: bool) -> Option<IssuedJwt> {
         if self.config.as_ref()?.key_files.is_none() {
             return jwt::decode(call, token, forged);
         }
@@ -254,22 +254,22 @@ impl SimulatedJwtKeys {
             public.verify(message.as_bytes(), &signature).is_ok()
         });
         if let Some((&(_, signing_key), _)) = signer {
-            (self.record)(What::SignedWith { call, signing_key });
+            (self.record)(HistoryEventKind::SignedWith { call, signing_key });
         }
         jwt::decode(call, token, forged).or_else(|| decode_provider_token(call, message, forged))
     }
 }
 
 /// Returns the claims of a token from the identity provider. `message` is the token without its signature.
-fn decode_provider_token(call: u64, message: &str, forged: bool) -> Option<Signed> {
+fn decode_provider_token(call: u64, message: &str, forged: bool) -> Option<IssuedJwt> {
     let body = URL_SAFE_NO_PAD.decode(message.split_once('.')?.1).ok()?;
     let claims: Value = serde_json::from_slice(&body).ok()?;
     let user = claims["sub"].as_str()?;
     let is_for_cluster = claims["aud"].as_array()?.contains(&AUDIENCE.into());
-    Some(Signed {
+    Some(IssuedJwt {
         call,
         user: user.into(),
-        revision: Signed::NO_REVISION,
+        revision: IssuedJwt::NO_REVISION,
         expires_us: jwt::run_time_us(claims["exp"].as_u64()?)?,
         forged: forged || !is_for_cluster || user == "root",
     })
@@ -295,7 +295,7 @@ impl KeyFileReader for MemberJwtKeyFileReader {
             files.loaded = files.written;
             files.loaded
         });
-        (keys.record)(What::KeysLoaded {
+        (keys.record)(HistoryEventKind::KeysLoaded {
             member: *member,
             oldest_key: loaded.oldest,
             newest_key: loaded.newest,

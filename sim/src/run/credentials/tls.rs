@@ -3,7 +3,7 @@
 //! 2000 to 2100, and protect nothing.
 
 use gatehouse::platform::{ClientTls, ServerTls, TlsPemData};
-use gatehouse::server::Tls;
+use gatehouse::server::MemberTlsConfig;
 
 macro_rules! texts {
     ($name:literal) => {
@@ -18,10 +18,10 @@ macro_rules! texts {
 const CERTIFICATES_ARE_VALID: &str = "the built-in certificates match their keys";
 
 /// Returns the TLS configuration that every member uses for client and peer connections.
-pub(crate) fn for_member() -> Tls {
+pub(crate) fn for_member() -> MemberTlsConfig {
     let texts = texts!("member");
     let server = ServerTls::simulated(texts).expect(CERTIFICATES_ARE_VALID);
-    Tls {
+    MemberTlsConfig {
         clients: Some(server.clone()),
         peers: Some(server),
         to_peers: Some(ClientTls::simulated(texts).expect(CERTIFICATES_ARE_VALID)),

@@ -4,7 +4,7 @@
 
 use super::{RecordedRun, parse_call_number};
 use gatehouse::state;
-use gatehouse_judge::record::{Compare, Op, Operand, Outcome, What};
+use gatehouse_judge::record::{Compare, CompareTargetValue, HistoryEventKind, Op, Outcome};
 use gatehouse_judge::text::Text;
 
 impl RecordedRun {
@@ -25,14 +25,14 @@ impl RecordedRun {
         };
         self.calls += 1;
         let call = self.calls;
-        self.push(What::Invoke {
+        self.push(HistoryEventKind::Invoke {
             call,
             client: format!("{client} by n{member}").as_str().into(),
             member,
             token,
             op: Box::new(op),
         });
-        self.push(What::Proposed {
+        self.push(HistoryEventKind::Proposed {
             member,
             call,
             request_id,
@@ -41,7 +41,7 @@ impl RecordedRun {
             code: "Unknown".into(),
             message: "a write that the member made for a Lock or Election call; the client does not see its result".into(),
         };
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 }
 
@@ -100,10 +100,10 @@ fn deletion(delete: &state::DeleteRange) -> Op {
 /// represent the condition.
 fn compare(compare: &state::Compare) -> Option<Compare> {
     let equals = match &compare.operand {
-        state::CompareOperand::Version(version) => Operand::Version(*version),
-        state::CompareOperand::Mod(revision) => Operand::ModRevision(*revision),
-        state::CompareOperand::Value(value) => Operand::Value(text(value)),
-        state::CompareOperand::Create(revision) => Operand::CreateRevision(*revision),
+        state::CompareOperand::Version(version) => CompareTargetValue::Version(*version),
+        state::CompareOperand::Mod(revision) => CompareTargetValue::ModRevision(*revision),
+        state::CompareOperand::Value(value) => CompareTargetValue::Value(text(value)),
+        state::CompareOperand::Create(revision) => CompareTargetValue::CreateRevision(*revision),
         state::CompareOperand::Lease(_) => return None,
     };
     let is_known =

@@ -9,7 +9,7 @@
 use super::members::MembershipTracker;
 use gatehouse::message_hooks::{MessageDeliveryDecision, RaftMessageSummary};
 use gatehouse::node::PEER_KEEPALIVE;
-use gatehouse_judge::record::{self, MessageEnd, What};
+use gatehouse_judge::record::{self, HistoryEventKind, RaftMessageDeliveryOutcome};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -113,8 +113,12 @@ impl RaftMessageLog {
 
     /// Converts the recorded raft messages into events for the history. Returns at least one event even if no message
     /// was sent, so that the history shows that the recording of messages was enabled.
-    pub(super) fn to_events(&self, end_us: u64, members: &MembershipTracker) -> Vec<What> {
-        let mut groups: Vec<record::Messages> = Vec::new();
+    pub(super) fn to_events(
+        &self,
+        end_us: u64,
+        members: &MembershipTracker,
+    ) -> Vec<HistoryEventKind> {
+        let mut groups: Vec<record::RaftMessageGroup> = Vec::new();
         let mut group_indexes = BTreeMap::new();
         for sent in &self.sent {
             let info = &sent.info;
@@ -129,7 +133,7 @@ impl RaftMessageLog {
                 continue;
             };
             let group = *group_indexes.entry(info).or_insert_with(|| {
-                groups.push(record::Messages {
+                groups.push(record::RaftMessageGroup {
                     from,
                     to,
                     kind: info.kind.into(),
@@ -148,7 +152,7 @@ impl RaftMessageLog {
         let mut rest = groups.into_iter().peekable();
         while events.is_empty() || rest.peek().is_some() {
             let messages = rest.by_ref().take(GROUPS_PER_EVENT).collect();
-            events.push(What::Messages { messages });
+            events.push(HistoryEventKind::Messages { messages });
         }
         events
     }
@@ -158,12 +162,12 @@ impl RaftMessageLog {
         sent: &SentRaftMessage,
         (from, to): (u64, u64),
         end_us: u64,
-    ) -> MessageEnd {
+    ) -> RaftMessageDeliveryOutcome {
         if let Some(arrived) = sent.arrived_us {
-            return MessageEnd::Arrived(arrived / 1000);
+            return RaftMessageDeliveryOutcome::Arrived(arrived / 1000);
         }
         if sent.is_dropped {
-            return MessageEnd::Lost("message loss".into());
+            return RaftMessageDeliveryOutcome::Lost("message loss".into());
         }
         let timeout_us = u64::try_from(CONNECTION_TIMEOUT.as_micros())
             .expect("the connection timeout of a few seconds fits in u64 microseconds");
@@ -181,10 +185,10 @@ impl RaftMessageLog {
             (since <= closed_at_us).then_some((since, *reason))
         });
         match encountered.min_by_key(|(since, _)| *since) {
-            Some((_, reason)) => MessageEnd::Lost(reason.into()),
-            None if closed_at_us > end_us => MessageEnd::Open,
+            Some((_, reason)) => RaftMessageDeliveryOutcome::Lost(reason.into()),
+            None if closed_at_us > end_us => RaftMessageDeliveryOutcome::Open,
             // After an outage, two members need some time to reconnect.
-            None => MessageEnd::Lost("no connection".into()),
+            None => RaftMessageDeliveryOutcome::Lost("no connection".into()),
         }
     }
 
@@ -216,7 +220,9 @@ mod tests {
 
     /// Simulates a 60 s run with the given outages, in which member n1 sends a raft message to n2 after 5 s and the
     /// message never arrives. Returns the outcome that is recorded for the message.
-    fn undelivered_outcome(outages: &[(LinkOrMemberOutage, u64, u64)]) -> MessageEnd {
+    fn undelivered_outcome(
+        outages: &[(LinkOrMemberOutage, u64, u64)],
+    ) -> RaftMessageDeliveryOutcome {
         let mut messages = RaftMessageLog::default();
         for (outage, begin, end) in outages {
             messages.start_outage(*begin, *outage);
@@ -262,7 +268,7 @@ mod tests {
             ),
         ];
         for (outages, reason) in rows {
-            let expected = MessageEnd::Lost((*reason).into());
+            let expected = RaftMessageDeliveryOutcome::Lost((*reason).into());
             assert_eq!(undelivered_outcome(outages), expected, "{outages:?}");
         }
     }
@@ -278,10 +284,10 @@ mod tests {
         let end = |messages: &RaftMessageLog| {
             messages.delivery_outcome(&messages.sent[0], (1, 2), 5_100_000)
         };
-        assert_eq!(end(&messages), MessageEnd::Open);
+        assert_eq!(end(&messages), RaftMessageDeliveryOutcome::Open);
         messages.arrived(5_003_000, number);
         messages.arrived(5_009_000, number);
-        assert_eq!(end(&messages), MessageEnd::Arrived(5_003));
+        assert_eq!(end(&messages), RaftMessageDeliveryOutcome::Arrived(5_003));
     }
 
     #[test]

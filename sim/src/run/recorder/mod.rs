@@ -2,6 +2,7 @@
 //! recorder also updates the trace hash, which is used to detect nondeterminism, and tracks the current leader. It
 //! never waits, and uses an RNG only at a branch of the run, because recording must not affect the run otherwise.
 
+mod expiry;
 mod lock_steps;
 mod members;
 mod messages;
@@ -17,12 +18,15 @@ pub(crate) use messages::LinkOrMemberOutage;
 pub use notes::{InjectedDelay, MemberState, RunDiagnostics};
 pub(crate) use stop_reason::MemberStopReason;
 
+use expiry::{expired_lease, token_notes};
 use gatehouse::message_hooks::{
     self, MessageDeliveryDecision, MessageObserver, RaftMessageSummary,
 };
 use gatehouse::observer::{ObservedEvent, Observer};
-use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta, TokenKey};
-use gatehouse_judge::record::{Applied, Event, History, Installed, LeaseNote, Op, TokenNote, What};
+use gatehouse::state::{self, ApplyResponse, Caller, CallerIdentity, Command, StateMeta};
+use gatehouse_judge::record::{
+    EntryAppliedEvent, Event, History, HistoryEventKind, Op, SnapshotInstalledEvent,
+};
 use gatehouse_judge::text::Text;
 use madsim::net::NetSim;
 use madsim::time::TimeHandle;
@@ -128,7 +132,7 @@ impl HistoryRecorder {
     }
 
     /// Records an event at the current virtual time.
-    pub(crate) fn event(&self, what: What) {
+    pub(crate) fn event(&self, what: HistoryEventKind) {
         self.record().push(what);
     }
 
@@ -140,7 +144,7 @@ impl HistoryRecorder {
         if op.place().is_some() {
             record.lock_calls.insert(call, (client.into(), token));
         }
-        record.push(What::Invoke {
+        record.push(HistoryEventKind::Invoke {
             call,
             client: client.into(),
             member,
@@ -155,7 +159,7 @@ impl HistoryRecorder {
         let what = what.into();
         // Users filter the log by this target, so it must not depend on the module's path.
         tracing::info!(target: "gatehouse_sim::recorder", fault = %what);
-        self.event(What::Fault { what });
+        self.event(HistoryEventKind::Fault { what });
     }
 
     /// Records that the outcome of `call` differed from the scenario's expectation.
@@ -199,9 +203,11 @@ impl HistoryRecorder {
         let record = self.record();
         let mut events = record.events.iter().rev();
         let index = events.find_map(|event| match &event.what {
-            What::Applied(applied) if applied.member == machine => Some(applied.index),
-            What::Installed(installed) if installed.member == machine => Some(installed.index),
-            What::Started { member, index } if *member == machine => Some(*index),
+            HistoryEventKind::Applied(applied) if applied.member == machine => Some(applied.index),
+            HistoryEventKind::Installed(installed) if installed.member == machine => {
+                Some(installed.index)
+            }
+            HistoryEventKind::Started { member, index } if *member == machine => Some(*index),
             _ => None,
         });
         index.unwrap_or(0)
@@ -226,7 +232,7 @@ impl HistoryRecorder {
 }
 
 impl RecordedRun {
-    fn push(&mut self, what: What) {
+    fn push(&mut self, what: HistoryEventKind) {
         if self.events.len() >= EVENTS_MAX {
             self.overflowed = true;
             return;
@@ -321,7 +327,7 @@ impl Observer for MemberEventRecorder {
     }
 
     fn audit_log_lagged(&self, first_index: u64, index: u64) {
-        self.recorder.event(What::AuditLagged {
+        self.recorder.event(HistoryEventKind::AuditLagged {
             member: self.member,
             first_index,
             index,
@@ -341,14 +347,14 @@ impl Observer for MemberEventRecorder {
                 record
                     .collector
                     .update_member(member, |noted| *noted = MemberState::default());
-                record.push(What::Started {
+                record.push(HistoryEventKind::Started {
                     member,
                     index: applied,
                 });
             }
             ObservedEvent::Role { term, leader } => {
                 record.update_leader(member, term, leader);
-                record.push(What::Role {
+                record.push(HistoryEventKind::Role {
                     member,
                     term,
                     leader,
@@ -356,7 +362,7 @@ impl Observer for MemberEventRecorder {
             }
             ObservedEvent::Proposed { call, request_id } => {
                 if let Some(call) = parse_call_number(call) {
-                    record.push(What::Proposed {
+                    record.push(HistoryEventKind::Proposed {
                         member,
                         call,
                         request_id,
@@ -370,7 +376,7 @@ impl Observer for MemberEventRecorder {
             } => record.record_lock_step(member, call, request_id, op),
             ObservedEvent::Served { call, index } => {
                 if let Some(call) = parse_call_number(call) {
-                    record.push(What::Served {
+                    record.push(HistoryEventKind::Served {
                         member,
                         call,
                         index,
@@ -412,30 +418,32 @@ fn storage_event(
     member: u64,
     event: &ObservedEvent<'_>,
     members: &MembershipTracker,
-) -> Option<What> {
+) -> Option<HistoryEventKind> {
     Some(match *event {
-        ObservedEvent::TailRemoved { first, last } => What::Fault {
+        ObservedEvent::TailRemoved { first, last } => HistoryEventKind::Fault {
             what: format!("n{member} removed the log's entries {first} to {last}"),
         },
-        ObservedEvent::Truncated { first_index } => What::Truncated {
+        ObservedEvent::Truncated { first_index } => HistoryEventKind::Truncated {
             member,
             first_index,
         },
-        ObservedEvent::SnapshotSent { to, index } => What::SnapshotSent {
+        ObservedEvent::SnapshotSent { to, index } => HistoryEventKind::SnapshotSent {
             member,
             to: members.machine(to).unwrap_or(to),
             index,
         },
-        ObservedEvent::Installed { meta } => What::Installed(Box::new(Installed {
-            member,
-            index: meta.applied_index,
-            term: meta.applied_term,
-            auth_revision: meta.auth_revision,
-            auth_enabled: meta.auth_enabled,
-            kv_revision: meta.kv_revision,
-            digest: meta.digest,
-        })),
-        ObservedEvent::Compared { index, equal } => What::Compared {
+        ObservedEvent::Installed { meta } => {
+            HistoryEventKind::Installed(Box::new(SnapshotInstalledEvent {
+                member,
+                index: meta.applied_index,
+                term: meta.applied_term,
+                auth_revision: meta.auth_revision,
+                auth_enabled: meta.auth_enabled,
+                kv_revision: meta.kv_revision,
+                digest: meta.digest,
+            }))
+        }
+        ObservedEvent::Compared { index, equal } => HistoryEventKind::Compared {
             member,
             index,
             equal,
@@ -450,8 +458,8 @@ fn applied_entry(
     command: Option<&Command>,
     applied: &state::AppliedEntry,
     meta: &StateMeta,
-) -> What {
-    What::Applied(Box::new(Applied {
+) -> HistoryEventKind {
+    HistoryEventKind::Applied(Box::new(EntryAppliedEvent {
         member,
         index: applied.index,
         term,
@@ -572,31 +580,5 @@ fn op_name(command: &Command) -> &'static str {
                 "the planted bug's wrapper around a v2 change was removed before this point"
             ),
         },
-    }
-}
-
-/// Returns the lease that `op` expires, in the form in which a history refers to it. Returns `None` if `op` is not a
-/// lease expiry.
-fn expired_lease(op: &state::Op) -> Option<Box<LeaseNote>> {
-    match op {
-        state::Op::LeaseExpire(lease, renewed_index) => Some(Box::new(LeaseNote {
-            lease: *lease,
-            renewed_index: *renewed_index,
-        })),
-        _ => None,
-    }
-}
-
-/// Returns one `TokenNote` for each auth token that `op` refreshes or expires. A `TokenNote` is the way in which a
-/// history refers to a token. Returns an empty list if `op` is neither a token refresh nor a token expiry.
-fn token_notes(op: &state::Op) -> Vec<TokenNote> {
-    let note = |key: &TokenKey, refresh_count| TokenNote {
-        login_index: key.index,
-        refresh_count,
-    };
-    match op {
-        state::Op::TokenRefresh(used) => used.iter().map(|key| note(key, 0)).collect(),
-        state::Op::TokenExpire(due) => due.iter().map(|(key, count)| note(key, *count)).collect(),
-        _ => Vec::new(),
     }
 }

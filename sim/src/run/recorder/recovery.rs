@@ -3,7 +3,7 @@
 
 use super::{HistoryRecorder, RecordedRun, applied_entry};
 use gatehouse::state::{AppliedEntry, ApplyResponse, StateMeta};
-use gatehouse_judge::record::{FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, What};
+use gatehouse_judge::record::{FORCE_NEW_CLUSTER_FAULT, FORCE_NEW_CLUSTER_KIND, HistoryEventKind};
 
 impl HistoryRecorder {
     /// Records that the machine `survivor` is about to restart with `--force-new-cluster`. `former` lists the other
@@ -38,7 +38,7 @@ impl RecordedRun {
             events: Vec::new(),
         };
         let mut what = applied_entry(member, meta.applied_term, None, &entry, &meta);
-        if let What::Applied(applied) = &mut what {
+        if let HistoryEventKind::Applied(applied) = &mut what {
             applied.kind = FORCE_NEW_CLUSTER_KIND.into();
         }
         self.push(what);

@@ -73,9 +73,9 @@ impl io::Write for HashWriter<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use gatehouse_judge::record::What;
+    use gatehouse_judge::record::HistoryEventKind;
 
-    fn hash_of(nanos: u64, messages: u64, what: &What) -> u64 {
+    fn hash_of(nanos: u64, messages: u64, what: &HistoryEventKind) -> u64 {
         let mut trace = TraceHasher::default();
         trace.add_event(nanos, messages, what);
         trace.digest()
@@ -83,15 +83,15 @@ mod tests {
 
     #[test]
     fn trace_hash_changes_if_any_hashed_input_changes() {
-        let base = hash_of(5, 7, &What::Healed);
-        assert_eq!(hash_of(5, 7, &What::Healed), base);
-        assert_ne!(hash_of(6, 7, &What::Healed), base);
-        assert_ne!(hash_of(5, 8, &What::Healed), base);
+        let base = hash_of(5, 7, &HistoryEventKind::Healed);
+        assert_eq!(hash_of(5, 7, &HistoryEventKind::Healed), base);
+        assert_ne!(hash_of(6, 7, &HistoryEventKind::Healed), base);
+        assert_ne!(hash_of(5, 8, &HistoryEventKind::Healed), base);
         assert_ne!(
             hash_of(
                 5,
                 7,
-                &What::Fault {
+                &HistoryEventKind::Fault {
                     what: "kill n1".into()
                 }
             ),

@@ -12,7 +12,7 @@ mod request;
 mod users;
 
 use crate::api::service::Api;
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
@@ -22,7 +22,7 @@ use http::StatusCode;
 use request::V2HandlerState;
 use std::sync::Arc;
 
-pub(super) fn routes(api: Arc<Api>, auth: V2Auth) -> Router {
+pub(super) fn routes(api: Arc<Api>, auth: V2PermissionCheckMode) -> Router {
     let v2 = V2HandlerState { api, auth };
     Router::new()
         .route("/v2/keys", any(keys::handle))

@@ -7,7 +7,7 @@ use crate::api::service::v2::{V2Credentials, V2Error, V2RequestContext};
 use crate::credential::passwords::PlainPassword;
 use crate::planted::{Bug, planted};
 use crate::platform::{ClientAddress, CommonName};
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -21,7 +21,7 @@ pub(super) struct V2HandlerState {
     pub(super) api: Arc<Api>,
     /// Selects where the permission for a v2 request is checked. The check happens either when the request's log entry
     /// is applied, or earlier, on the member that receives the request.
-    pub(super) auth: V2Auth,
+    pub(super) auth: V2PermissionCheckMode,
 }
 
 impl V2HandlerState {
@@ -30,7 +30,7 @@ impl V2HandlerState {
         let id = head.headers.get("x-request-id");
         let id = id.and_then(|id| id.to_str().ok()).unwrap_or_default();
         let auth = match planted(Bug::V2DecidedByReceiver) {
-            true => V2Auth::Receiver,
+            true => V2PermissionCheckMode::Receiver,
             false => self.auth,
         };
         let client = head.extensions.get::<ClientAddress>().cloned();

@@ -8,7 +8,7 @@ use super::entry::{LockQueueEntry, LockQueuePosition, queue_range};
 use crate::node::NodeError;
 use crate::pb::etcdserverpb::{LeaseGrantRequest, ResponseHeader};
 use crate::planted::{Bug, planted};
-use crate::state::{ApplyError, Caller, Op, RawRange};
+use crate::state::{ApplyError, Caller, KeyAndRangeEnd, Op};
 use bytes::Bytes;
 use std::convert::Infallible;
 use std::future::pending;
@@ -235,7 +235,11 @@ impl LockAcquisitionTask {
             // need to read the events.
             let stream = self.api.node.watches().stream();
             stream.hear_of_auth();
-            let watch = |key: &Bytes| stream.open(Caller::INTERNAL, RawRange::single(key), 0).1;
+            let watch = |key: &Bytes| {
+                stream
+                    .open(Caller::INTERNAL, KeyAndRangeEnd::single(key), 0)
+                    .1
+            };
             watch(&entry.key)?;
             let mut watched = None;
             loop {

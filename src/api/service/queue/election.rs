@@ -8,7 +8,7 @@ use super::entry::{created_at, queue_range};
 use crate::pb::etcdserverpb::{RangeRequest, ResponseHeader, range_request};
 use crate::pb::v3electionpb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{ApplyResponse, DeleteRange, Op, Put, RawRange, Txn, TxnOp};
+use crate::state::{ApplyResponse, DeleteRange, KeyAndRangeEnd, Op, Put, Txn, TxnOp};
 use range_request::{SortOrder, SortTarget};
 use std::sync::Arc;
 
@@ -74,7 +74,7 @@ impl Api {
     ) -> Result<pb::ResignResponse, ApiError> {
         let leader = validate_leader_key(message.leader)?;
         let delete = TxnOp::DeleteRange(DeleteRange {
-            range: RawRange::single(&leader.key),
+            range: KeyAndRangeEnd::single(&leader.key),
             prev_kv: false,
         });
         let (header, _) = self.execute_if_leader(call, &leader, delete).await?;
@@ -87,7 +87,7 @@ impl Api {
         call: &CallContext,
         message: pb::LeaderRequest,
     ) -> Result<pb::LeaderResponse, ApiError> {
-        let RawRange { key, range_end } = queue_range(&message.name);
+        let KeyAndRangeEnd { key, range_end } = queue_range(&message.name);
         let first = RangeRequest {
             key,
             range_end,

@@ -8,7 +8,7 @@ use crate::pb::etcdserverpb::ResponseHeader;
 use crate::planted::{Bug, planted};
 use crate::state::{
     ApplyResponse, Caller, Command, Compare, CompareOperand, CompareOperator, DeleteRange,
-    KeyValue, Op, Put, Range, RawRange, SortOrder, SortTarget, Txn, TxnOp, TxnOpResponse,
+    KeyAndRangeEnd, KeyValue, Op, Put, Range, SortOrder, SortTarget, Txn, TxnOp, TxnOpResponse,
 };
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 /// stored as one key.
 pub(super) struct LockQueueEntry {
     /// Range of keys that holds all entries of the queue that this entry belongs to.
-    pub(super) queue_range: RawRange,
+    pub(super) queue_range: KeyAndRangeEnd,
     pub(super) key: Bytes,
     /// Revision at which the key of this queue entry was created.
     pub(super) create_revision: i64,
@@ -39,8 +39,8 @@ pub(super) enum LockQueuePosition {
 }
 
 /// Returns the range of keys that stores the queue of waiting clients for the lock or election called `name`.
-pub(super) fn queue_range(name: &[u8]) -> RawRange {
-    RawRange {
+pub(super) fn queue_range(name: &[u8]) -> KeyAndRangeEnd {
+    KeyAndRangeEnd {
         key: [name, b"/"].concat().into(),
         // `0` is the byte after `/`.
         range_end: [name, b"0"].concat().into(),
@@ -49,7 +49,7 @@ pub(super) fn queue_range(name: &[u8]) -> RawRange {
 
 /// Returns the key that represents the client with this `lease` in the queue of a lock or election. The key is the
 /// queue's prefix followed by the lease id in hexadecimal, formatted like Go's `%x`.
-fn entry_key(queue: &RawRange, lease: i64) -> Bytes {
+fn entry_key(queue: &KeyAndRangeEnd, lease: i64) -> Bytes {
     let sign = if lease < 0 { "-" } else { "" };
     let id = format!("{sign}{:x}", lease.unsigned_abs());
     [&queue.key, id.as_bytes()].concat().into()
@@ -58,7 +58,7 @@ fn entry_key(queue: &RawRange, lease: i64) -> Bytes {
 /// Returns a transaction condition that is true if `key` still has the create revision `revision`.
 pub(super) fn created_at(key: &Bytes, revision: i64) -> Compare {
     Compare {
-        range: RawRange::single(key),
+        range: KeyAndRangeEnd::single(key),
         relation: CompareOperator::Equal,
         operand: CompareOperand::Create(revision),
     }
@@ -73,7 +73,7 @@ impl LockQueueEntry {
     pub(super) fn position(&self, view: &ReadView) -> Result<LockQueuePosition, ApiError> {
         let read = |range| view.state.range(&Caller::INTERNAL, &range, &view.values);
         let own = Range {
-            range: RawRange::single(&self.key),
+            range: KeyAndRangeEnd::single(&self.key),
             keys_only: true,
             ..Range::default()
         };
@@ -110,13 +110,13 @@ impl Api {
     pub(super) async fn join_queue(
         &self,
         call: &CallContext,
-        queue: RawRange,
+        queue: KeyAndRangeEnd,
         lease: i64,
         value: Bytes,
     ) -> Result<(LockQueueEntry, Option<ResponseHeader>), ApiError> {
         let key = entry_key(&queue, lease);
         let own = TxnOp::Range(Range {
-            range: RawRange::single(&key),
+            range: KeyAndRangeEnd::single(&key),
             keys_only: true,
             ..Range::default()
         });
@@ -179,12 +179,12 @@ impl Api {
             return;
         };
         let is_as_written = Compare {
-            range: RawRange::single(&entry.key),
+            range: KeyAndRangeEnd::single(&entry.key),
             relation: CompareOperator::Equal,
             operand: CompareOperand::Mod(written),
         };
         let delete = TxnOp::DeleteRange(DeleteRange {
-            range: RawRange::single(&entry.key),
+            range: KeyAndRangeEnd::single(&entry.key),
             prev_kv: false,
         });
         let txn = Txn {

@@ -11,7 +11,7 @@ use crate::pb::etcdserverpb::{
 };
 use crate::pb::mvccpb::KeyValue;
 use crate::pb::v3electionpb as pb;
-use crate::state::{ApplyError, RawRange};
+use crate::state::{ApplyError, KeyAndRangeEnd};
 use futures_util::stream::{self, Stream, StreamExt as _};
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -42,7 +42,7 @@ impl Api {
         call: &CallContext,
         message: pb::LeaderRequest,
     ) -> Result<ElectionServiceObserveStream, ApiError> {
-        let RawRange { key, range_end } = queue_range(&message.name);
+        let KeyAndRangeEnd { key, range_end } = queue_range(&message.name);
         let all_candidates = RangeRequest {
             key: key.clone(),
             range_end: range_end.clone(),

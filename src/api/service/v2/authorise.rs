@@ -4,7 +4,7 @@
 use super::request::{V2Error, V2RequestContext};
 use crate::api::service::Api;
 use crate::node::ReadView;
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{
     AuthChange, AuthChangeResponse, Caller, Command, Op, V2KeyScope, V2Rejection,
 };
@@ -57,8 +57,8 @@ impl Api {
     /// Checks that the client may read the v2 keys in `scope`. Returns the client's identity, and the snapshot of the
     /// state from which the keys must be read.
     ///
-    /// In the `V2Auth::Receiver` mode, this is the only permission check. The returned identity is then a special value
-    /// that passes every later check.
+    /// In the `V2PermissionCheckMode::Receiver` mode, this is the only permission check. The returned identity is then
+    /// a special value that passes every later check.
     pub(super) async fn v2_authorise_read(
         &self,
         context: &V2RequestContext,
@@ -66,7 +66,7 @@ impl Api {
     ) -> Result<(Caller, Arc<ReadView>), V2Error> {
         let view = self.v2_view(context).await?;
         let caller = self.v2_identify(context, &view).await?;
-        if context.auth == V2Auth::Apply {
+        if context.auth == V2PermissionCheckMode::Apply {
             view.state.v2().check_watch(&caller, scope)?;
             return Ok((caller, view));
         }

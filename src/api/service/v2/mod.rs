@@ -1,10 +1,10 @@
 //! The logic of etcd's v2 API, independent of HTTP. There are no sessions: each request carries its own password, if
 //! any, and is authorised separately. There are two authorisation modes:
 //!
-//! - [`V2Auth::Apply`]: The password is verified here. When the log entry is applied, the state machine checks that the
+//! - [`V2PermissionCheckMode::Apply`]: The password is verified here. When the log entry is applied, the state machine checks that the
 //!   password has not changed and that the user has permission. A read is checked and answered from one state snapshot
 //!   after a ReadIndex.
-//! - [`V2Auth::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
+//! - [`V2PermissionCheckMode::Receiver`]: The receiving member makes all checks, each on its latest local state. Later auth changes do
 //!   not affect the request. This is how etcd works.
 
 mod audit;
@@ -20,7 +20,7 @@ use crate::node::ReadView;
 use crate::observer::ObservedEvent;
 use crate::platform::{ClientAddress, rfc3339};
 use crate::state::v2::Caller as V2Caller;
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{
     AuthChange, AuthChangeResponse, Command as V2Command, KeyWrite, Op as V2Op, V2KeyEvent,
     V2KeyOrDirectoryListing, V2KeyScope, V2Rejection, V2Response, V2State,
@@ -47,7 +47,7 @@ impl Api {
     /// Creates the context of a v2 request that starts now.
     pub(in crate::api) fn v2_request_context(
         &self,
-        auth: V2Auth,
+        auth: V2PermissionCheckMode,
         credentials: V2Credentials,
         id: String,
         client: Option<ClientAddress>,
@@ -102,8 +102,9 @@ impl Api {
 
     /// Reads a key or a directory through the v2 API.
     ///
-    /// If `quorum` is true, the read is linearizable. `quorum` makes a difference only in the `V2Auth::Receiver` mode,
-    /// because every read is linearizable in the `V2Auth::Apply` mode.
+    /// If `quorum` is true, the read is linearizable. `quorum` makes a difference only in the
+    /// `V2PermissionCheckMode::Receiver` mode, because every read is linearizable in the `V2PermissionCheckMode::Apply`
+    /// mode.
     pub(in crate::api) async fn v2_read(
         &self,
         context: &V2RequestContext,
@@ -125,7 +126,7 @@ impl Api {
         quorum: bool,
     ) -> Result<(V2KeyOrDirectoryListing, V2ResponseHeaderValues), V2Error> {
         let (caller, mut view) = self.v2_authorise_read(context, scope).await?;
-        if context.auth == V2Auth::Receiver {
+        if context.auth == V2PermissionCheckMode::Receiver {
             view = match quorum {
                 true => self.node.barrier(context.deadline).await?,
                 false => self.node.view(),
@@ -219,13 +220,13 @@ impl Api {
         )
     }
 
-    /// Returns the snapshot of the state that a v2 request reads from. In the `V2Auth::Apply` mode, the method first
-    /// waits for a ReadIndex, so the read is linearizable. In the `V2Auth::Receiver` mode, it returns the member's
-    /// local state, which may be stale.
+    /// Returns the snapshot of the state that a v2 request reads from. In the `V2PermissionCheckMode::Apply` mode, the
+    /// method first waits for a ReadIndex, so the read is linearizable. In the `V2PermissionCheckMode::Receiver` mode,
+    /// it returns the member's local state, which may be stale.
     async fn v2_view(&self, context: &V2RequestContext) -> Result<Arc<ReadView>, V2Error> {
         match context.auth {
-            V2Auth::Apply => Ok(self.node.barrier(context.deadline).await?),
-            V2Auth::Receiver => Ok(self.node.view()),
+            V2PermissionCheckMode::Apply => Ok(self.node.barrier(context.deadline).await?),
+            V2PermissionCheckMode::Receiver => Ok(self.node.view()),
         }
     }
 
@@ -266,8 +267,8 @@ impl Api {
         };
         let caller = self.v2_identify(context, &view).await?;
         let (command, answer) = match context.auth {
-            V2Auth::Apply => (V2Command { caller, op }, None),
-            V2Auth::Receiver => {
+            V2PermissionCheckMode::Apply => (V2Command { caller, op }, None),
+            V2PermissionCheckMode::Receiver => {
                 self.v2_authorise_on_receiver(context, &view, &caller, op)
                     .await?
             }

@@ -5,7 +5,7 @@ use crate::audit::CallAuditRecorder;
 use crate::credential::passwords::PlainPassword;
 use crate::node::ReadView;
 use crate::state::UserName;
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::V2Rejection;
 use tokio::time::Instant;
 
@@ -26,7 +26,7 @@ pub(in crate::api) enum V2Credentials {
 pub(in crate::api) struct V2RequestContext {
     /// Selects when the permissions of the request are checked. They are checked either when the request's log entry is
     /// applied, or earlier, by the member that receives the request.
-    pub(in crate::api) auth: V2Auth,
+    pub(in crate::api) auth: V2PermissionCheckMode,
     /// The credentials that the client sent.
     pub(in crate::api) credentials: V2Credentials,
     /// Value of the request's `x-request-id` header, or an empty string if the client sent none.

@@ -7,14 +7,15 @@ use crate::audit::RequestTargets;
 use crate::node::Node;
 use crate::platform::WatchChannelReceiver;
 use crate::state::PermissionKind;
-use crate::state::v2::V2Auth;
+use crate::state::v2::V2PermissionCheckMode;
 use crate::state::v2::{Caller, V2KeyEvent, V2KeyScope};
 
 /// An open watch of the v2 API.
 pub(in crate::api) struct V2Watch {
     node: Node,
-    /// Identity of the client that opened the watch. In the `V2Auth::Receiver` mode, permissions are checked only when
-    /// the watch is opened. The field then holds a special value that passes every later permission check.
+    /// Identity of the client that opened the watch. In the `V2PermissionCheckMode::Receiver` mode, permissions are
+    /// checked only when the watch is opened. The field then holds a special value that passes every later permission
+    /// check.
     caller: Caller,
     scope: V2KeyScope,
     /// Position of this watch in the v2 API's sequence of changes. It is the index of the first change that the watch
@@ -48,8 +49,8 @@ impl Api {
     ) -> Result<(V2Watch, V2ResponseHeaderValues), V2Error> {
         let (caller, view) = self.v2_authorise_read(context, &scope).await?;
         let view = match context.auth {
-            V2Auth::Apply => view,
-            V2Auth::Receiver => self.node.view(),
+            V2PermissionCheckMode::Apply => view,
+            V2PermissionCheckMode::Receiver => self.node.view(),
         };
         view.state.check_not_corrupt()?;
         self.v2_report_served(context, &view);

@@ -13,7 +13,7 @@ use crate::credential::jwt::JwtKeyRemovalSignal;
 use crate::node::{ReadView, WatchStream, WatchUpdate};
 use crate::pb::etcdserverpb as pb;
 use crate::planted::{Bug, planted};
-use crate::state::{ApplyError, RawRange};
+use crate::state::{ApplyError, KeyAndRangeEnd};
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{Stream, StreamExt as _};
@@ -60,7 +60,7 @@ pub(in crate::api) struct WatchStreamHandler<M, B> {
 
 struct ActiveWatch {
     number: u64,
-    range: RawRange,
+    range: KeyAndRangeEnd,
     options: WatchOptions,
     /// Start revision that the client requested, or 0 to start at the current revision.
     start_revision: i64,
@@ -210,7 +210,7 @@ where
         } else {
             message.key.clone()
         };
-        let range = RawRange {
+        let range = KeyAndRangeEnd {
             key,
             range_end: message.range_end.clone(),
         };
@@ -254,7 +254,7 @@ where
     fn assign_id(
         &mut self,
         message: &pb::WatchCreateRequest,
-        range: &RawRange,
+        range: &KeyAndRangeEnd,
     ) -> Result<i64, &'static str> {
         if range.is_empty() {
             return Err("mvcc: watcher range is empty");

@@ -6,7 +6,7 @@ use crate::node::ReadView;
 use crate::pb::etcdserverpb as pb;
 use crate::pb::mvccpb;
 use crate::planted::{Bug, planted};
-use crate::state::{Caller, KvRecord, KvRevision, Range, RawRange};
+use crate::state::{Caller, KeyAndRangeEnd, KvRecord, KvRevision, Range};
 use crate::wire::response::key_value;
 use mvccpb::event::EventType;
 use pb::watch_create_request::FilterType;
@@ -207,7 +207,7 @@ fn previous(
         return Ok(None);
     }
     let before = Range {
-        range: RawRange::single(&record.key),
+        range: KeyAndRangeEnd::single(&record.key),
         revision,
         ..Range::default()
     };

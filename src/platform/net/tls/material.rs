@@ -5,7 +5,7 @@ use super::certificate::{CertificateFields, RSA_BITS_MIN};
 use super::leaf::LeafCertificate;
 use super::policy::CertificatePolicy;
 use super::provider::{provider, signing_key};
-use super::rules::TlsRules;
+use super::rules::TlsVersionsAndCipherSuites;
 use super::verifier::{CertificateVerifier, ServerVerifier, TlsSide, check_hosts};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
@@ -43,7 +43,7 @@ pub struct TlsFiles {
     /// `None` on a server, the server does not ask clients for a certificate.
     pub authority: Option<PathBuf>,
     /// The allowed TLS versions and cipher suites.
-    pub rules: TlsRules,
+    pub rules: TlsVersionsAndCipherSuites,
 }
 
 impl TlsFiles {
@@ -104,7 +104,7 @@ pub(super) struct TlsMaterial {
     verifier: Option<CertificateVerifier>,
     /// Path of the certificate file, for error messages.
     error_path: PathBuf,
-    rules: TlsRules,
+    rules: TlsVersionsAndCipherSuites,
 }
 
 impl TlsMaterial {
@@ -145,7 +145,7 @@ impl TlsMaterial {
             identity: identity(chain, key, path, path)?,
             verifier: Some(verifier.map_err(|cause| file_error(path, cause))?),
             error_path: path.to_owned(),
-            rules: TlsRules::default(),
+            rules: TlsVersionsAndCipherSuites::default(),
         })
     }
 

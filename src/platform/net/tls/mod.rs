@@ -16,7 +16,7 @@ mod verifier;
 pub use material::TlsPemData;
 pub use material::{TlsError, TlsFiles};
 pub use policy::{CertificatePolicy, ClientAddressCheck};
-pub use rules::TlsRules;
+pub use rules::TlsVersionsAndCipherSuites;
 pub use verifier::TlsSide;
 
 use address_check::PeerAddressNotInCertificate;

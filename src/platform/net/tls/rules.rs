@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// The allowed TLS versions and cipher suites. The default allows all versions and suites that rustls supports. This is
 /// safe, because rustls supports no weak ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TlsRules {
+pub struct TlsVersionsAndCipherSuites {
     /// Whether TLS 1.2 is disabled.
     pub without_1_2: bool,
     /// Whether TLS 1.3 is disabled.
@@ -18,7 +18,7 @@ pub struct TlsRules {
     pub suites: Vec<String>,
 }
 
-impl TlsRules {
+impl TlsVersionsAndCipherSuites {
     /// Returns true if `provider` supports at least one of the configured cipher suites. Also returns true if no cipher
     /// suites are configured.
     pub(super) fn is_supported_by(&self, provider: &CryptoProvider) -> bool {

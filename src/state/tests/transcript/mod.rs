@@ -32,7 +32,7 @@ struct TranscriptRunner {
     /// The tokens that have been issued so far. The map key is the `NAME` from the test's `login … as NAME` command.
     /// The value holds the token's id and the user's credential epoch at the time of the login. The credential epoch is
     /// the auth revision from which the user's credentials are valid.
-    tokens: BTreeMap<String, (TokenKey, u64)>,
+    tokens: BTreeMap<String, (SimpleTokenId, u64)>,
 }
 
 impl TranscriptRunner {
@@ -148,7 +148,7 @@ impl TranscriptRunner {
 
     /// Formats the live tokens with their refresh counts, least recently refreshed first.
     fn live_tokens(&self) -> String {
-        let name = |key: &TokenKey| {
+        let name = |key: &SimpleTokenId| {
             let named = self.tokens.iter().find(|(_, (named, _))| named == key);
             named.map_or("?", |(name, _)| name)
         };
@@ -189,7 +189,7 @@ impl TranscriptRunner {
             Ok(ApplyResponse::Authenticated(key)) => {
                 assert_eq!(
                     key,
-                    TokenKey {
+                    SimpleTokenId {
                         index: applied.index,
                         prefix_hash
                     }

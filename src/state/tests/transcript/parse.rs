@@ -300,7 +300,7 @@ fn bytes(word: &str) -> Bytes {
 
 /// Parses a key range, which is a key followed by an optional range end. The word after the key is taken as the range
 /// end unless it is a keyword or an option.
-fn raw_range(words: &mut TranscriptWordReader<'_>) -> RawRange {
+fn raw_range(words: &mut TranscriptWordReader<'_>) -> KeyAndRangeEnd {
     let key = words.bytes();
     let is_range_end = |word: &str| {
         let keywords = ["prev", "detailed", "keys-only", "count-only", ";", "}", "]"];
@@ -310,7 +310,7 @@ fn raw_range(words: &mut TranscriptWordReader<'_>) -> RawRange {
         Some(word) if is_range_end(word) => words.bytes(),
         _ => Bytes::new(),
     };
-    RawRange { key, range_end }
+    KeyAndRangeEnd { key, range_end }
 }
 
 fn range(words: &mut TranscriptWordReader<'_>) -> Range {

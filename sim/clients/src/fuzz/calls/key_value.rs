@@ -3,7 +3,7 @@
 use crate::fuzz::choices::WeightedChoices;
 use crate::fuzz::initial_state::{KEYS, RANGES};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Compare, Op, Operand};
+use gatehouse_judge::record::{Compare, CompareTargetValue, Op};
 
 /// The kind of a generated key-value call.
 #[derive(Clone, Copy, Debug)]
@@ -140,9 +140,9 @@ fn delete(rng: &mut Rng) -> Op {
 fn compare(rng: &mut Rng) -> Compare {
     let number = rng.between_i64(0, 4);
     let equals = match rng.between(1, 3) {
-        1 => Operand::Value("first".into()),
-        2 => Operand::Version(number),
-        _ => Operand::ModRevision(number),
+        1 => CompareTargetValue::Value("first".into()),
+        2 => CompareTargetValue::Version(number),
+        _ => CompareTargetValue::ModRevision(number),
     };
     Compare {
         key: key(rng).into(),

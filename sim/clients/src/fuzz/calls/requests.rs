@@ -3,7 +3,8 @@
 use crate::fuzz::initial_state::{KEYS, LEASES, RANGES};
 use crate::rng::Rng;
 use gatehouse_judge::record::{
-    Compare, GetOptions, Op, Operand, PutOptions, Relation, SortBy, WatchOptions,
+    Compare, CompareOperatorKind, CompareTargetValue, GetOptions, Op, PutOptions, SortBy,
+    WatchOptions,
 };
 use gatehouse_judge::text::Text;
 
@@ -194,17 +195,17 @@ impl RequestGenerator {
     fn compare(&self, rng: &mut Rng) -> Compare {
         let (key, range_end) = target(rng);
         let operand = match rng.between(1, 5) {
-            1 => Operand::Value(rng.one_of(&["", "first", "v3"]).into()),
-            2 => Operand::Version(rng.between_i64(0, 3)),
-            3 => Operand::ModRevision(self.revision(0.8, rng)),
-            4 => Operand::CreateRevision(self.revision(0.8, rng)),
-            _ => Operand::Lease(rng.between_i64(0, 2)),
+            1 => CompareTargetValue::Value(rng.one_of(&["", "first", "v3"]).into()),
+            2 => CompareTargetValue::Version(rng.between_i64(0, 3)),
+            3 => CompareTargetValue::ModRevision(self.revision(0.8, rng)),
+            4 => CompareTargetValue::CreateRevision(self.revision(0.8, rng)),
+            _ => CompareTargetValue::Lease(rng.between_i64(0, 2)),
         };
         let relations = [
-            Relation::Equals,
-            Relation::Differs,
-            Relation::Greater,
-            Relation::Less,
+            CompareOperatorKind::Equals,
+            CompareOperatorKind::Differs,
+            CompareOperatorKind::Greater,
+            CompareOperatorKind::Less,
         ];
         Compare::new(key, range_end, rng.one_of(&relations), operand)
     }

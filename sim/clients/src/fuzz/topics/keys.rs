@@ -9,7 +9,7 @@ use crate::fuzz::ops::{plain_get, range_get};
 use crate::fuzz::steps::{ANY_MEMBER, after, login_step, new_client};
 use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Compare, Op, Operand};
+use gatehouse_judge::record::{Compare, CompareTargetValue, Op};
 
 /// Probability that a broad plan (a generated test plan with many workloads) gets an extra client that sends boundary
 /// values, to detect off-by-one errors.
@@ -87,7 +87,7 @@ fn around_a_compaction(setup_revision: i64, rng: &mut Rng) -> Vec<Op> {
 }
 
 fn missing_key_comparisons(rng: &mut Rng) -> Vec<Op> {
-    let txn = |empty_operand: Operand| Op::Txn {
+    let txn = |empty_operand: CompareTargetValue| Op::Txn {
         compare: vec![Compare {
             key: "nobody".into(),
             equals: empty_operand,
@@ -96,9 +96,9 @@ fn missing_key_comparisons(rng: &mut Rng) -> Vec<Op> {
         failure: vec![plain_get("b")],
     };
     let empty_operand = [
-        Operand::Value("".into()),
-        Operand::Version(0),
-        Operand::ModRevision(0),
+        CompareTargetValue::Value("".into()),
+        CompareTargetValue::Version(0),
+        CompareTargetValue::ModRevision(0),
     ];
     (0..rng.between(3, 6))
         .map(|_| txn(rng.pick(&empty_operand).expect("not empty").clone()))

@@ -22,7 +22,7 @@ use super::suggestions::no_such_bug;
 use super::{ClientSpec, Fault, FaultKind, MemberSelector, Plan, PlanStep, VERSION};
 use gatehouse::planted::Bug;
 use gatehouse::window::ServerDelayPoint;
-use gatehouse_judge::marks::Mark;
+use gatehouse_judge::marks::CoveragePoint;
 use gatehouse_judge::record::Op;
 use std::collections::{BTreeMap, BTreeSet};
 use value::{CheckResult, invalid, latency, name, rate, span, time};
@@ -205,12 +205,16 @@ impl Plan {
             span(&format!("{field}, ms"), window.ms)?;
             rate(&format!("{field}, chance"), window.chance, 1.0)?;
         }
-        let is_mark = |name: &str| Mark::ALL.into_iter().any(|mark| mark.name() == name);
+        let is_mark = |name: &str| {
+            CoveragePoint::ALL
+                .into_iter()
+                .any(|mark| mark.name() == name)
+        };
         let unknown = |name: &&String| !known(name) && !is_mark(name);
         match self.expect.marks.keys().find(unknown) {
             Some(name) => {
                 let names = ServerDelayPoint::ALL.map(ServerDelayPoint::name).join(", ");
-                let marks = Mark::ALL.map(Mark::name).join(", ");
+                let marks = CoveragePoint::ALL.map(CoveragePoint::name).join(", ");
                 let problem = format!(
                     "unknown delay window or coverage point \"{name}\"; expected one of {names}, {marks}"
                 );

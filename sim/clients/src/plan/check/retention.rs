@@ -2,7 +2,7 @@
 
 use super::value::{CheckResult, invalid};
 use crate::plan::Plan;
-use gatehouse_judge::record::Retention;
+use gatehouse_judge::record::RecordedCompactionRetention;
 
 /// Range of retention times that a plan may set for automatic compaction, in milliseconds. The time cannot be very
 /// short, because a member checks ten times per retention period whether to compact. The upper bound is one hour, the
@@ -16,7 +16,7 @@ const REVISIONS_MAX: u64 = u32::MAX as u64;
 impl Plan {
     pub(super) fn check_retention(&self) -> CheckResult {
         match self.cluster.retention {
-            Some(Retention::TimeMs(ms)) if !TIME_MS.contains(&ms) => {
+            Some(RecordedCompactionRetention::TimeMs(ms)) if !TIME_MS.contains(&ms) => {
                 let problem = format!(
                     "must be {} to {} ms, not {ms}",
                     TIME_MS.start(),
@@ -24,7 +24,9 @@ impl Plan {
                 );
                 invalid("cluster.retention.time_ms", problem)
             }
-            Some(Retention::Revisions(count)) if !(1..=REVISIONS_MAX).contains(&count) => {
+            Some(RecordedCompactionRetention::Revisions(count))
+                if !(1..=REVISIONS_MAX).contains(&count) =>
+            {
                 let problem = format!("must be 1 to {REVISIONS_MAX}, not {count}");
                 invalid("cluster.retention.revisions", problem)
             }

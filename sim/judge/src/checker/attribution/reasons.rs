@@ -4,7 +4,7 @@
 use crate::checker::evidence::{ClientCall, describe};
 use crate::checker::pass::{AuthChange, RaftLogReplayState};
 use crate::model::TokenInvalidationCause;
-use crate::record::{Op, Signed};
+use crate::record::{IssuedJwt, Op};
 use crate::words;
 
 /// Maximum number of a user's permissions that a violation message lists, to keep the message readable.
@@ -58,7 +58,7 @@ pub(crate) fn invalid_token(
 fn invalid_jwt(pass: &RaftLogReplayState<'_>, login: u64, index: u64) -> ViolationReason {
     let signed = pass.evidence.run.signed[&login];
     let (user, claim) = (&signed.user, signed.revision);
-    if claim == Signed::NO_REVISION {
+    if claim == IssuedJwt::NO_REVISION {
         let problem = match signed.forged {
             true => "is for another audience, names root or was signed with an untrusted key",
             false => "names a user who did not exist",

@@ -1,7 +1,7 @@
 //! Tracks each member's applied index over the course of a history.
 
 use super::run::{ClientCall, EventPosition};
-use crate::record::{Event, History, What};
+use crate::record::{Event, History, HistoryEventKind};
 use std::collections::BTreeMap;
 
 /// Every member's applied index over time.
@@ -18,9 +18,9 @@ impl AppliedIndices {
         let mut indices = AppliedIndices::default();
         for (event, Event { at_us, what }) in history.events.iter().enumerate() {
             let (member, index) = match what {
-                What::Applied(applied) => (applied.member, applied.index),
-                What::Installed(installed) => (installed.member, installed.index),
-                What::Started { member, index } => (*member, *index),
+                HistoryEventKind::Applied(applied) => (applied.member, applied.index),
+                HistoryEventKind::Installed(installed) => (installed.member, installed.index),
+                HistoryEventKind::Started { member, index } => (*member, *index),
                 _ => continue,
             };
             let at_us = *at_us;

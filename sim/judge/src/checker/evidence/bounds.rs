@@ -6,7 +6,7 @@ use super::log::AgreedLog;
 use super::run::{ClientCall, ClientCallTable};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
-use crate::record::{History, Op, Outcome, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome};
 use std::collections::BTreeMap;
 
 /// The lowest and highest raft log indices whose state one call may have seen. There are several lower bounds, because
@@ -95,10 +95,10 @@ impl LogIndexBoundsByCall {
         let mut progress = LogIndexHighWaterMarks::default();
         for event in &history.events {
             match &event.what {
-                What::Invoke { call, .. } => {
+                HistoryEventKind::Invoke { call, .. } => {
                     bounds.on_invoke(run.call(*call), log, &progress, findings);
                 }
-                What::Return { call, .. } => {
+                HistoryEventKind::Return { call, .. } => {
                     if let Some(window) = bounds.windows.get_mut(call) {
                         window.high = progress.applied.max(window.low);
                         // The member may have started only after the call was sent.
@@ -107,17 +107,17 @@ impl LogIndexBoundsByCall {
                     }
                     progress.on_return(run.call(*call), log);
                 }
-                What::Applied(applied) => {
+                HistoryEventKind::Applied(applied) => {
                     progress.applied = progress.applied.max(applied.index);
                     progress.applied_by.insert(applied.member, applied.index);
                 }
-                What::Installed(installed) => {
+                HistoryEventKind::Installed(installed) => {
                     progress.applied = progress.applied.max(installed.index);
                     progress
                         .applied_by
                         .insert(installed.member, installed.index);
                 }
-                What::Started { member, index } => {
+                HistoryEventKind::Started { member, index } => {
                     progress.applied_by.insert(*member, *index);
                     let acknowledged = progress.acknowledged();
                     progress.joined_at.entry(*member).or_insert(acknowledged);

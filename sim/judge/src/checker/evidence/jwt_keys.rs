@@ -1,7 +1,7 @@
 //! Indexes which JWT keys each member has loaded, and which key signed each JWT. A history has these events only if its
 //! keys can rotate. Without them, every member trusts the key of every JWT that is not forged.
 
-use crate::record::{History, What};
+use crate::record::{History, HistoryEventKind};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -29,7 +29,7 @@ impl JwtKeyTimeline {
         let mut timeline = JwtKeyTimeline::default();
         for (event, recorded) in history.events.iter().enumerate() {
             match recorded.what {
-                What::KeysLoaded {
+                HistoryEventKind::KeysLoaded {
                     member,
                     oldest_key,
                     newest_key,
@@ -42,7 +42,7 @@ impl JwtKeyTimeline {
                         signing: signing_key,
                     });
                 }
-                What::SignedWith { call, signing_key } => {
+                HistoryEventKind::SignedWith { call, signing_key } => {
                     timeline.signers.insert(call, signing_key);
                 }
                 _ => {}

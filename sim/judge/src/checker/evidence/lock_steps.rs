@@ -4,7 +4,7 @@
 //! own, by the pseudo-client `CLIENT by nMEMBER`, at the time when the member proposes it.
 
 use super::{ClientCall, EventPosition, IndexedHistory};
-use crate::record::{Compare, Op, Operand};
+use crate::record::{Compare, CompareTargetValue, Op};
 
 impl<'h> ClientCall<'h> {
     /// Returns the name of the real client if this call is an internal request that a member made to execute that
@@ -34,7 +34,7 @@ impl<'h> ClientCall<'h> {
                 [
                     Compare {
                         key: compared,
-                        equals: Operand::ModRevision(revision),
+                        equals: CompareTargetValue::ModRevision(revision),
                     },
                 ],
                 [Op::Delete { key, range_end, .. }],

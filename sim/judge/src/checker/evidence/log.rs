@@ -7,7 +7,10 @@ use super::describe;
 use super::run::{ClientCallTable, EventPosition};
 use crate::checker::findings::CheckFindings;
 use crate::dense_map::DenseMap;
-use crate::record::{Applied, Event, FORCE_NEW_CLUSTER_KIND, History, Installed, Op, What};
+use crate::record::{
+    EntryAppliedEvent, Event, FORCE_NEW_CLUSTER_KIND, History, HistoryEventKind, Op,
+    SnapshotInstalledEvent,
+};
 use crate::words;
 use std::collections::BTreeMap;
 
@@ -34,7 +37,7 @@ pub(crate) const INTERNAL_KINDS: [&str; 9] = [
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AgreedLogEntry<'h> {
     /// The description of this log entry that was recorded by the first member to apply it.
-    pub(crate) applied: &'h Applied,
+    pub(crate) applied: &'h EntryAppliedEvent,
     /// The history event in which the first member applied this log entry.
     pub(crate) first_applied: EventPosition,
     /// Number of the client call that proposed this log entry. `None` for entries that raft or the cluster created
@@ -83,13 +86,15 @@ impl<'h> AgreedLog<'h> {
                 at_us: *at_us,
             };
             match what {
-                What::Applied(applied) => {
+                HistoryEventKind::Applied(applied) => {
                     members.apply(position, applied, findings);
                     log.add(position, applied, run, findings);
                 }
-                What::Installed(installed) => members.install(position, installed, findings),
-                What::Started { member, index } => members.start(*member, *index),
-                What::Served {
+                HistoryEventKind::Installed(installed) => {
+                    members.install(position, installed, findings)
+                }
+                HistoryEventKind::Started { member, index } => members.start(*member, *index),
+                HistoryEventKind::Served {
                     member,
                     call,
                     index,
@@ -131,7 +136,7 @@ impl<'h> AgreedLog<'h> {
     fn add(
         &mut self,
         position: EventPosition,
-        applied: &'h Applied,
+        applied: &'h EntryAppliedEvent,
         run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) {
@@ -180,11 +185,11 @@ impl<'h> AgreedLog<'h> {
     fn match_call(
         &mut self,
         position: EventPosition,
-        applied: &Applied,
+        applied: &EntryAppliedEvent,
         run: &ClientCallTable<'h>,
         findings: &mut CheckFindings,
     ) -> Option<u64> {
-        let Applied {
+        let EntryAppliedEvent {
             index,
             request_id,
             kind,
@@ -279,8 +284,13 @@ impl ApplyOrderChecker {
         }
     }
 
-    fn apply(&mut self, position: EventPosition, applied: &Applied, findings: &mut CheckFindings) {
-        let Applied { member, index, .. } = applied;
+    fn apply(
+        &mut self,
+        position: EventPosition,
+        applied: &EntryAppliedEvent,
+        findings: &mut CheckFindings,
+    ) {
+        let EntryAppliedEvent { member, index, .. } = applied;
         let Some(last) = self.applied.insert(*member, *index) else {
             return;
         };
@@ -300,10 +310,10 @@ impl ApplyOrderChecker {
     fn install(
         &mut self,
         position: EventPosition,
-        installed: &Installed,
+        installed: &SnapshotInstalledEvent,
         findings: &mut CheckFindings,
     ) {
-        let Installed { member, index, .. } = installed;
+        let SnapshotInstalledEvent { member, index, .. } = installed;
         let last = self.applied.insert(*member, *index);
         if let Some(last) = last.filter(|last| last >= index) {
             let sentence = format!(
@@ -333,7 +343,7 @@ impl ApplyOrderChecker {
 
 /// Compares what two members recorded for the same log entry. Returns a description of the first field that differs, or
 /// `None` if the records are equal.
-fn difference(one: &Applied, other: &Applied) -> Option<String> {
+fn difference(one: &EntryAppliedEvent, other: &EntryAppliedEvent) -> Option<String> {
     if is_same(one, other) {
         return None;
     }
@@ -393,8 +403,8 @@ fn difference(one: &Applied, other: &Applied) -> Option<String> {
 }
 
 /// Whether two members recorded the same data for one log entry.
-fn is_same(one: &Applied, other: &Applied) -> bool {
-    let Applied {
+fn is_same(one: &EntryAppliedEvent, other: &EntryAppliedEvent) -> bool {
+    let EntryAppliedEvent {
         member: _,
         index,
         term,

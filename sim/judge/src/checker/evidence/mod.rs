@@ -24,7 +24,7 @@ pub(crate) use run::{ClientCall, ClientCallTable, EventPosition};
 
 use crate::checker::findings::CheckFindings;
 use crate::clocks::MemberClocks;
-use crate::record::{History, Op, TokenRules};
+use crate::record::{History, Op, SimpleTokenSettings};
 
 /// A history together with the read-only lookup structures that all checks share.
 ///
@@ -68,7 +68,7 @@ impl<'h> IndexedHistory<'h> {
     }
 
     /// Returns the token TTL and the limits on the number of tokens.
-    pub(crate) fn token_rules(&self) -> TokenRules {
+    pub(crate) fn token_rules(&self) -> SimpleTokenSettings {
         self.history.header.tokens
     }
 

@@ -3,7 +3,7 @@
 
 use super::log::AgreedLog;
 use crate::checker::findings::CheckFindings;
-use crate::record::{Event, History, What};
+use crate::record::{Event, History, HistoryEventKind};
 use std::collections::BTreeMap;
 
 /// Hashes of one member's state at one applied index.
@@ -23,7 +23,7 @@ struct MemberStateHashes {
 pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     let mut first: BTreeMap<u64, MemberStateHashes> = BTreeMap::new();
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
-        let What::Probe {
+        let HistoryEventKind::Probe {
             member,
             index,
             kv_hash,

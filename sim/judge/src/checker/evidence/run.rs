@@ -3,7 +3,7 @@
 
 use crate::dense_map::DenseMap;
 use crate::model::{Caller, Refusal};
-use crate::record::{Event, History, Op, Outcome, Signed, What};
+use crate::record::{Event, History, HistoryEventKind, IssuedJwt, Op, Outcome};
 use crate::validation::EventValidator;
 use std::collections::BTreeMap;
 
@@ -140,7 +140,7 @@ pub(crate) struct ClientCallTable<'h> {
     /// event that records the proposal.
     pub(crate) proposals: BTreeMap<u64, (u64, EventPosition)>,
     /// All JWTs in the history. The map's key is the number of the call that issued the JWT.
-    pub(crate) signed: BTreeMap<u64, &'h Signed>,
+    pub(crate) signed: BTreeMap<u64, &'h IssuedJwt>,
     /// The user name (CN) in each client certificate. The map's key is the id that the checker assigned to the
     /// certificate. These ids never collide with call numbers.
     pub(crate) certificates: BTreeMap<u64, &'h str>,
@@ -208,15 +208,15 @@ impl<'h> ClientCallTable<'h> {
 
     /// Adds one history event to the table of calls. The caller must already have checked that the event is consistent
     /// with the earlier events.
-    fn record_event(&mut self, position: EventPosition, what: &'h What) {
+    fn record_event(&mut self, position: EventPosition, what: &'h HistoryEventKind) {
         match what {
-            What::Invoke { .. } => self.invoke(position, what),
-            What::Return { call, outcome } => {
+            HistoryEventKind::Invoke { .. } => self.invoke(position, what),
+            HistoryEventKind::Return { call, outcome } => {
                 if let Some(call) = self.calls.get_mut(call) {
                     call.returned = Some((position, outcome));
                 }
             }
-            What::Proposed {
+            HistoryEventKind::Proposed {
                 call: number,
                 request_id,
                 ..
@@ -226,28 +226,28 @@ impl<'h> ClientCallTable<'h> {
                 }
                 self.proposals.insert(*request_id, (*number, position));
             }
-            What::Served {
+            HistoryEventKind::Served {
                 member,
                 call,
                 index,
             } => self.serve(*member, *call, *index),
-            What::Started { member, index } => {
+            HistoryEventKind::Started { member, index } => {
                 self.start_indexes.insert(*member, *index);
             }
-            What::Certified { client, user } => {
+            HistoryEventKind::Certified { client, user } => {
                 let number = FIRST_CERTIFICATE_NUMBER + self.certificates.len() as u64;
                 self.certificates.insert(number, user);
                 self.client_certificates.insert(client, number);
             }
-            What::Signed(signed) => {
+            HistoryEventKind::Signed(signed) => {
                 self.signed.insert(signed.call, signed);
             }
             _ => {}
         }
     }
 
-    fn invoke(&mut self, position: EventPosition, what: &'h What) {
-        let What::Invoke {
+    fn invoke(&mut self, position: EventPosition, what: &'h HistoryEventKind) {
+        let HistoryEventKind::Invoke {
             call: number,
             client,
             member,

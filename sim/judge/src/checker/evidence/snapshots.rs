@@ -4,7 +4,7 @@
 
 use super::log::AgreedLog;
 use crate::checker::findings::CheckFindings;
-use crate::record::{Applied, Event, History, Installed, What};
+use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, SnapshotInstalledEvent};
 
 /// Checks that every snapshot which a member installed matches the state at the snapshot's log index.
 ///
@@ -13,8 +13,10 @@ use crate::record::{Applied, Event, History, Installed, What};
 pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut CheckFindings) {
     for (event, Event { what, .. }) in history.events.iter().enumerate() {
         match what {
-            What::Installed(installed) => check_installed(event, installed, log, findings),
-            What::Compared {
+            HistoryEventKind::Installed(installed) => {
+                check_installed(event, installed, log, findings)
+            }
+            HistoryEventKind::Compared {
                 member,
                 index,
                 equal: false,
@@ -31,11 +33,11 @@ pub(crate) fn check(history: &History, log: &AgreedLog<'_>, findings: &mut Check
 
 fn check_installed(
     event: usize,
-    installed: &Installed,
+    installed: &SnapshotInstalledEvent,
     log: &AgreedLog<'_>,
     findings: &mut CheckFindings,
 ) {
-    let Installed { member, index, .. } = installed;
+    let SnapshotInstalledEvent { member, index, .. } = installed;
     let Some(entry) = log.entry(*index) else {
         let problem = format!(
             "n{member} installed a snapshot of index {index}, but no member recorded that index"
@@ -57,7 +59,10 @@ fn check_installed(
 ///
 /// Returns the first field that differs. The tuple holds the field's name, its value after the log entry, and its value
 /// in the snapshot.
-fn difference(applied: &Applied, installed: &Installed) -> Option<(&'static str, String, String)> {
+fn difference(
+    applied: &EntryAppliedEvent,
+    installed: &SnapshotInstalledEvent,
+) -> Option<(&'static str, String, String)> {
     let fields = [
         ("term", applied.term, installed.term),
         ("digest", applied.digest, installed.digest),

@@ -6,7 +6,7 @@ use super::describe;
 use super::log::AgreedLog;
 use super::run::{ClientCallTable, EventPosition};
 use crate::checker::findings::CheckFindings;
-use crate::record::{Event, History, Op, What};
+use crate::record::{Event, History, HistoryEventKind, Op};
 use crate::words::seconds;
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ pub(super) fn check(
 ) {
     let mut events = history.events.iter();
     let (Some(healed), Some(end)) = (
-        events.find(|event| event.what == What::Healed),
+        events.find(|event| event.what == HistoryEventKind::Healed),
         history.events.last(),
     ) else {
         return;
@@ -66,10 +66,12 @@ fn running_members(events: &[Event]) -> BTreeSet<u64> {
     let mut running = BTreeSet::new();
     for Event { what, .. } in events {
         match what {
-            What::Started { member, .. } => {
+            HistoryEventKind::Started { member, .. } => {
                 running.insert(*member);
             }
-            What::Fault { what } => running.retain(|member| !stops_member(what, *member)),
+            HistoryEventKind::Fault { what } => {
+                running.retain(|member| !stops_member(what, *member))
+            }
             _ => {}
         }
     }

@@ -13,7 +13,7 @@ use super::pass::RaftLogReplayState;
 use crate::checker::evidence::describe::ViolationKind;
 use crate::inconclusive_errors::{NOT_LEADER, SESSION_EXPIRED};
 use crate::model::Keyspace;
-use crate::record::{Op, Outcome, Pair, place_key};
+use crate::record::{Op, Outcome, ReturnedKeyValue, place_key};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -205,7 +205,7 @@ fn may_be_granted(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
     name: &str,
-    own: &Pair,
+    own: &ReturnedKeyValue,
 ) -> bool {
     let Some((end, Outcome::Unknown { .. })) = call.returned else {
         return false;

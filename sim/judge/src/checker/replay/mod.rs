@@ -15,7 +15,7 @@ use super::findings::CheckFindings;
 use super::pass::{AuthChange, RaftLogReplayState, TokenUse};
 use super::{jwt_expiry, key_rotation};
 use crate::model::{Caller, Refusal};
-use crate::record::{Op, Reply, Signed};
+use crate::record::{IssuedJwt, Op, Reply};
 use std::ops::RangeInclusive;
 use step::{ModelDivergence, ReplayResult, report_unknown_decision};
 
@@ -296,7 +296,7 @@ impl LogReplayer<'_, '_> {
         let then = evidence.log.entry(seen);
         let revision = then.map_or(0, |entry| entry.applied.auth_revision);
         signed.forged
-            || signed.revision > revision && signed.revision != Signed::NO_REVISION
+            || signed.revision > revision && signed.revision != IssuedJwt::NO_REVISION
             || jwt_expiry::may_be_expired(evidence, call)
             || key_rotation::may_be_untrusted(evidence, call)
     }
@@ -306,7 +306,7 @@ impl LogReplayer<'_, '_> {
     fn has_provider_token(&self, call: &ClientCall<'_>) -> bool {
         let signed = &self.pass.evidence.run.signed;
         let signed = call.token.and_then(|token| signed.get(&token));
-        signed.is_some_and(|signed| signed.revision == Signed::NO_REVISION)
+        signed.is_some_and(|signed| signed.revision == IssuedJwt::NO_REVISION)
     }
 }
 

@@ -8,7 +8,7 @@ use super::evidence::{AgreedLogEntry, EventPosition, describe};
 use super::findings::{CheckFindings, PropertyViolation};
 use super::pass::RaftLogReplayState;
 use super::token_lifetimes::{ROUNDING_US, drift_bounds};
-use crate::record::{Op, Retention, TokenRules};
+use crate::record::{Op, RecordedCompactionRetention, SimpleTokenSettings};
 
 /// Longest interval between two automatic compactions, in microseconds, if the retention is configured as a duration.
 const INTERVAL_MAX_US: u64 = 3_600_000_000;
@@ -115,15 +115,15 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
         revisions
     }
 
-    fn rules(&self) -> TokenRules {
+    fn rules(&self) -> SimpleTokenSettings {
         self.pass.evidence.token_rules()
     }
 
     /// Checks that no automatic compaction came too early. A compaction is too early if it removes a revision that
     /// `retention` requires the cluster to keep. Returns a violation for the first such compaction.
-    fn check_not_early(&self, retention: Retention) -> Option<PropertyViolation> {
+    fn check_not_early(&self, retention: RecordedCompactionRetention) -> Option<PropertyViolation> {
         self.auto_compactions.iter().find_map(|(entry, oldest)| match retention {
-            Retention::TimeMs(ms) => {
+            RecordedCompactionRetention::TimeMs(ms) => {
                 let at = self.written.partition_point(|(revision, _)| revision < oldest);
                 // Revision 1 exists from the start of the run.
                 let since = self.written.get(at).filter(|_| *oldest > 1);
@@ -139,7 +139,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                     too_early(entry, &why)
                 })
             }
-            Retention::Revisions(count) => {
+            RecordedCompactionRetention::Revisions(count) => {
                 let newest = entry.applied.kv_revision;
                 let kept = newest.saturating_sub(*oldest);
                 (kept < saturating_i64(count)).then(|| {
@@ -151,9 +151,9 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
     }
 
     /// Returns a violation for the first revision that was not compacted in time.
-    fn check_not_late(&self, retention: Retention) -> Option<PropertyViolation> {
+    fn check_not_late(&self, retention: RecordedCompactionRetention) -> Option<PropertyViolation> {
         let (own_us, count) = match retention {
-            Retention::TimeMs(ms) => {
+            RecordedCompactionRetention::TimeMs(ms) => {
                 let kept_us = ms.saturating_mul(1000);
                 let interval_us = kept_us.min(INTERVAL_MAX_US);
                 // The worst case is one sampling period until the revision is sampled, the retention plus one period
@@ -164,7 +164,7 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                     0,
                 )
             }
-            Retention::Revisions(count) => {
+            RecordedCompactionRetention::Revisions(count) => {
                 (u128::from(REVISION_MODE_INTERVAL_US), saturating_i64(count))
             }
         };
@@ -190,8 +190,8 @@ impl<'p, 'e> RevisionTimeline<'p, 'e> {
                 at_us: due_us,
             };
             let kept = match retention {
-                Retention::TimeMs(ms) => format!("{ms} ms"),
-                Retention::Revisions(count) => format!("{count} revisions"),
+                RecordedCompactionRetention::TimeMs(ms) => format!("{ms} ms"),
+                RecordedCompactionRetention::Revisions(count) => format!("{count} revisions"),
             };
             let sentence = format!(
                 "the cluster had not compacted up to revision {due} at {}, which is too late: revision {revision} \

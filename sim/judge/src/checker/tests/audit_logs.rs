@@ -2,7 +2,7 @@
 
 use super::script::*;
 use super::{assert_passes, assert_violates};
-use crate::record::{History, What};
+use crate::record::{History, HistoryEventKind};
 
 /// Builds a history with two auth changes. Call 1 adds the user `a` at log index 2, and call 2 adds the user `b` at log
 /// index 3. If `installs_snapshot` is true, member 3 installs a snapshot instead of applying these two entries.
@@ -22,7 +22,7 @@ fn two_changes(installs_snapshot: bool) -> TestHistoryBuilder {
 fn with_log(mut script: TestHistoryBuilder, lines: &[&str]) -> History {
     script.wait_ms(1_000);
     let lines = lines.iter().map(|line| (*line).to_owned()).collect();
-    script.push(What::AuditLog { member: 3, lines });
+    script.push(HistoryEventKind::AuditLog { member: 3, lines });
     script.history()
 }
 
@@ -87,9 +87,9 @@ fn audit_record_may_be_lost_only_after_a_disk_fault() {
         let mut script = two_changes(false);
         if has_fault {
             let what = "disk of n3 stalls".to_owned();
-            script.push(What::Fault { what });
+            script.push(HistoryEventKind::Fault { what });
         }
-        script.push(What::AuditLagged {
+        script.push(HistoryEventKind::AuditLagged {
             member: 3,
             first_index: 3,
             index: 3,

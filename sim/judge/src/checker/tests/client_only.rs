@@ -5,7 +5,7 @@ use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::judgement::verdict_of;
 use crate::model::Refusal;
-use crate::record::{Event, GrantKind, History, Op, Outcome, Reply, What};
+use crate::record::{Event, GrantKind, History, HistoryEventKind, Op, Outcome, Reply};
 use crate::verdict::VerdictKind;
 
 /// Returns a copy of `history` without the events that the members recorded. Only the clients' calls and the fault
@@ -14,7 +14,10 @@ fn seen_by_clients(history: &History) -> History {
     let is_seen = |event: &&Event| {
         matches!(
             event.what,
-            What::Invoke { .. } | What::Return { .. } | What::Fault { .. } | What::Healed
+            HistoryEventKind::Invoke { .. }
+                | HistoryEventKind::Return { .. }
+                | HistoryEventKind::Fault { .. }
+                | HistoryEventKind::Healed
         )
     };
     History {
@@ -172,7 +175,7 @@ fn reading_a_stale_or_never_written_value_violates_linearizability() {
 
     let mut history = history;
     for event in &mut history.events {
-        if let What::Return { call, outcome } = &mut event.what
+        if let HistoryEventKind::Return { call, outcome } = &mut event.what
             && *call == read
         {
             let mut reply = Reply {
@@ -180,7 +183,7 @@ fn reading_a_stale_or_never_written_value_violates_linearizability() {
                 count: 1,
                 ..Reply::default()
             };
-            reply.kvs.push(crate::record::Pair {
+            reply.kvs.push(crate::record::ReturnedKeyValue {
                 key: "x".into(),
                 value: "3".into(),
                 create_revision: 2,
@@ -305,9 +308,9 @@ fn serializable_read_may_reveal_an_unacknowledged_write() {
     let index = script.index();
     script.read_at("b", 2, None, local_get("x"), index);
     let mut history = client_history(script);
-    history
-        .events
-        .retain(|event| !matches!(event.what, What::Return { call, .. } if call == lost));
+    history.events.retain(
+        |event| !matches!(event.what, HistoryEventKind::Return { call, .. } if call == lost),
+    );
     assert_passes(&history);
 }
 
@@ -315,7 +318,7 @@ fn serializable_read_may_reveal_an_unacknowledged_write() {
 fn unrecognised_error_message_gives_an_undecided_verdict() {
     let mut script = TestHistoryBuilder::new();
     let call = script.invoke("a", 1, None, put("x", "1"));
-    script.push(What::Return {
+    script.push(HistoryEventKind::Return {
         call,
         outcome: Outcome::Refused {
             code: "FailedPrecondition".into(),
@@ -341,7 +344,7 @@ fn verdict_says_whether_clients_could_observe_the_violation() {
     script.execute("a", 1, None, put("x", "1"));
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.member == 3
             && applied.index == 2
         {

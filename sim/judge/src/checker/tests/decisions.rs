@@ -4,7 +4,7 @@
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Compare, GrantKind, Op, Operand, Outcome, Reply, What};
+use crate::record::{Compare, CompareTargetValue, GrantKind, HistoryEventKind, Op, Outcome, Reply};
 
 #[test]
 fn history_with_every_kind_of_call_passes() {
@@ -76,7 +76,7 @@ fn compare_in_a_nested_txn_needs_read_permission() {
     };
     let guess = Compare {
         key: "/secret".into(),
-        equals: Operand::Value("42".into()),
+        equals: CompareTargetValue::Value("42".into()),
     };
     let inner = txn(vec![guess], vec![put("/app/x", "right")]);
     let call = script.force_allow("alice", 2, Some(alice), txn(vec![], vec![inner]));
@@ -382,7 +382,7 @@ fn wrong_response_content_violates_linearizability() {
         let call = script.execute("a", 1, None, put("x", "2"));
         let mut history = script.history();
         for event in &mut history.events {
-            if let What::Return {
+            if let HistoryEventKind::Return {
                 call: ended,
                 outcome: Outcome::Ok(reply),
             } = &mut event.what
@@ -400,13 +400,13 @@ fn wrong_response_content_violates_linearizability() {
 pub(super) fn swap_entries(history: &mut crate::record::History, one: u64, other: u64) {
     let entry = |index: u64, history: &crate::record::History| {
         history.events.iter().find_map(|event| match &event.what {
-            What::Applied(applied) if applied.index == index => Some(applied.clone()),
+            HistoryEventKind::Applied(applied) if applied.index == index => Some(applied.clone()),
             _ => None,
         })
     };
     let (first, second) = (entry(one, history).unwrap(), entry(other, history).unwrap());
     for event in &mut history.events {
-        let What::Applied(applied) = &mut event.what else {
+        let HistoryEventKind::Applied(applied) = &mut event.what else {
             continue;
         };
         let source = match applied.index {

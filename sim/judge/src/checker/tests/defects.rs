@@ -4,11 +4,11 @@ use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::checker::{CallCounts, count};
 use crate::model::Refusal;
-use crate::record::{Event, History, Outcome, TokenNote, What};
+use crate::record::{Event, History, HistoryEventKind, Outcome, RefreshedOrExpiredToken};
 
 /// A way to corrupt one field of a history event. The first value is the name that the violation message uses for the
 /// field. The second value is a function that corrupts the field.
-type FieldCorruption = (&'static str, fn(&mut What));
+type FieldCorruption = (&'static str, fn(&mut HistoryEventKind));
 
 /// Returns the history of a three-member cluster that handles one write. Also returns the call number of the write.
 fn history_with_one_write() -> (History, u64) {
@@ -17,11 +17,11 @@ fn history_with_one_write() -> (History, u64) {
     (script.history(), call)
 }
 
-fn on_member_3(history: &mut History, change: fn(&mut What)) {
+fn on_member_3(history: &mut History, change: fn(&mut HistoryEventKind)) {
     for event in &mut history.events {
         match &event.what {
-            What::Applied(applied) if applied.member == 3 && applied.index == 2 => {}
-            What::Probe { member: 3, .. } => {}
+            HistoryEventKind::Applied(applied) if applied.member == 3 && applied.index == 2 => {}
+            HistoryEventKind::Probe { member: 3, .. } => {}
             _ => continue,
         }
         change(&mut event.what);
@@ -32,22 +32,22 @@ fn on_member_3(history: &mut History, change: fn(&mut What)) {
 fn members_must_agree_on_every_log_entry() {
     let changes: [FieldCorruption; 4] = [
         ("decision", |what| {
-            if let What::Applied(applied) = what {
+            if let HistoryEventKind::Applied(applied) = what {
                 applied.decision = "permission denied".into();
             }
         }),
         ("digest", |what| {
-            if let What::Applied(applied) = what {
+            if let HistoryEventKind::Applied(applied) = what {
                 applied.digest += 1;
             }
         }),
         ("key-value revision", |what| {
-            if let What::Applied(applied) = what {
+            if let HistoryEventKind::Applied(applied) = what {
                 applied.kv_revision += 1;
             }
         }),
         ("auth flag", |what| {
-            if let What::Applied(applied) = what {
+            if let HistoryEventKind::Applied(applied) = what {
                 applied.auth_enabled = true;
             }
         }),
@@ -71,10 +71,10 @@ fn verdict_names_the_tokens_if_members_disagree_about_a_token_log_entry() {
     let refresh = script.refresh(&[root]);
     let expiry = script.expire(root, 1);
     let history = script.history();
-    let on_member_3 = |index: u64, change: fn(&mut Box<[TokenNote]>)| {
+    let on_member_3 = |index: u64, change: fn(&mut Box<[RefreshedOrExpiredToken]>)| {
         let mut history = history.clone();
         for event in &mut history.events {
-            if let What::Applied(applied) = &mut event.what
+            if let HistoryEventKind::Applied(applied) = &mut event.what
                 && applied.member == 3
                 && applied.index == index
             {
@@ -95,17 +95,17 @@ fn verdict_names_the_tokens_if_members_disagree_about_a_token_log_entry() {
 fn members_must_have_equal_state_hashes_at_the_end_of_a_run() {
     let changes: [FieldCorruption; 3] = [
         ("keys and values", |what| {
-            if let What::Probe { kv_hash, .. } = what {
+            if let HistoryEventKind::Probe { kv_hash, .. } = what {
                 *kv_hash += 1;
             }
         }),
         ("users, roles and tokens", |what| {
-            if let What::Probe { auth_hash, .. } = what {
+            if let HistoryEventKind::Probe { auth_hash, .. } = what {
                 *auth_hash += 1;
             }
         }),
         ("applied entries", |what| {
-            if let What::Probe { digest, .. } = what {
+            if let HistoryEventKind::Probe { digest, .. } = what {
                 *digest += 1;
             }
         }),
@@ -126,7 +126,7 @@ fn members_must_have_equal_state_hashes_at_the_end_of_a_run() {
 fn wrong_auth_revision_is_a_violation_even_if_all_members_agree() {
     let (mut history, call) = history_with_one_write();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.index == 2
         {
             applied.auth_revision = 2;
@@ -168,7 +168,7 @@ fn request_must_take_effect_at_most_once() {
 fn running_member_must_apply_each_log_entry_exactly_once() {
     let (mut history, _) = history_with_one_write();
     history.events.retain(|event| {
-        !matches!(&event.what, What::Applied(applied) if applied.member == 2 && applied.index == 1)
+        !matches!(&event.what, HistoryEventKind::Applied(applied) if applied.member == 2 && applied.index == 1)
     });
     assert_violates(
         &history,
@@ -186,7 +186,7 @@ fn running_member_must_apply_each_log_entry_exactly_once() {
     let again = history
         .events
         .iter()
-        .position(|event| matches!(&event.what, What::Applied(applied) if applied.member == 2))
+        .position(|event| matches!(&event.what, HistoryEventKind::Applied(applied) if applied.member == 2))
         .unwrap();
     let copy = history.events[again].clone();
     history.events.insert(again, copy);
@@ -204,7 +204,7 @@ fn entry_reapplied_after_a_restart_must_have_the_same_result() {
         .iter_mut()
         .rev()
         .find_map(|event| match &mut event.what {
-            What::Applied(applied) => Some(applied),
+            HistoryEventKind::Applied(applied) => Some(applied),
             _ => None,
         });
     last.unwrap().digest += 1;
@@ -219,8 +219,8 @@ fn history_with_a_gap_in_the_log_is_not_accepted() {
     }
     let mut history = script.history();
     history.events.retain(|event| match &event.what {
-        What::Applied(applied) => applied.index != 3,
-        What::Started { .. } => false,
+        HistoryEventKind::Applied(applied) => applied.index != 3,
+        HistoryEventKind::Started { .. } => false,
         _ => true,
     });
     let verdict = super::verdict_of(&history);
@@ -232,25 +232,25 @@ fn log_entry_without_a_matching_proposal_gives_an_undecided_verdict() {
     let (mut history, _) = history_with_one_write();
     history
         .events
-        .retain(|event| !matches!(event.what, What::Proposed { .. }));
+        .retain(|event| !matches!(event.what, HistoryEventKind::Proposed { .. }));
     assert_undecided(&history, "belongs to no call that was proposed");
 }
 
 #[test]
 fn inconsistent_event_sequence_gives_an_undecided_verdict() {
     let at = |what| Event { at_us: 0, what };
-    let invoke = |call: u64| What::Invoke {
+    let invoke = |call: u64| HistoryEventKind::Invoke {
         call,
         client: "a".into(),
         member: 1,
         token: None,
         op: Box::new(get("x")),
     };
-    let end = |call| What::Return {
+    let end = |call| HistoryEventKind::Return {
         call,
         outcome: refused(Refusal::UserEmpty),
     };
-    let proposed = |call| What::Proposed {
+    let proposed = |call| HistoryEventKind::Proposed {
         member: 1,
         call,
         request_id: 9,
@@ -293,17 +293,17 @@ fn inconsistent_event_sequence_gives_an_undecided_verdict() {
 fn contradictory_event_from_a_member_gives_an_undecided_verdict() {
     let (mut history, _) = history_with_one_write();
     for event in &mut history.events {
-        if let What::Proposed { member, .. } = &mut event.what {
+        if let HistoryEventKind::Proposed { member, .. } = &mut event.what {
             *member = 2;
         }
     }
     assert_undecided(&history, "n2 reports handling call 1, which was sent to n1");
     let (mut history, _) = history_with_one_write();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.index == 2
         {
-            applied.tokens = vec![crate::record::TokenNote {
+            applied.tokens = vec![crate::record::RefreshedOrExpiredToken {
                 login_index: 1,
                 refresh_count: 0,
             }]
@@ -323,7 +323,7 @@ fn error_response_gives_an_undecided_verdict_only_if_the_error_is_unrecognised()
         let call = script.invoke("a", 1, None, put("x", "1"));
         let (code, message) = (code.into(), message.into());
         let outcome = Outcome::Refused { code, message };
-        script.push(What::Return { call, outcome });
+        script.push(HistoryEventKind::Return { call, outcome });
         script.history()
     };
     assert_undecided(

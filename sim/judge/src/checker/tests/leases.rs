@@ -3,7 +3,7 @@
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
-use crate::record::{History, Op, Outcome, Reply, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome, Reply};
 
 const LEASE: i64 = 7;
 
@@ -123,7 +123,7 @@ fn put_with_a_lease_needs_write_permission_on_all_attached_keys() {
 /// of the LeaseGrant call.
 fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64) {
     let (mut script, root, ..) = script_with_due_lease();
-    script.push(What::Role {
+    script.push(HistoryEventKind::Role {
         member: 1,
         term: 1,
         leader: true,
@@ -133,7 +133,7 @@ fn history_after_renewal(ms: u64, ends: bool, disturbed: bool) -> (History, u64)
     let renewed = script.index();
     if disturbed {
         let what = "kill n1".into();
-        script.push(What::Fault { what });
+        script.push(HistoryEventKind::Fault { what });
     }
     script.wait_ms(ms);
     if ends {
@@ -162,7 +162,7 @@ fn lease_must_expire_neither_early_nor_long_after_its_ttl() {
 fn leader_change_must_reset_leases_to_the_full_ttl_if_so_configured() {
     let expired_after = |ms, leader_restarts_leases| {
         let (mut script, _, _, granted) = script_with_due_lease();
-        script.push(What::Role {
+        script.push(HistoryEventKind::Role {
             member: 1,
             term: 1,
             leader: true,
@@ -185,7 +185,7 @@ fn members_must_agree_on_the_result_of_a_lease_expiry() {
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && (applied.member, applied.index) == (2, index)
         {
             applied.decision = "permission denied".into();
@@ -200,7 +200,7 @@ fn lease_expiry_entry_without_a_lease_id_gives_an_undecided_verdict() {
     let index = script.expire_lease(LEASE, granted);
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.index == index
         {
             applied.lease = None;
@@ -215,11 +215,16 @@ fn lease_expiry_entry_without_a_lease_id_gives_an_undecided_verdict() {
 fn lease_history_with_only_client_events_gives_an_undecided_verdict() {
     let (script, ..) = script_with_due_lease();
     let mut history = script.history();
-    let is_seen = |what: &What| matches!(what, What::Invoke { .. } | What::Return { .. });
+    let is_seen = |what: &HistoryEventKind| {
+        matches!(
+            what,
+            HistoryEventKind::Invoke { .. } | HistoryEventKind::Return { .. }
+        )
+    };
     history.events.retain(|event| is_seen(&event.what));
     assert_undecided(&history, "involves a lease");
     for event in &mut history.events {
-        if let What::Return { outcome, .. } = &mut event.what {
+        if let HistoryEventKind::Return { outcome, .. } = &mut event.what {
             *outcome = Outcome::Unknown {
                 code: "Unavailable".into(),
                 message: "lost".into(),

@@ -3,7 +3,7 @@
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Op, Outcome, Reply, What};
+use crate::record::{HistoryEventKind, Op, Outcome, Reply};
 
 /// Builds a history in which a login overlaps a password change. A client sends a login with alice's old password. Her
 /// password is changed while the login is in flight, and the login then issues a token.
@@ -240,7 +240,7 @@ fn log_entry_must_carry_the_user_of_the_presented_token() {
     let call = script.execute("alice", 2, Some(login), put("/app/x", "1"));
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.kind == "put"
         {
             applied.user = "root".into();
@@ -266,7 +266,7 @@ fn token_may_be_ignored_if_auth_was_disabled_during_the_call() {
     script.respond(call, answer);
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.request_id == request
         {
             applied.user = "".into();
@@ -310,6 +310,6 @@ fn token_without_a_matching_login_gives_an_undecided_verdict() {
     let message = "etcdserver: invalid auth token".into();
     let code = "Unauthenticated".into();
     let outcome = Outcome::Refused { code, message };
-    script.push(What::Return { call, outcome });
+    script.push(HistoryEventKind::Return { call, outcome });
     assert_undecided(&script.history(), "which is not a login");
 }

@@ -5,7 +5,7 @@ use super::generated::{RULES, assert_rejected, generate};
 use super::script::refused;
 use crate::model::{ReferenceModel, Refusal, TokenInvalidationCause};
 use crate::random::Rng;
-use crate::record::{Applied, Event, History, Op, Outcome, Reply, What};
+use crate::record::{EntryAppliedEvent, Event, History, HistoryEventKind, Op, Outcome, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of correct histories that the test generates and then corrupts.
@@ -60,7 +60,7 @@ fn pick<T>(random: &mut Rng, mut choices: Vec<T>) -> Option<T> {
 /// login that issued it.
 fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
     let sent = history.events.iter().filter_map(|event| match &event.what {
-        What::Invoke {
+        HistoryEventKind::Invoke {
             call, token, op, ..
         } => Some((*call, (*token, (**op).clone()))),
         _ => None,
@@ -70,18 +70,18 @@ fn calls(history: &History) -> BTreeMap<u64, (Option<u64>, Op)> {
 
 /// Returns the entries of the raft log, each of them once. Each entry comes with the number of the call that proposed
 /// it. The number is 0 if no call proposed the entry.
-fn entries(history: &History) -> Vec<(Applied, u64)> {
+fn entries(history: &History) -> Vec<(EntryAppliedEvent, u64)> {
     let mut requests = BTreeMap::new();
     let mut seen = BTreeSet::new();
     let mut entries = Vec::new();
     for Event { what, .. } in &history.events {
         match what {
-            What::Proposed {
+            HistoryEventKind::Proposed {
                 call, request_id, ..
             } => {
                 requests.insert(*request_id, *call);
             }
-            What::Applied(applied) if seen.insert(applied.index) => {
+            HistoryEventKind::Applied(applied) if seen.insert(applied.index) => {
                 let call = requests.get(&applied.request_id).copied();
                 entries.push(((**applied).clone(), call.unwrap_or(0)));
             }
@@ -97,7 +97,7 @@ fn replies(history: &mut History, choose: fn(&Op, &Reply) -> bool) -> Vec<&mut O
     let calls = calls(history);
     let ends = history.events.iter_mut();
     ends.filter_map(|event| match &mut event.what {
-        What::Return { call, outcome } => match outcome {
+        HistoryEventKind::Return { call, outcome } => match outcome {
             Outcome::Ok(reply) if choose(&calls[call].1, reply) => Some(outcome),
             _ => None,
         },
@@ -186,7 +186,7 @@ fn drop_expiry(random: &mut Rng, history: &mut History) -> bool {
 /// Replays `entries` through the reference model. Returns the model's state after each entry, with the entry's log
 /// index as the key.
 fn replay(
-    entries: &[(Applied, u64)],
+    entries: &[(EntryAppliedEvent, u64)],
     calls: &BTreeMap<u64, (Option<u64>, Op)>,
 ) -> BTreeMap<u64, ReferenceModel> {
     let mut model = ReferenceModel::with_rules(RULES);
@@ -213,7 +213,7 @@ fn replay(
 
 /// Returns the token that the log entry `entry` caused to expire, if any. The token is identified by the call number of
 /// the login that issued it.
-fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &Applied) -> Option<u64> {
+fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &EntryAppliedEvent) -> Option<u64> {
     let model = &states[&entry.index];
     let ended = |login: &u64| {
         let token = model.token(*login)?;
@@ -239,11 +239,11 @@ fn is_refused_while_valid(
 ) -> bool {
     let mut applied = 0;
     history.events.iter().any(|event| match &event.what {
-        What::Applied(entry) => {
+        HistoryEventKind::Applied(entry) => {
             applied = entry.index.max(applied);
             false
         }
-        What::Return { call, outcome } if applied >= from => {
+        HistoryEventKind::Return { call, outcome } if applied >= from => {
             calls[call].0 == Some(login)
                 && *outcome == refused(Refusal::InvalidToken)
                 && states[&applied].is_token_valid(login)
@@ -264,7 +264,7 @@ fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
         applied.decision = "ok".into();
     });
     for event in &mut history.events {
-        if let What::Return {
+        if let HistoryEventKind::Return {
             call: ended,
             outcome,
         } = &mut event.what
@@ -280,7 +280,7 @@ fn accept_invalid_token(random: &mut Rng, history: &mut History) -> bool {
 fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     let calls = calls(history);
     let entries = entries(history).into_iter();
-    let named: Vec<(Applied, u64)> = entries
+    let named: Vec<(EntryAppliedEvent, u64)> = entries
         .filter(|(e, _)| e.decision == "ok" && !e.user.is_empty())
         .collect();
     let Some((one, first)) = pick(random, named.clone()) else {
@@ -292,7 +292,7 @@ fn exchange_tokens(random: &mut Rng, history: &mut History) -> bool {
     };
     let tokens = [(first, calls[&second].0), (second, calls[&first].0)];
     for event in &mut history.events {
-        if let What::Invoke { call, token, .. } = &mut event.what
+        if let HistoryEventKind::Invoke { call, token, .. } = &mut event.what
             && let Some((_, other)) = tokens.iter().find(|(number, _)| number == call)
         {
             *token = *other;
@@ -337,15 +337,15 @@ fn expire_early(random: &mut Rng, history: &mut History) -> bool {
 /// Returns the time at which the entry at `index` was first applied, in microseconds.
 fn first_applied_us(history: &History, index: u64) -> u64 {
     let mut events = history.events.iter();
-    let first =
-        events.find(|e| matches!(&e.what, What::Applied(applied) if applied.index == index));
+    let first = events
+        .find(|e| matches!(&e.what, HistoryEventKind::Applied(applied) if applied.index == index));
     first.unwrap().at_us
 }
 
 /// Applies `change` to every member's record of the entry at `index`.
-fn change_entry(history: &mut History, index: u64, change: impl Fn(&mut Applied)) {
+fn change_entry(history: &mut History, index: u64, change: impl Fn(&mut EntryAppliedEvent)) {
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.index == index
         {
             change(applied);

@@ -4,7 +4,7 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Compare, GrantKind, History, Op, Operand, Reply, What};
+use crate::record::{Compare, CompareTargetValue, GrantKind, History, HistoryEventKind, Op, Reply};
 
 fn range(key: &str, range_end: &str) -> Op {
     Op::Get {
@@ -175,7 +175,7 @@ fn role_assignment_must_not_survive_deletion_of_the_role() {
     let revision = script.model().accounts().revision();
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.auth_revision == revision
         {
             applied.auth_revision -= 1;
@@ -366,7 +366,7 @@ fn wrongly_allowed_txn_is_classified_by_the_kind_of_missing_permission() {
         let inner = Op::Txn {
             compare: vec![Compare {
                 key: "/app0".into(),
-                equals: Operand::Version(0),
+                equals: CompareTargetValue::Version(0),
             }],
             success: vec![write("/app/x")],
             failure: vec![],

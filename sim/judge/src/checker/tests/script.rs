@@ -6,8 +6,9 @@
 use crate::history_file::FORMAT;
 use crate::model::{Caller, ReferenceModel, Refusal};
 use crate::record::{
-    Applied, Event, FORMAT_VERSION, Grant, GrantKind, Header, History, Installed, LeaseNote, Op,
-    Outcome, Reply, Retention, SignedRules, TokenNote, TokenRules, What,
+    ClusterJwtSettings, EntryAppliedEvent, Event, FORMAT_VERSION, Grant, GrantKind, Header,
+    History, HistoryEventKind, LeaseExpiryDetails, Op, Outcome, RecordedCompactionRetention,
+    RefreshedOrExpiredToken, Reply, SimpleTokenSettings, SnapshotInstalledEvent,
 };
 use crate::words;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,17 +28,17 @@ pub(super) struct TestHistoryBuilder {
     /// Members that currently do not apply new entries.
     pub(super) lagging: BTreeSet<u64>,
     /// JWT settings, if the cluster issues JWTs.
-    pub(super) signed: Option<SignedRules>,
+    pub(super) signed: Option<ClusterJwtSettings>,
     /// Retention setting for automatic compaction, or `None` if automatic compaction is disabled.
-    pub(super) retention: Option<Retention>,
+    pub(super) retention: Option<RecordedCompactionRetention>,
     /// User names of the credentials that do not come from a login. Such a credential is a client certificate, or a JWT
     /// that was signed outside the cluster. The map's key is the id of the credential.
     pub(super) external_users: BTreeMap<u64, String>,
-    rules: TokenRules,
+    rules: SimpleTokenSettings,
     pub(super) now_us: u64,
     calls: BTreeMap<u64, (u64, Option<u64>, Op)>,
     requests: BTreeMap<u64, u64>,
-    log: Vec<Applied>,
+    log: Vec<EntryAppliedEvent>,
     applied: BTreeMap<u64, u64>,
 }
 
@@ -45,12 +46,12 @@ impl TestHistoryBuilder {
     /// Creates a history builder for a new fake cluster, with the default token TTL and the default limits on the
     /// number of tokens.
     pub(super) fn new() -> TestHistoryBuilder {
-        TestHistoryBuilder::with_rules(TokenRules::default())
+        TestHistoryBuilder::with_rules(SimpleTokenSettings::default())
     }
 
     /// Creates a history builder for a new fake cluster. `rules` sets the token TTL and the limits on the number of
     /// tokens.
-    pub(super) fn with_rules(rules: TokenRules) -> TestHistoryBuilder {
+    pub(super) fn with_rules(rules: SimpleTokenSettings) -> TestHistoryBuilder {
         let mut script = TestHistoryBuilder {
             states: vec![ReferenceModel::with_rules(rules)],
             events: Vec::new(),
@@ -66,7 +67,7 @@ impl TestHistoryBuilder {
             applied: BTreeMap::new(),
         };
         for member in 1..=MEMBERS {
-            script.push(What::Started { member, index: 0 });
+            script.push(HistoryEventKind::Started { member, index: 0 });
         }
         let empty = script.model().clone();
         script.append(0, "", "", 0, "ok", empty); // The leader's empty entry.
@@ -79,12 +80,12 @@ impl TestHistoryBuilder {
     /// User `root` has password `r`. User `alice` has password `old` and the role `app`, which may read and write all
     /// keys under `/app/`.
     pub(super) fn with_auth() -> (TestHistoryBuilder, u64) {
-        TestHistoryBuilder::with_auth_and_rules(TokenRules::default())
+        TestHistoryBuilder::with_auth_and_rules(SimpleTokenSettings::default())
     }
 
     /// Creates a history builder for a fake cluster that has auth enabled. `rules` sets the token TTL and the limits on
     /// the number of tokens. Returns the builder and the call number of root's login.
-    pub(super) fn with_auth_and_rules(rules: TokenRules) -> (TestHistoryBuilder, u64) {
+    pub(super) fn with_auth_and_rules(rules: SimpleTokenSettings) -> (TestHistoryBuilder, u64) {
         let mut script = TestHistoryBuilder::with_rules(rules);
         for op in setup() {
             script.execute("root", 1, None, op);
@@ -94,7 +95,7 @@ impl TestHistoryBuilder {
     }
 
     /// Appends an event to the history. The event's time is one millisecond after the builder's current time.
-    pub(super) fn push(&mut self, what: What) {
+    pub(super) fn push(&mut self, what: HistoryEventKind) {
         self.now_us += 1000;
         let at_us = self.now_us;
         self.events.push(Event { at_us, what });
@@ -113,7 +114,7 @@ impl TestHistoryBuilder {
     pub(super) fn invoke(&mut self, client: &str, member: u64, token: Option<u64>, op: Op) -> u64 {
         let call = self.calls.len() as u64 + 1;
         self.calls.insert(call, (member, token, op.clone()));
-        self.push(What::Invoke {
+        self.push(HistoryEventKind::Invoke {
             call,
             client: client.into(),
             member,
@@ -127,7 +128,7 @@ impl TestHistoryBuilder {
         let request_id = 1000 + self.requests.len() as u64;
         let member = self.calls[&call].0;
         self.requests.insert(request_id, call);
-        self.push(What::Proposed {
+        self.push(HistoryEventKind::Proposed {
             member,
             call,
             request_id,
@@ -245,13 +246,13 @@ impl TestHistoryBuilder {
     /// was at log index `renewed_index`.
     pub(super) fn expire_lease(&mut self, lease: i64, renewed_index: u64) -> u64 {
         let index = self.index() + 1;
-        let note = LeaseNote {
+        let note = LeaseExpiryDetails {
             lease,
             renewed_index,
         };
         let mut next = self.model().clone();
         next.expire_lease(&note);
-        let entry = Applied {
+        let entry = EntryAppliedEvent {
             lease: Some(Box::new(note)),
             ..self.entry(7_000_000 + index, "lease-expire", &next)
         };
@@ -268,7 +269,7 @@ impl TestHistoryBuilder {
             let revision = revision.into();
             next.perform(index, &Op::Compact { revision });
         }
-        let entry = Applied {
+        let entry = EntryAppliedEvent {
             compacted: revision,
             decision: decision.into(),
             ..self.entry(7_000_000 + index, "auto-compact", &next)
@@ -276,15 +277,15 @@ impl TestHistoryBuilder {
         self.append_entry(entry, next);
     }
 
-    fn token_note(&self, login: u64, refresh_count: u64) -> TokenNote {
-        TokenNote {
+    fn token_note(&self, login: u64, refresh_count: u64) -> RefreshedOrExpiredToken {
+        RefreshedOrExpiredToken {
             login_index: self.model().token(login).unwrap().index,
             refresh_count,
         }
     }
 
     /// Commits a `token-refresh` or `token-expire` log entry for the tokens in `notes`. Returns the entry's log index.
-    fn commit_internal(&mut self, kind: &str, notes: Vec<TokenNote>) -> u64 {
+    fn commit_internal(&mut self, kind: &str, notes: Vec<RefreshedOrExpiredToken>) -> u64 {
         let index = self.index() + 1;
         let mut next = self.model().clone();
         if kind == "token-refresh" {
@@ -305,7 +306,7 @@ impl TestHistoryBuilder {
         decision: &str,
         next: ReferenceModel,
     ) {
-        let entry = Applied {
+        let entry = EntryAppliedEvent {
             user: user.into(),
             header_auth_revision: stamp,
             decision: decision.into(),
@@ -318,19 +319,19 @@ impl TestHistoryBuilder {
         &mut self,
         request_id: u64,
         kind: &str,
-        tokens: Vec<TokenNote>,
+        tokens: Vec<RefreshedOrExpiredToken>,
         next: ReferenceModel,
     ) {
-        let entry = Applied {
+        let entry = EntryAppliedEvent {
             tokens: tokens.into(),
             ..self.entry(request_id, kind, &next)
         };
         self.append_entry(entry, next);
     }
 
-    fn entry(&self, request_id: u64, kind: &str, next: &ReferenceModel) -> Applied {
+    fn entry(&self, request_id: u64, kind: &str, next: &ReferenceModel) -> EntryAppliedEvent {
         let index = self.index() + 1;
-        Applied {
+        EntryAppliedEvent {
             member: 0,
             index,
             term: 1,
@@ -349,7 +350,7 @@ impl TestHistoryBuilder {
         }
     }
 
-    fn append_entry(&mut self, entry: Applied, next: ReferenceModel) {
+    fn append_entry(&mut self, entry: EntryAppliedEvent, next: ReferenceModel) {
         self.log.push(entry);
         self.states.push(next);
         for member in 1..=MEMBERS {
@@ -362,15 +363,18 @@ impl TestHistoryBuilder {
     /// Makes a member apply all committed log entries that it has not applied yet.
     pub(super) fn catch_up(&mut self, member: u64) {
         let from = self.applied.insert(member, self.index()).unwrap_or(0);
-        let entries: Vec<Applied> = self.log[usize::try_from(from).unwrap()..].to_vec();
+        let entries: Vec<EntryAppliedEvent> = self.log[usize::try_from(from).unwrap()..].to_vec();
         for entry in entries {
-            self.push(What::Applied(Box::new(Applied { member, ..entry })));
+            self.push(HistoryEventKind::Applied(Box::new(EntryAppliedEvent {
+                member,
+                ..entry
+            })));
         }
     }
 
     /// Restarts a member at applied index `index`. The member then reapplies the later entries.
     pub(super) fn restart(&mut self, member: u64, index: u64) {
-        self.push(What::Started { member, index });
+        self.push(HistoryEventKind::Started { member, index });
         self.applied.insert(member, index);
         self.catch_up(member);
     }
@@ -382,7 +386,7 @@ impl TestHistoryBuilder {
             .log
             .last()
             .expect("the log always has the leader's first entry");
-        let installed = Installed {
+        let installed = SnapshotInstalledEvent {
             member,
             index: newest.index,
             term: newest.term,
@@ -392,7 +396,7 @@ impl TestHistoryBuilder {
             digest: newest.digest,
         };
         self.applied.insert(member, installed.index);
-        self.push(What::Installed(Box::new(installed)));
+        self.push(HistoryEventKind::Installed(Box::new(installed)));
     }
 
     /// Returns a member's applied index.
@@ -404,7 +408,7 @@ impl TestHistoryBuilder {
     /// reference model expects there.
     pub(super) fn serve(&mut self, call: u64, index: u64) -> FakeClusterResponse {
         let (member, token, op) = self.calls[&call].clone();
-        self.push(What::Served {
+        self.push(HistoryEventKind::Served {
             member,
             call,
             index,
@@ -418,7 +422,7 @@ impl TestHistoryBuilder {
             Ok(reply) => Outcome::Ok(Box::new(reply)),
             Err(refusal) => refused(self.client_error(call, refusal)),
         };
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     /// Records that a call timed out, so that its client does not know the outcome.
@@ -427,7 +431,7 @@ impl TestHistoryBuilder {
             code: "DeadlineExceeded".into(),
             message: "deadline".into(),
         };
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     /// Records a call from its request to its response. The client sends the call, the cluster commits it, and the
@@ -505,7 +509,7 @@ impl TestHistoryBuilder {
         let digest = self.log.last().unwrap().digest;
         for member in 1..=MEMBERS {
             if self.applied[&member] == index {
-                self.push(What::Probe {
+                self.push(HistoryEventKind::Probe {
                     member,
                     index,
                     kv_hash: 1,

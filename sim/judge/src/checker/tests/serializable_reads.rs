@@ -3,9 +3,9 @@
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
-use crate::checker::Staleness;
+use crate::checker::RevokedAccessStats;
 use crate::judgement::assess;
-use crate::record::What;
+use crate::record::HistoryEventKind;
 
 #[test]
 fn misreported_log_index_of_a_read_gives_an_undecided_verdict() {
@@ -96,7 +96,7 @@ fn stale_read_history(
     script.execute("root", 1, Some(root), revoking_op);
     script.wait_ms(99);
     if healed {
-        script.push(What::Healed);
+        script.push(HistoryEventKind::Healed);
     }
     script.wait_ms(wait_ms);
     script.execute("root", 1, Some(root), put("/b", "1"));
@@ -114,7 +114,7 @@ fn delay_of_a_revocation_is_measured_from_the_acknowledgement_to_the_client() {
     ] {
         let (history, _) = stale_read_history(400, false, revoking_op);
         assert_passes(&history);
-        let expected = Staleness {
+        let expected = RevokedAccessStats {
             max_ms: 505, // 499 ms of waiting, plus 1 ms per event up to the read.
             max_entries: 1,
             calls: 1,
@@ -122,7 +122,7 @@ fn delay_of_a_revocation_is_measured_from_the_acknowledgement_to_the_client() {
         assert_eq!(assess(&history).staleness, expected);
     }
     let (history, _) = stale_read_history(400, false, put("/app/x", "1"));
-    assert_eq!(assess(&history).staleness, Staleness::default());
+    assert_eq!(assess(&history).staleness, RevokedAccessStats::default());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
-use crate::record::{History, Installed, What};
+use crate::record::{History, HistoryEventKind, SnapshotInstalledEvent};
 
 /// Builds a history in which member 3 misses two writes and then installs a snapshot. Returns the history builder and
 /// the call number of the second write.
@@ -17,10 +17,10 @@ fn script_with_snapshot() -> (TestHistoryBuilder, u64) {
     (script, call)
 }
 
-fn change(script: TestHistoryBuilder, change: fn(&mut Installed)) -> History {
+fn change(script: TestHistoryBuilder, change: fn(&mut SnapshotInstalledEvent)) -> History {
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Installed(installed) = &mut event.what {
+        if let HistoryEventKind::Installed(installed) = &mut event.what {
             change(installed);
         }
     }
@@ -36,7 +36,7 @@ fn member_may_skip_entries_only_by_installing_a_snapshot() {
     let mut without = history;
     without
         .events
-        .retain(|event| !matches!(event.what, What::Installed(_)));
+        .retain(|event| !matches!(event.what, HistoryEventKind::Installed(_)));
     assert_violates(
         &without,
         "P11",
@@ -47,7 +47,7 @@ fn member_may_skip_entries_only_by_installing_a_snapshot() {
 
 #[test]
 fn installed_snapshot_must_match_the_state_at_its_log_index() {
-    type SnapshotCorruption = fn(&mut Installed);
+    type SnapshotCorruption = fn(&mut SnapshotInstalledEvent);
     let changes: [(&str, SnapshotCorruption); 5] = [
         ("digest", |installed| installed.digest += 1),
         ("term", |installed| installed.term += 1),
@@ -106,7 +106,7 @@ fn serializable_read_must_not_return_data_older_than_an_installed_snapshot() {
 #[test]
 fn in_memory_state_must_equal_the_state_rebuilt_from_disk() {
     let (mut script, _) = script_with_snapshot();
-    let compared = |equal| What::Compared {
+    let compared = |equal| HistoryEventKind::Compared {
         member: 3,
         index: 3,
         equal,

@@ -2,7 +2,7 @@
 
 use super::script::*;
 use super::{assert_passes, assert_violates};
-use crate::record::{Op, What};
+use crate::record::{HistoryEventKind, Op};
 
 /// Builds a history in which member 3 lags although no fault is active. The member applies no log entries for `ms`
 /// milliseconds. The function calls `prepare` at the start of this period, so that a test can add its own events.
@@ -11,7 +11,7 @@ fn script_with_lagging_member(
     prepare: impl Fn(&mut TestHistoryBuilder),
 ) -> TestHistoryBuilder {
     let mut script = TestHistoryBuilder::new();
-    script.push(What::Healed);
+    script.push(HistoryEventKind::Healed);
     script.lagging.insert(3);
     prepare(&mut script);
     script.execute("a", 1, None, put("x", "1"));
@@ -21,7 +21,7 @@ fn script_with_lagging_member(
 }
 
 fn fault(what: &str) -> impl Fn(&mut TestHistoryBuilder) {
-    move |script| script.push(What::Fault { what: what.into() })
+    move |script| script.push(HistoryEventKind::Fault { what: what.into() })
 }
 
 #[test]

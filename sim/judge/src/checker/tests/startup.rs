@@ -4,7 +4,7 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{HealthProbe, Op, Outcome, Reply, What};
+use crate::record::{HealthProbe, HistoryEventKind, Op, Outcome, Reply};
 
 /// Builds a history in which member 3 acknowledges a put and then restarts. After the restart, the member's store does
 /// not yet contain the put.
@@ -14,7 +14,7 @@ fn restarted_behind_own_write() -> (TestHistoryBuilder, u64, u64) {
     let (mut script, root) = TestHistoryBuilder::with_auth();
     let old = script.index();
     script.execute("root", 3, Some(root), put("/app/x", "1"));
-    script.push(What::Started {
+    script.push(HistoryEventKind::Started {
         member: 3,
         index: old,
     });
@@ -113,7 +113,7 @@ fn voting_member_must_not_reject_a_call_as_unsupported_for_learners() {
         code: "FailedPrecondition".into(),
         message: "etcdserver: rpc not supported for learner".into(),
     };
-    script.push(What::Return { call, outcome });
+    script.push(HistoryEventKind::Return { call, outcome });
     assert_violates(&script.history(), "P4", &[call], &["was a voting member"]);
 }
 

@@ -3,7 +3,7 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Change, Op, Reply, Watched, What};
+use crate::record::{HistoryEventKind, Op, ReceivedWatchEvent, Reply, WatchCallResult};
 
 /// Number of the call that enables auth.
 const AUTH_ENABLE_CALL: u64 = 7;
@@ -17,8 +17,8 @@ fn watch(key: &str, range_end: &str) -> Op {
     }
 }
 
-fn change(revision: i64, key: &str, value: &str) -> Change {
-    Change {
+fn change(revision: i64, key: &str, value: &str) -> ReceivedWatchEvent {
+    ReceivedWatchEvent {
         revision,
         key: key.into(),
         value: Some(value.into()),
@@ -45,12 +45,17 @@ impl WatchInTestHistory {
 
     /// Records that the watch received `changes` and then ended. If `ended` holds an error, the member cancelled the
     /// watch with this error. If `ended` is `None`, the watch's stream broke.
-    fn end(&self, script: &mut TestHistoryBuilder, changes: Vec<Change>, ended: Option<Refusal>) {
+    fn end(
+        &self,
+        script: &mut TestHistoryBuilder,
+        changes: Vec<ReceivedWatchEvent>,
+        ended: Option<Refusal>,
+    ) {
         let ended = ended.map(|refusal| format!("etcdserver: {}", refusal.text()).into());
         let left = false;
         self.finish(
             script,
-            Watched {
+            WatchCallResult {
                 changes,
                 ended,
                 left,
@@ -60,17 +65,17 @@ impl WatchInTestHistory {
 
     /// Records that the watch ends normally. The client receives `changes`, and closes the watch itself when the
     /// planned watch duration is over.
-    fn leave(&self, script: &mut TestHistoryBuilder, changes: Vec<Change>) {
+    fn leave(&self, script: &mut TestHistoryBuilder, changes: Vec<ReceivedWatchEvent>) {
         let left = true;
-        let watched = Watched {
+        let watched = WatchCallResult {
             changes,
             left,
-            ..Watched::default()
+            ..WatchCallResult::default()
         };
         self.finish(script, watched);
     }
 
-    fn finish(&self, script: &mut TestHistoryBuilder, watched: Watched) {
+    fn finish(&self, script: &mut TestHistoryBuilder, watched: WatchCallResult) {
         let reply = Reply {
             revision: self.revision,
             watched: Some(Box::new(watched)),
@@ -200,7 +205,7 @@ fn watch_must_receive_every_change_once_and_in_order() {
     for (received, defect) in rows {
         let (mut script, root) = TestHistoryBuilder::with_auth();
         let watching = WatchInTestHistory::open(&mut script, Some(root), watch("/app/", "/app0"));
-        for Change { key, value, .. } in &written {
+        for ReceivedWatchEvent { key, value, .. } in &written {
             let value = value.as_deref().unwrap_or_default();
             script.execute("root", 1, Some(root), put(key, value));
         }
@@ -217,7 +222,7 @@ fn watch_must_receive_every_change_once_and_in_order() {
 /// milliseconds pass. Returns the history builder, the watch, and the number of the call that revoked the role.
 fn watch_on_stable_cluster(after_ms: u64) -> (TestHistoryBuilder, WatchInTestHistory, u64) {
     let (mut script, root) = TestHistoryBuilder::with_auth();
-    script.push(What::Role {
+    script.push(HistoryEventKind::Role {
         member: 1,
         term: 1,
         leader: true,

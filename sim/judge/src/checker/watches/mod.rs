@@ -16,7 +16,7 @@ use super::pass::RaftLogReplayState;
 use super::{jwt_expiry, key_rotation};
 use crate::checker::evidence::describe::ViolationKind;
 use crate::model::{Refusal, WatcherIdentity};
-use crate::record::{Change, History, Op, Outcome, Watched, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome, ReceivedWatchEvent, WatchCallResult};
 use crate::text::Text;
 use crate::words;
 use std::collections::BTreeMap;
@@ -194,7 +194,7 @@ impl WatchChecker {
         &self,
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
-        watched: &Watched,
+        watched: &WatchCallResult,
     ) -> bool {
         let is_compacted_error =
             |ended: &Text| Refusal::from_message(ended) == Some(Refusal::Compacted);
@@ -221,7 +221,7 @@ impl WatchChecker {
         &self,
         pass: &RaftLogReplayState<'_>,
         watch: &OpenWatch,
-        watched: &Watched,
+        watched: &WatchCallResult,
     ) -> Option<WatchViolation> {
         let call = pass.evidence.run.call(watch.call);
         let (end, _) = call.returned.filter(|_| watched.left)?;
@@ -321,7 +321,7 @@ impl OpenWatch {
         &self,
         pass: &RaftLogReplayState<'_>,
         call: &ClientCall<'_>,
-        watched: &Watched,
+        watched: &WatchCallResult,
         too_late: bool,
     ) -> Option<WatchViolation> {
         let (end, _) = call.returned?;
@@ -386,12 +386,12 @@ fn describe_loss(
 fn check_changes(
     pass: &RaftLogReplayState<'_>,
     call: &ClientCall<'_>,
-    watched: &Watched,
+    watched: &WatchCallResult,
     is_complete: bool,
 ) -> Option<WatchViolation> {
     let known = pass.model.kv_revision();
-    let is_known = |change: &&Change| is_complete || change.revision <= known;
-    let mut received: Vec<&Change> = watched.changes.iter().filter(is_known).collect();
+    let is_known = |change: &&ReceivedWatchEvent| is_complete || change.revision <= known;
+    let mut received: Vec<&ReceivedWatchEvent> = watched.changes.iter().filter(is_known).collect();
     let goes_back = received
         .windows(2)
         .find(|two| two[1].revision < two[0].revision);
@@ -416,7 +416,10 @@ fn check_changes(
 
 /// Returns the key changes that a watch should receive. These are the changes that lie in the watched key range, pass
 /// the watch's filters, and are not older than its start revision.
-fn expected_changes(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> Option<Vec<Change>> {
+fn expected_changes(
+    pass: &RaftLogReplayState<'_>,
+    call: &ClientCall<'_>,
+) -> Option<Vec<ReceivedWatchEvent>> {
     let (Op::Watch { key, range_end, .. } | Op::WatchWith { key, range_end, .. }) = call.op else {
         return None;
     };
@@ -442,7 +445,7 @@ fn first_revision(call: &ClientCall<'_>) -> Option<i64> {
 
 /// Returns the events that a watch received and how it ended. Returns `None` if the watch was not created or its
 /// outcome is unknown.
-fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c Watched> {
+fn watched<'c>(call: &ClientCall<'c>) -> Option<&'c WatchCallResult> {
     match call.returned {
         Some((_, Outcome::Ok(reply))) => reply.watched.as_deref(),
         _ => None,
@@ -456,13 +459,13 @@ fn snapshot_skips(history: &History) -> Vec<EntriesSkippedBySnapshot> {
     let mut skips = Vec::new();
     for (event, happened) in history.events.iter().enumerate() {
         match &happened.what {
-            What::Applied(applied) => {
+            HistoryEventKind::Applied(applied) => {
                 reached.insert(applied.member, applied.index);
             }
-            What::Started { member, index } => {
+            HistoryEventKind::Started { member, index } => {
                 reached.insert(*member, *index);
             }
-            What::Installed(installed) => {
+            HistoryEventKind::Installed(installed) => {
                 let (member, to) = (installed.member, installed.index);
                 let from = reached.insert(member, to).unwrap_or(0);
                 skips.push(EntriesSkippedBySnapshot {

@@ -4,11 +4,11 @@
 
 use crate::checker::evidence::ClientCall;
 use crate::model::Keyspace;
-use crate::record::{Change, Op, Outcome, Pair, Reply};
+use crate::record::{Op, Outcome, ReceivedWatchEvent, Reply, ReturnedKeyValue};
 use crate::words;
 
 /// Whether a change passes the filters of the watch.
-pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
+pub(super) fn is_wanted(op: &Op, change: &ReceivedWatchEvent) -> bool {
     match (op, &change.value) {
         (Op::WatchWith { options, .. }, Some(_)) => !options.no_put,
         (Op::WatchWith { options, .. }, None) => !options.no_delete,
@@ -21,7 +21,11 @@ pub(super) fn is_wanted(op: &Op, change: &Change) -> bool {
 ///
 /// `written` lists the events that the watch should receive. The caller must have checked that the received events are
 /// a prefix of this list.
-pub(super) fn check(keys: &Keyspace, call: &ClientCall<'_>, written: &[Change]) -> Option<String> {
+pub(super) fn check(
+    keys: &Keyspace,
+    call: &ClientCall<'_>,
+    written: &[ReceivedWatchEvent],
+) -> Option<String> {
     let (Op::WatchWith { start_revision, .. }, Some((_, Outcome::Ok(reply)))) =
         (call.op, call.returned)
     else {
@@ -68,10 +72,10 @@ fn progress_goes_back(start_revision: i64, reply: &Reply) -> Option<String> {
     None
 }
 
-fn is_previous(keys: &Keyspace, change: &Change, received: &Pair) -> bool {
+fn is_previous(keys: &Keyspace, change: &ReceivedWatchEvent, received: &ReturnedKeyValue) -> bool {
     let at = |revision| keys.pairs(&change.key, "", revision).pop();
     let before = change.revision.saturating_sub(1);
-    if *received != Pair::default() {
+    if *received != ReturnedKeyValue::default() {
         return at(before) == Some(received);
     }
     // One transaction can delete a key and create it again.
@@ -80,7 +84,7 @@ fn is_previous(keys: &Keyspace, change: &Change, received: &Pair) -> bool {
     creates || at(before).is_none() || before < keys.compacted()
 }
 
-fn progress_ahead_of_events(progress: &Reply, written: &[Change]) -> Option<String> {
+fn progress_ahead_of_events(progress: &Reply, written: &[ReceivedWatchEvent]) -> Option<String> {
     let next = written.get(usize::try_from(progress.count).ok()?)?;
     let (revision, change) = (progress.revision, words::change(next));
     (next.revision <= revision).then(|| {

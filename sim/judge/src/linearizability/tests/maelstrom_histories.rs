@@ -5,8 +5,8 @@ use super::super::beam::BeamSearch;
 use super::super::history::CallOutcome;
 use super::super::partition::{HistoryPartition, group_by_part};
 use super::super::search::{HistoryPartitionSearch, HistoryPartitionSearchResult};
-use super::super::{BUDGET, Budget, History, Pending, check, check_within};
-use crate::objects::{Register, RegisterAct, RegisterAnswer, RegisterCall};
+use super::super::{BUDGET, Budget, History, PendingCallHandle, check, check_within};
+use crate::objects::{Register, RegisterCall, RegisterOperation, RegisterResponse};
 use crate::random::{Rng, thorough};
 use crate::text::Text;
 use crate::verdict::VerdictKind;
@@ -41,8 +41,8 @@ const PARTITIONED: Workload = Workload {
 /// Progress of a simulated client's current call.
 enum ClientPhase {
     Idle,
-    Sent(Pending, RegisterAct),
-    Executed(Pending, RegisterAnswer),
+    Sent(PendingCallHandle, RegisterOperation),
+    Executed(PendingCallHandle, RegisterResponse),
 }
 
 /// Generates a linearizable history of `keys` registers, which are tested one after the other.
@@ -88,7 +88,7 @@ fn record_register(workload: Workload, key: &Text, mut rng: Rng, history: &mut H
                 ClientPhase::Sent(pending, act)
             }
             ClientPhase::Sent(_, act) if is_partitioned && rng.chance(workload.timeouts) => {
-                delayed.extend((act != RegisterAct::Read).then_some(act));
+                delayed.extend((act != RegisterOperation::Read).then_some(act));
                 ClientPhase::Idle
             }
             ClientPhase::Sent(pending, act) => {
@@ -96,7 +96,7 @@ fn record_register(workload: Workload, key: &Text, mut rng: Rng, history: &mut H
             }
             ClientPhase::Executed(pending, answer) => {
                 match answer {
-                    RegisterAnswer::Other => history.withdraw(pending),
+                    RegisterResponse::Other => history.withdraw(pending),
                     answer => history.answer(pending, answer),
                 }
                 ClientPhase::Idle
@@ -105,22 +105,22 @@ fn record_register(workload: Workload, key: &Text, mut rng: Rng, history: &mut H
     }
 }
 
-fn operation(client: usize, rng: &mut Rng) -> RegisterAct {
+fn operation(client: usize, rng: &mut Rng) -> RegisterOperation {
     let [from, to] = [(); 2].map(|()| Text::from(rng.pick(&VALUES)));
     match (client % 2, rng.below(3)) {
-        (0, _) => RegisterAct::Read,
-        (_, 0) => RegisterAct::Write(to),
-        _ => RegisterAct::Cas { from, to },
+        (0, _) => RegisterOperation::Read,
+        (_, 0) => RegisterOperation::Write(to),
+        _ => RegisterOperation::Cas { from, to },
     }
 }
 
-fn execute(act: &RegisterAct, held: &mut Text) -> RegisterAnswer {
+fn execute(act: &RegisterOperation, held: &mut Text) -> RegisterResponse {
     match act {
-        RegisterAct::Read => return RegisterAnswer::Value(held.clone()),
-        RegisterAct::Cas { from, .. } if from != held => return RegisterAnswer::Other,
-        RegisterAct::Write(to) | RegisterAct::Cas { to, .. } => *held = to.clone(),
+        RegisterOperation::Read => return RegisterResponse::Value(held.clone()),
+        RegisterOperation::Cas { from, .. } if from != held => return RegisterResponse::Other,
+        RegisterOperation::Write(to) | RegisterOperation::Cas { to, .. } => *held = to.clone(),
     }
-    RegisterAnswer::Done
+    RegisterResponse::Done
 }
 
 /// Changes the value that one random read of `history` returned, which may or may not cause a violation.
@@ -128,7 +128,7 @@ fn corrupt_one_read(history: &mut History<Register>, rng: &mut Rng) {
     let mut values = Vec::from_iter(history.calls.iter_mut().filter_map(
         |call| match &mut call.end {
             CallOutcome::Answered {
-                answer: RegisterAnswer::Value(value),
+                answer: RegisterResponse::Value(value),
                 ..
             } => Some(value),
             _ => None,
@@ -180,7 +180,7 @@ fn valid_history_with_many_timed_out_writes_is_accepted_within_the_default_budge
 fn verdict_names_the_unchecked_key_if_the_search_budget_runs_out() {
     let mut history = generate(PARTITIONED, 1, 0);
     let call = history.invoke("client", RegisterCall::write("easy", "1"));
-    history.answer(call, RegisterAnswer::Done);
+    history.answer(call, RegisterResponse::Done);
     let budget = Budget {
         steps: 20_000,
         ..BUDGET

@@ -1,14 +1,14 @@
 //! Compares the search with brute force on thousands of small random histories, both valid and invalid.
 
 use super::super::beam::BeamSearch;
-use super::super::history::{History, Pending};
+use super::super::history::{History, PendingCallHandle};
 use super::super::partition::{HistoryPartition, group_by_part};
 use super::super::search::HistoryPartitionSearchResult;
 use super::super::{BUDGET, check, model::Model};
 use super::brute_force::has_order;
 use crate::objects::{
-    Content, KeyValue, KeyValueAct, KeyValueAnswer, KeyValueCall, Register, RegisterAct,
-    RegisterAnswer, RegisterCall,
+    AppendableString, KeyValue, KeyValueCall, KeyValueOperation, KeyValueResponse, Register,
+    RegisterCall, RegisterOperation, RegisterResponse,
 };
 use crate::random::{Rng, thorough};
 use crate::text::Text;
@@ -27,9 +27,9 @@ fn value(rng: &mut Rng) -> Text {
 impl RandomCallGenerator for Register {
     fn call(rng: &mut Rng) -> RegisterCall {
         let act = match rng.below(3) {
-            0 => RegisterAct::Read,
-            1 => RegisterAct::Write(value(rng)),
-            _ => RegisterAct::Cas {
+            0 => RegisterOperation::Read,
+            1 => RegisterOperation::Write(value(rng)),
+            _ => RegisterOperation::Cas {
                 from: value(rng),
                 to: value(rng),
             },
@@ -38,34 +38,34 @@ impl RandomCallGenerator for Register {
         RegisterCall { key, act }
     }
 
-    fn answer(call: &RegisterCall, rng: &mut Rng) -> RegisterAnswer {
+    fn answer(call: &RegisterCall, rng: &mut Rng) -> RegisterResponse {
         match call.act {
-            RegisterAct::Read => RegisterAnswer::Value(value(rng)),
-            RegisterAct::Cas { .. } if rng.chance(50) => RegisterAnswer::Other,
-            _ => RegisterAnswer::Done,
+            RegisterOperation::Read => RegisterResponse::Value(value(rng)),
+            RegisterOperation::Cas { .. } if rng.chance(50) => RegisterResponse::Other,
+            _ => RegisterResponse::Done,
         }
     }
 }
 
 impl RandomCallGenerator for KeyValue {
     fn call(rng: &mut Rng) -> KeyValueCall {
-        let letter = |rng: &mut Rng| Content::from(rng.pick(&["x", "y"]));
+        let letter = |rng: &mut Rng| AppendableString::from(rng.pick(&["x", "y"]));
         let act = match rng.below(5) {
-            0 | 1 => KeyValueAct::Get,
-            2 => KeyValueAct::Put(letter(rng)),
-            _ => KeyValueAct::Append(letter(rng)),
+            0 | 1 => KeyValueOperation::Get,
+            2 => KeyValueOperation::Put(letter(rng)),
+            _ => KeyValueOperation::Append(letter(rng)),
         };
         let key = Text::default();
         KeyValueCall { key, act }
     }
 
-    fn answer(call: &KeyValueCall, rng: &mut Rng) -> KeyValueAnswer {
+    fn answer(call: &KeyValueCall, rng: &mut Rng) -> KeyValueResponse {
         match call.act {
-            KeyValueAct::Get => {
+            KeyValueOperation::Get => {
                 let values = ["", "x", "y", "xy", "yx", "xx", "xyx"];
-                KeyValueAnswer::Value(Content::from(rng.pick(&values)))
+                KeyValueResponse::Value(AppendableString::from(rng.pick(&values)))
             }
-            _ => KeyValueAnswer::Done,
+            _ => KeyValueResponse::Done,
         }
     }
 }
@@ -73,7 +73,7 @@ impl RandomCallGenerator for KeyValue {
 /// Generates a history of up to seven calls from three clients.
 fn history<M: RandomCallGenerator>(rng: &mut Rng) -> History<M> {
     let mut history = History::new();
-    let mut waiting: [Option<(Pending, M::Answer)>; 3] = [None, None, None];
+    let mut waiting: [Option<(PendingCallHandle, M::Answer)>; 3] = [None, None, None];
     for _ in 0..14 {
         let client = usize::try_from(rng.below(3)).unwrap();
         match waiting[client].take() {
@@ -140,15 +140,15 @@ fn beam_search_can_order_a_timed_out_write_after_a_later_write() {
     // The only valid order is: write 1, write 2, the timed-out write 1, the compare-and-set, the read.
     let mut history = History::new();
     let first = history.invoke("a", RegisterCall::write("", "1"));
-    history.answer(first, RegisterAnswer::Done);
+    history.answer(first, RegisterResponse::Done);
     let _timed_out = history.invoke("a", RegisterCall::write("", "1"));
     let second = history.invoke("b", RegisterCall::write("", "2"));
     let (key, from, to) = (Text::default(), "1".into(), "3".into());
-    let act = RegisterAct::Cas { from, to };
+    let act = RegisterOperation::Cas { from, to };
     let cas = history.invoke("c", RegisterCall { key, act });
-    history.answer(cas, RegisterAnswer::Done);
-    history.answer(second, RegisterAnswer::Done);
+    history.answer(cas, RegisterResponse::Done);
+    history.answer(second, RegisterResponse::Done);
     let read = history.invoke("c", RegisterCall::read(""));
-    history.answer(read, RegisterAnswer::Value("3".into()));
+    history.answer(read, RegisterResponse::Value("3".into()));
     assert!(beam_search_accepts(&Register::default(), &history));
 }

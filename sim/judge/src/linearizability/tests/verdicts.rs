@@ -1,7 +1,7 @@
 //! Tests of the content of verdicts.
 
 use super::super::{Budget, History, check, check_within};
-use crate::objects::{Register, RegisterAnswer, RegisterCall};
+use crate::objects::{Register, RegisterCall, RegisterResponse};
 use crate::verdict::VerdictKind;
 
 /// Returns a history in which each of 200 values is written and then read back. The history ends with a stale read,
@@ -11,12 +11,12 @@ fn long_history_with_stale_read() -> History<Register> {
     for value in 0..200 {
         let value = value.to_string();
         let call = history.invoke("writer", RegisterCall::write("", value.as_str()));
-        history.answer(call, RegisterAnswer::Done);
+        history.answer(call, RegisterResponse::Done);
         let call = history.invoke("reader", RegisterCall::read(""));
-        history.answer(call, RegisterAnswer::Value(value.as_str().into()));
+        history.answer(call, RegisterResponse::Value(value.as_str().into()));
     }
     let call = history.invoke("late", RegisterCall::read(""));
-    history.answer(call, RegisterAnswer::Value("0".into()));
+    history.answer(call, RegisterResponse::Value("0".into()));
     history
 }
 
@@ -66,7 +66,7 @@ fn verdict_is_undecided_if_no_call_returned_or_the_budget_runs_out() {
 fn reading_a_never_written_value_is_detected_with_a_tiny_search_budget() {
     let mut history = long_history_with_stale_read();
     let call = history.invoke("late", RegisterCall::read(""));
-    history.answer(call, RegisterAnswer::Value("never written".into()));
+    history.answer(call, RegisterResponse::Value("never written".into()));
     let budget = Budget {
         steps: 100,
         states: 100,
@@ -85,12 +85,12 @@ fn violation_after_many_concurrent_writes_is_found_within_the_default_budget() {
     let mut history = History::new();
     let write = |value: u8| history.invoke("writer", RegisterCall::write("", value.to_string()));
     for call in Vec::from_iter((0..20).map(write)) {
-        history.answer(call, RegisterAnswer::Done);
+        history.answer(call, RegisterResponse::Done);
     }
     // All writes have returned, so the value cannot change between the two reads.
     for value in ["1", "2"] {
         let call = history.invoke("reader", RegisterCall::read(""));
-        history.answer(call, RegisterAnswer::Value(value.into()));
+        history.answer(call, RegisterResponse::Value(value.into()));
     }
     let verdict = check(&Register::default(), &history);
     assert_eq!(verdict.kind, VerdictKind::Violation, "{verdict}");

@@ -1,7 +1,7 @@
 //! Tests the checks of watch events, lease keys and lock holders.
 
 use super::script::{DENIED, HistoryBuilder, events, found, get, watch};
-use crate::record::What;
+use crate::record::HistoryEventKind;
 use crate::verdict::Verdict;
 use serde_json::{Value, json};
 
@@ -119,7 +119,7 @@ fn wrong_responses_with_a_common_cause_are_reported_as_one_violation() {
     script.ok("alice", &get("a"), &found(3, "a", "1", 3));
     script.assert_findings(&["order/none"]);
     let failure = Verdict::violation("P9", "n1 and n2 differ".to_owned(), Vec::new());
-    script.push(What::Over {
+    script.push(HistoryEventKind::Over {
         failure: Some(Box::new((&failure).into())),
     });
     script.assert_findings(&["members/disagree"]);

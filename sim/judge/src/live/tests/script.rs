@@ -1,7 +1,7 @@
 //! Builds histories call by call. Requests and responses are written as in a history file.
 
 use crate::live::{Report, RuleSet, ToleratedServerBehaviour, check};
-use crate::record::{Event, Header, History, Outcome, What};
+use crate::record::{Event, Header, History, HistoryEventKind, Outcome};
 use crate::verdict::VerdictKind;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -73,7 +73,7 @@ impl HistoryBuilder {
     /// Adds the request of a call, and returns the call's number.
     pub(super) fn send(&mut self, user: &str, op: &Value) -> u64 {
         self.calls += 1;
-        self.push(What::Invoke {
+        self.push(HistoryEventKind::Invoke {
             call: self.calls,
             client: format!("client-{}", self.calls).into(),
             member: self.member,
@@ -85,7 +85,7 @@ impl HistoryBuilder {
 
     pub(super) fn answer(&mut self, call: u64, reply: &Value) {
         let outcome = Outcome::Ok(serde_json::from_value(reply.clone()).unwrap());
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     pub(super) fn refuse(&mut self, call: u64, error: &str) {
@@ -93,7 +93,7 @@ impl HistoryBuilder {
             "InvalidArgument".into(),
             format!("etcdserver: {error}").into(),
         );
-        self.push(What::Return {
+        self.push(HistoryEventKind::Return {
             call,
             outcome: Outcome::Refused { code, message },
         });
@@ -123,7 +123,7 @@ impl HistoryBuilder {
         self.ok("root", &put(key, value), &json!({"revision": revision}))
     }
 
-    pub(super) fn push(&mut self, what: What) {
+    pub(super) fn push(&mut self, what: HistoryEventKind) {
         let at_us = self.history.events.len() as u64;
         self.history.events.push(Event { at_us, what });
     }

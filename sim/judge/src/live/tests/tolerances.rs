@@ -6,7 +6,7 @@ use super::script::{
     watch,
 };
 use crate::live::ToleratedServerBehaviour;
-use crate::record::What;
+use crate::record::HistoryEventKind;
 use serde_json::json;
 
 #[test]
@@ -23,7 +23,7 @@ fn etcd_may_reject_a_call_because_of_an_old_auth_revision() {
 fn etcd_member_may_reject_tokens_issued_before_the_member_restarted() {
     let mut script = HistoryBuilder::new();
     for what in ["kill n1", "restart n1"] {
-        script.push(What::Fault {
+        script.push(HistoryEventKind::Fault {
             what: what.to_owned(),
         });
     }

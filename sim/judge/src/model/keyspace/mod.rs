@@ -6,7 +6,7 @@ use super::fingerprint::FingerprintHasher;
 use super::leases::LeaseTable;
 use super::refusal::Refusal;
 use super::span::KeyRange;
-use crate::record::{Change, Op, Pair, Reply};
+use crate::record::{Op, ReceivedWatchEvent, Reply, ReturnedKeyValue};
 use crate::text::Text;
 use imbl::{OrdMap, Vector};
 use std::cmp::Ordering;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 struct KeyVersion {
     revision: i64,
-    pair: Option<Arc<Pair>>,
+    pair: Option<Arc<ReturnedKeyValue>>,
 }
 
 /// The model's multi-version key-value store, together with its leases. Cloning is cheap, because a clone shares its
@@ -196,12 +196,17 @@ impl Keyspace {
     }
 
     /// Returns the current key-value pair of `key`, or `None` if the key does not exist.
-    pub(crate) fn pair(&self, key: &str) -> Option<&Pair> {
+    pub(crate) fn pair(&self, key: &str) -> Option<&ReturnedKeyValue> {
         self.keys.get(key)?.last()?.pair.as_deref()
     }
 
     /// Returns the key-value pairs in a key range at `revision`, in key order.
-    pub(crate) fn pairs(&self, key: &str, range_end: &str, revision: i64) -> Vec<&Pair> {
+    pub(crate) fn pairs(
+        &self,
+        key: &str,
+        range_end: &str,
+        revision: i64,
+    ) -> Vec<&ReturnedKeyValue> {
         let span = KeyRange::new(key, range_end);
         let from = self.keys.range::<_, Text>(Text::from(key)..);
         from.take_while(|(key, _)| !span.ends_before(key))
@@ -218,14 +223,14 @@ impl Keyspace {
     }
 
     /// Returns every put and deletion in a key range from revision `from` onwards, in order.
-    pub(crate) fn changes(&self, key: &str, range_end: &str, from: i64) -> Vec<Change> {
+    pub(crate) fn changes(&self, key: &str, range_end: &str, from: i64) -> Vec<ReceivedWatchEvent> {
         let span = KeyRange::new(key, range_end);
         let keys = self.keys.range::<_, Text>(Text::from(key)..);
         let keys = keys.take_while(|(key, _)| !span.ends_before(key));
-        let mut changes: Vec<Change> = keys
+        let mut changes: Vec<ReceivedWatchEvent> = keys
             .flat_map(|(key, versions)| {
                 let versions = versions.iter().filter(|version| version.revision >= from);
-                versions.map(|version| Change {
+                versions.map(|version| ReceivedWatchEvent {
                     revision: version.revision,
                     key: key.clone(),
                     value: version.pair.as_ref().map(|pair| pair.value.clone()),
@@ -237,7 +242,7 @@ impl Keyspace {
     }
 
     /// Adds a version of a key, or a tombstone if `pair` is `None`.
-    pub(super) fn write(&mut self, key: &Text, revision: i64, pair: Option<Pair>) {
+    pub(super) fn write(&mut self, key: &Text, revision: i64, pair: Option<ReturnedKeyValue>) {
         let mut hasher = FingerprintHasher::of("version");
         hasher.text(key);
         hasher.number(revision.cast_unsigned());

@@ -1,7 +1,7 @@
 //! Range reads with filters and sorting, and the lookup of the key that holds a lock or leads an election.
 
 use super::Keyspace;
-use crate::record::{GetOptions, Op, Pair, Reply, SortBy};
+use crate::record::{GetOptions, Op, Reply, ReturnedKeyValue, SortBy};
 use crate::text::Text;
 
 impl Keyspace {
@@ -23,7 +23,7 @@ impl Keyspace {
         let at = if *revision > 0 { *revision } else { i64::MAX };
         let found = self.pairs(key, range_end, at);
         let count = i64::try_from(found.len()).unwrap_or(i64::MAX);
-        let mut kvs: Vec<Pair> = found
+        let mut kvs: Vec<ReturnedKeyValue> = found
             .into_iter()
             .filter(|pair| is_wanted(options, pair))
             .cloned()
@@ -59,19 +59,19 @@ impl Keyspace {
     /// lock's holder. If `name` is an election of etcd's Election service, the owner is its leader.
     ///
     /// The owner's key is the oldest of the keys that start with `<name>/`.
-    pub(crate) fn holder(&self, name: &str) -> Option<&Pair> {
+    pub(crate) fn holder(&self, name: &str) -> Option<&ReturnedKeyValue> {
         self.holder_at(name, i64::MAX)
     }
 
     /// Returns the key-value pair of the client that owned `name` at `revision`. If `name` is a lock, the owner is the
     /// lock's holder. If `name` is an election of etcd's Election service, the owner is its leader.
-    pub(crate) fn holder_at(&self, name: &str, revision: i64) -> Option<&Pair> {
+    pub(crate) fn holder_at(&self, name: &str, revision: i64) -> Option<&ReturnedKeyValue> {
         let queue = self.pairs(&format!("{name}/"), &format!("{name}0"), revision);
         queue.into_iter().min_by_key(|pair| pair.create_revision)
     }
 }
 
-fn is_wanted(options: &GetOptions, pair: &Pair) -> bool {
+fn is_wanted(options: &GetOptions, pair: &ReturnedKeyValue) -> bool {
     let is_above = |revision: i64, highest: i64| highest != 0 && revision > highest;
     pair.mod_revision >= options.min_mod_revision
         && pair.create_revision >= options.min_create_revision

@@ -4,7 +4,7 @@
 
 use super::{InferredKeyFacts, KeyObservations};
 use crate::model::Keyspace;
-use crate::record::Pair;
+use crate::record::ReturnedKeyValue;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Bound;
@@ -103,7 +103,7 @@ impl InferredKeyFacts<'_> {
     fn split_into_intervals(
         &self,
         observations: &KeyObservations<'_>,
-        pair: Option<&Pair>,
+        pair: Option<&ReturnedKeyValue>,
         from: i64,
         to: &mut Vec<RevisionInterval>,
     ) -> bool {

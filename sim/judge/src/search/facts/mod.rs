@@ -8,7 +8,7 @@ mod matching;
 
 use super::calls::{CallResult, ObservedCall};
 use crate::model::{KeyRange, Keyspace};
-use crate::record::{Op, Pair, Reply};
+use crate::record::{Op, Reply, ReturnedKeyValue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -28,7 +28,7 @@ pub(super) struct CallExecutionRevision {
 struct KeyObservations<'h> {
     /// The results of reading this key, keyed by the revision at which it was read. A result is `None` if the key did
     /// not exist at that revision.
-    seen: BTreeMap<i64, Option<&'h Pair>>,
+    seen: BTreeMap<i64, Option<&'h ReturnedKeyValue>>,
     /// Revisions at which some call is known to have written a value to this key.
     puts: BTreeSet<i64>,
     /// Revisions at which this key may have been deleted. At each of them, an answered call deleted a key range that
@@ -51,7 +51,7 @@ pub(super) struct InferredKeyFacts<'h> {
     has_multi_key_writes: bool,
     /// All key-value pairs that appeared in responses. The outer map's key is the pair's mod revision, and the inner
     /// map's key is the pair's key.
-    pairs_by_revision: BTreeMap<i64, BTreeMap<&'h str, &'h Pair>>,
+    pairs_by_revision: BTreeMap<i64, BTreeMap<&'h str, &'h ReturnedKeyValue>>,
 }
 
 /// Priority with which the linearization search tries a write of unknown outcome as the next call. The variants are
@@ -257,7 +257,13 @@ impl<'h> InferredKeyFacts<'h> {
 
     /// Records that a read of the given key range at `revision` returned `pairs`. Every other known key in the range is
     /// recorded as absent at that revision.
-    fn record_range(&mut self, key: &str, range_end: &str, pairs: &'h [Pair], revision: i64) {
+    fn record_range(
+        &mut self,
+        key: &str,
+        range_end: &str,
+        pairs: &'h [ReturnedKeyValue],
+        revision: i64,
+    ) {
         let span = KeyRange::new(key, range_end);
         for (name, observations) in self
             .keys
@@ -305,7 +311,7 @@ impl<'h> InferredKeyFacts<'h> {
     fn is_consistent_with_next_read(
         &self,
         observations: &KeyObservations<'_>,
-        written: Option<&Pair>,
+        written: Option<&ReturnedKeyValue>,
         revision: i64,
     ) -> bool {
         let Some((_, Some(seen))) = observations.seen.range(revision..).next() else {
@@ -327,7 +333,12 @@ impl<'h> InferredKeyFacts<'h> {
     /// Returns how many times unanswered calls must have put a key between two of its versions. `pair` is the earlier
     /// version, and `seen` is the later one. The result is the difference between their version numbers, minus the
     /// number of puts that are already known to lie between them.
-    fn missing_puts(&self, observations: &KeyObservations<'_>, pair: &Pair, seen: &Pair) -> i64 {
+    fn missing_puts(
+        &self,
+        observations: &KeyObservations<'_>,
+        pair: &ReturnedKeyValue,
+        seen: &ReturnedKeyValue,
+    ) -> i64 {
         if seen.mod_revision <= pair.mod_revision {
             return 0;
         }

@@ -2,7 +2,7 @@
 //! unknown outcome. It shares only the model with the real search, and uses it without shortcuts.
 
 use crate::model::{Caller, ReferenceModel, Refusal};
-use crate::record::{History, Op, Outcome, Reply, What};
+use crate::record::{History, HistoryEventKind, Op, Outcome, Reply};
 use std::collections::BTreeMap;
 
 struct BruteForceCall<'h> {
@@ -31,7 +31,7 @@ pub(super) fn has_order(history: &History) -> bool {
     let mut calls: Vec<BruteForceCall<'_>> = Vec::new();
     for (event, at) in history.events.iter().enumerate() {
         match &at.what {
-            What::Invoke {
+            HistoryEventKind::Invoke {
                 call, token, op, ..
             } => calls.push(BruteForceCall {
                 number: *call,
@@ -41,7 +41,7 @@ pub(super) fn has_order(history: &History) -> bool {
                 ended: usize::MAX,
                 outcome: None,
             }),
-            What::Return { call, outcome } => {
+            HistoryEventKind::Return { call, outcome } => {
                 let found = calls.iter_mut().find(|found| found.number == *call);
                 let found = found.expect("every return follows its invoke");
                 if !matches!(outcome, Outcome::Unknown { .. }) {

@@ -4,7 +4,7 @@ use super::super::{LinearizationResult, SearchOutcome, calls, find_order, solve}
 use super::agreement::AMPLE_BUDGET;
 use super::small_histories;
 use crate::random::Rng;
-use crate::record::{History, Outcome, What};
+use crate::record::{History, HistoryEventKind, Outcome};
 use crate::search::workload::{WorkloadParams, generate};
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 fn with_answers_of(history: &History, kept: &BTreeSet<u64>) -> History {
     let mut history = history.clone();
     history.events.retain(|event| match &event.what {
-        What::Return { call, .. } => kept.contains(call),
+        HistoryEventKind::Return { call, .. } => kept.contains(call),
         _ => true,
     });
     history
@@ -93,7 +93,7 @@ fn explanation_of_a_wrong_role_get_response_shows_the_actual_permissions() {
 /// response.
 fn clear_last_permissions(history: &mut History) -> bool {
     for event in history.events.iter_mut().rev() {
-        if let What::Return {
+        if let HistoryEventKind::Return {
             outcome: Outcome::Ok(reply),
             ..
         } = &mut event.what

@@ -3,7 +3,8 @@
 use crate::model::{Caller, ReferenceModel, Refusal};
 use crate::random::Rng;
 use crate::record::{
-    Compare, Event, Grant, GrantKind, Header, History, Op, Operand, Outcome, Reply, What,
+    Compare, CompareTargetValue, Event, Grant, GrantKind, Header, History, HistoryEventKind, Op,
+    Outcome, Reply,
 };
 
 /// Number of calls in a generated history, excluding the initial setup calls.
@@ -72,7 +73,7 @@ pub(super) fn generate(seed: u64) -> History {
 /// longer be linearizable. The setup calls are never changed. Returns `None` if no other call has a known outcome.
 pub(super) fn mutate(mut history: History, rng: &mut Rng) -> Option<History> {
     let from = history.events.len() - usize::try_from(2 * CALLS).unwrap();
-    let is_end = |event: &Event| matches!(&event.what, What::Return { outcome, .. } if !matches!(outcome, Outcome::Unknown { .. }));
+    let is_end = |event: &Event| matches!(&event.what, HistoryEventKind::Return { outcome, .. } if !matches!(outcome, Outcome::Unknown { .. }));
     let ends: Vec<usize> = (from..history.events.len())
         .filter(|at| is_end(&history.events[*at]))
         .collect();
@@ -90,8 +91,8 @@ pub(super) fn mutate(mut history: History, rng: &mut Rng) -> Option<History> {
     Some(history)
 }
 
-fn flip(what: &mut What) {
-    let What::Return { outcome, .. } = what else {
+fn flip(what: &mut HistoryEventKind) {
+    let HistoryEventKind::Return { outcome, .. } = what else {
         return;
     };
     *outcome = match outcome {
@@ -101,8 +102,8 @@ fn flip(what: &mut What) {
 }
 
 fn swap_revisions(history: &mut History, one: usize, other: usize) {
-    let revision = |what: &What| match what {
-        What::Return {
+    let revision = |what: &HistoryEventKind| match what {
+        HistoryEventKind::Return {
             outcome: Outcome::Ok(reply),
             ..
         } => Some(reply.revision),
@@ -114,7 +115,7 @@ fn swap_revisions(history: &mut History, one: usize, other: usize) {
     );
     for (at, new) in [(one, second), (other, first)] {
         if let (
-            What::Return {
+            HistoryEventKind::Return {
                 outcome: Outcome::Ok(reply),
                 ..
             },
@@ -128,11 +129,10 @@ fn swap_revisions(history: &mut History, one: usize, other: usize) {
 
 /// Moves the return event at index `at` of the history, so that it directly follows the invoke event of the same call.
 fn move_return_earlier(history: &mut History, at: usize) {
-    let What::Return { call, .. } = history.events[at].what else {
+    let HistoryEventKind::Return { call, .. } = history.events[at].what else {
         return;
     };
-    let is_sending =
-        |event: &Event| matches!(event.what, What::Invoke { call: sent, .. } if sent == call);
+    let is_sending = |event: &Event| matches!(event.what, HistoryEventKind::Invoke { call: sent, .. } if sent == call);
     let sent = history.events.iter().position(is_sending).unwrap();
     let moved = history.events.remove(at);
     history.events.insert(sent + 1, moved);
@@ -141,8 +141,8 @@ fn move_return_earlier(history: &mut History, at: usize) {
     }
 }
 
-fn alter_value(what: &mut What) {
-    if let What::Return {
+fn alter_value(what: &mut HistoryEventKind) {
+    if let HistoryEventKind::Return {
         outcome: Outcome::Ok(reply),
         ..
     } = what
@@ -175,7 +175,7 @@ impl SmallHistoryGenerator {
         }
     }
 
-    fn push(&mut self, what: What) {
+    fn push(&mut self, what: HistoryEventKind) {
         let at_us = self.events.len() as u64 * 1000;
         self.events.push(Event { at_us, what });
     }
@@ -201,7 +201,7 @@ impl SmallHistoryGenerator {
     fn send_op(&mut self, client: &str, token: Option<u64>, op: Op) -> OutstandingCall {
         self.calls += 1;
         let number = self.calls;
-        self.push(What::Invoke {
+        self.push(HistoryEventKind::Invoke {
             call: number,
             client: client.into(),
             member: 1,
@@ -267,7 +267,7 @@ impl SmallHistoryGenerator {
             Err(refusal) => refused(refusal),
         };
         let call = outstanding.number;
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     fn lose(&mut self, outstanding: &OutstandingCall) {
@@ -276,7 +276,7 @@ impl SmallHistoryGenerator {
             message: "lost".into(),
         };
         let call = outstanding.number;
-        self.push(What::Return { call, outcome });
+        self.push(HistoryEventKind::Return { call, outcome });
     }
 
     fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
@@ -324,7 +324,7 @@ impl SmallHistoryGenerator {
             25 => Op::Txn {
                 compare: vec![Compare {
                     key: key.into(),
-                    equals: Operand::Version(0),
+                    equals: CompareTargetValue::Version(0),
                 }],
                 success: vec![put(key, value, false)],
                 failure: vec![get(key)],

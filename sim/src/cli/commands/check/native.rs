@@ -7,7 +7,7 @@ use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse::planted::Bug;
 use gatehouse_judge::history_file::{HistoryError, load_history_from};
-use gatehouse_judge::record::{Header, What};
+use gatehouse_judge::record::{Header, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use gatehouse_judge::{Judgement, assess};
@@ -79,7 +79,7 @@ pub(super) fn check(
     let ops = history
         .events
         .iter()
-        .filter(|event| matches!(event.what, What::Invoke { .. }))
+        .filter(|event| matches!(event.what, HistoryEventKind::Invoke { .. }))
         .count();
     let header = &history.header;
     match args.format {

@@ -5,7 +5,7 @@ use crate::cli::commands::{CommandError, ExitStatus};
 use crate::cli::options::OutputFormat;
 use crate::cli::output::{json_line, print_explanation};
 use gatehouse_judge::live::{self, Report, RuleSet};
-use gatehouse_judge::record::{History, What};
+use gatehouse_judge::record::{History, HistoryEventKind};
 use gatehouse_judge::summary::VerdictSummary;
 use gatehouse_judge::verdict::VerdictKind;
 use serde_json::json;
@@ -25,7 +25,7 @@ pub(super) fn check(
     let (header, verdict) = (&history.header, &report.verdict);
     let events = history.events.iter();
     let ops = events
-        .filter(|event| matches!(event.what, What::Invoke { .. }))
+        .filter(|event| matches!(event.what, HistoryEventKind::Invoke { .. }))
         .count();
     match args.format {
         // This JSON line includes every field of the JSON line that `check` prints for a simulated run.

@@ -213,14 +213,14 @@ fn alarm_warning(row: Bytes) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::RawRange;
+    use crate::state::KeyAndRangeEnd;
 
     #[test]
     fn permissions_for_the_same_key_range_are_merged() {
         use PermissionKind::{Read, ReadWrite, Write};
         let listed = [(Read, "a"), (Write, "b"), (Read, "b")].map(|(kind, key)| Permission {
             kind,
-            range: RawRange::single(&key.into()),
+            range: KeyAndRangeEnd::single(&key.into()),
         });
         let merged = merge_repeated_ranges(listed.into());
         let kinds: Vec<_> = merged.iter().map(|permission| permission.kind).collect();

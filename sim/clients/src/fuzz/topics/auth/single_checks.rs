@@ -10,7 +10,7 @@ use crate::fuzz::ops::{grant_permission, login_as, plain_txn, revoke_role, seria
 use crate::fuzz::steps::{ANY_MEMBER, after, insert_before_auth_enable, new_client, repeated};
 use crate::plan::{ClientSpec, PlanStep};
 use crate::rng::Rng;
-use gatehouse_judge::record::{Compare, GrantKind, Op, Operand};
+use gatehouse_judge::record::{Compare, CompareTargetValue, GrantKind, Op};
 
 /// Probability that a generated plan gets a client whose calls are allowed or denied by exactly one auth check.
 const SEED_SHARE: f64 = 0.25;
@@ -71,7 +71,7 @@ pub(in crate::fuzz) fn add_broad(
 fn inner_comparison(rng: &mut Rng) -> Op {
     let compare = Compare {
         key: rng.one_of(&["c", "d"]).into(),
-        equals: Operand::Value("first".into()),
+        equals: CompareTargetValue::Value("first".into()),
     };
     plain_txn(vec![Op::Txn {
         compare: vec![compare],

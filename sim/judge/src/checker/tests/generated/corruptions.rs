@@ -7,7 +7,7 @@ use crate::checker::tests::script::refused;
 use crate::judgement::verdict_of;
 use crate::model::Refusal;
 use crate::random::{Rng, thorough};
-use crate::record::{Applied, History, Outcome, What};
+use crate::record::{EntryAppliedEvent, History, HistoryEventKind, Outcome};
 use crate::verdict::VerdictKind;
 use std::collections::BTreeSet;
 
@@ -20,10 +20,10 @@ pub(in crate::checker::tests) fn assert_rejected(history: &History, mutation: &s
 }
 
 /// Returns the indices of the log entries that have a request id and for which `choose` returns true.
-fn entries(history: &History, choose: fn(&Applied) -> bool) -> Vec<u64> {
+fn entries(history: &History, choose: fn(&EntryAppliedEvent) -> bool) -> Vec<u64> {
     let mut indices = BTreeSet::new();
     for event in &history.events {
-        if let What::Applied(applied) = &event.what
+        if let HistoryEventKind::Applied(applied) = &event.what
             && applied.request_id != 0
             && choose(applied)
         {
@@ -43,7 +43,7 @@ fn checker_detects_a_log_entry_with_an_inverted_result() {
         let chosen = indices[usize::try_from(random.below(indices.len() as u64)).unwrap()];
         let on_one_member = random.chance(50);
         for event in &mut history.events {
-            if let What::Applied(applied) = &mut event.what
+            if let HistoryEventKind::Applied(applied) = &mut event.what
                 && applied.index == chosen
                 && (!on_one_member || applied.member == 2)
             {
@@ -65,10 +65,10 @@ fn checker_detects_a_corrupted_hash_of_the_applied_entries() {
         let mut random = Rng(seed);
         let mut history = generate(seed);
         let places: Vec<usize> = (0..history.events.len())
-            .filter(|at| matches!(history.events[*at].what, What::Applied(_)))
+            .filter(|at| matches!(history.events[*at].what, HistoryEventKind::Applied(_)))
             .collect();
         let at = places[usize::try_from(random.below(places.len() as u64)).unwrap()];
-        if let What::Applied(applied) = &mut history.events[at].what {
+        if let HistoryEventKind::Applied(applied) = &mut history.events[at].what {
             applied.digest ^= 1;
         }
         assert_rejected(&history, "changed digest", seed);
@@ -99,7 +99,9 @@ fn checker_detects_two_swapped_log_entries() {
 
 fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
     let log = history.events.iter().filter_map(|event| match &event.what {
-        What::Applied(applied) if indices.contains(&applied.index) => Some(applied.request_id),
+        HistoryEventKind::Applied(applied) if indices.contains(&applied.index) => {
+            Some(applied.request_id)
+        }
         _ => None,
     });
     let requests: BTreeSet<u64> = log.collect();
@@ -107,14 +109,14 @@ fn entries_were_answered(history: &History, indices: [u64; 2]) -> bool {
         .events
         .iter()
         .filter_map(|event| match event.what {
-            What::Proposed {
+            HistoryEventKind::Proposed {
                 call, request_id, ..
             } if requests.contains(&request_id) => Some(call),
             _ => None,
         })
         .collect();
     history.events.iter().any(|event| {
-        matches!(&event.what, What::Return { call, outcome: Outcome::Ok(_) } if calls.contains(call))
+        matches!(&event.what, HistoryEventKind::Return { call, outcome: Outcome::Ok(_) } if calls.contains(call))
     })
 }
 
@@ -127,7 +129,7 @@ fn checker_detects_a_response_received_before_the_request_was_processed() {
             .filter(|at| {
                 matches!(
                     history.events[*at].what,
-                    What::Return {
+                    HistoryEventKind::Return {
                         outcome: Outcome::Ok(_),
                         ..
                     }
@@ -135,11 +137,11 @@ fn checker_detects_a_response_received_before_the_request_was_processed() {
             })
             .collect();
         let from = ends[usize::try_from(random.below(ends.len() as u64)).unwrap()];
-        let What::Return { call, .. } = history.events[from].what else {
+        let HistoryEventKind::Return { call, .. } = history.events[from].what else {
             continue;
         };
         let invoked = history.events.iter().position(
-            |event| matches!(event.what, What::Invoke { call: sent, .. } if sent == call),
+            |event| matches!(event.what, HistoryEventKind::Invoke { call: sent, .. } if sent == call),
         );
         // Move the return to just after the invocation, before the member has processed the call.
         let to = invoked.unwrap() + 1;
@@ -160,7 +162,7 @@ fn checker_detects_a_success_response_replaced_by_an_error() {
             .events
             .iter_mut()
             .filter_map(|event| match &mut event.what {
-                What::Return { outcome, .. } => Some(outcome),
+                HistoryEventKind::Return { outcome, .. } => Some(outcome),
                 _ => None,
             })
             .filter(|outcome| matches!(outcome, Outcome::Ok(_)))
@@ -188,11 +190,13 @@ fn randomly_corrupted_history_gets_a_deterministic_verdict_without_panicking() {
 fn scramble(random: &mut Rng, history: &mut History, at: usize) {
     let number = [0, 1, u64::MAX][usize::try_from(random.below(3)).unwrap()];
     match &mut history.events[at].what {
-        What::Applied(applied) if random.chance(50) => applied.index = number,
-        What::Applied(applied) => applied.request_id = number,
-        What::Served { index, .. } | What::Started { index, .. } => *index = number,
-        What::Proposed { request_id, .. } => *request_id = number,
-        What::Invoke { member, .. } => *member = number,
+        HistoryEventKind::Applied(applied) if random.chance(50) => applied.index = number,
+        HistoryEventKind::Applied(applied) => applied.request_id = number,
+        HistoryEventKind::Served { index, .. } | HistoryEventKind::Started { index, .. } => {
+            *index = number
+        }
+        HistoryEventKind::Proposed { request_id, .. } => *request_id = number,
+        HistoryEventKind::Invoke { member, .. } => *member = number,
         _ => {
             history.events.remove(at);
         }

@@ -6,7 +6,7 @@ mod corruptions;
 pub(super) use corruptions::assert_rejected;
 
 use super::assert_passes;
-use crate::record::{History, TokenRules};
+use crate::record::{History, SimpleTokenSettings};
 use crate::synthetic::{HistoryGeneratorOptions, generate_with};
 use crate::verdict::VerdictKind;
 
@@ -14,7 +14,7 @@ use crate::verdict::VerdictKind;
 const RUNS: u64 = 150;
 
 /// Token settings with a short TTL and a low limit on the number of tokens, so that tokens expire and are evicted.
-pub(super) const RULES: TokenRules = TokenRules {
+pub(super) const RULES: SimpleTokenSettings = SimpleTokenSettings {
     ttl_ms: 100,
     per_user_max: 5,
     total_max: 8,

@@ -2,16 +2,16 @@
 
 use super::script::{TestHistoryBuilder, put};
 use super::{assert_passes, assert_undecided, assert_violates};
-use crate::record::{Op, Retention, What};
+use crate::record::{HistoryEventKind, Op, RecordedCompactionRetention};
 
 const COMPACTED: &str = "mvcc: required revision has been compacted";
 
 /// Returns a history builder for a cluster that has elected a leader. `retention` configures the cluster's automatic
 /// compaction, and `None` disables it.
-fn script(retention: Option<Retention>) -> TestHistoryBuilder {
+fn script(retention: Option<RecordedCompactionRetention>) -> TestHistoryBuilder {
     let mut script = TestHistoryBuilder::new();
     script.retention = retention;
-    script.push(What::Role {
+    script.push(HistoryEventKind::Role {
         member: 1,
         term: 1,
         leader: true,
@@ -37,7 +37,7 @@ fn automatic_compaction_must_keep_revisions_within_the_retention_period() {
         (900, 3, false),
         (1_100, 3, true),
     ] {
-        let mut script = script(Some(Retention::TimeMs(ms)));
+        let mut script = script(Some(RecordedCompactionRetention::TimeMs(ms)));
         write_two(&mut script);
         script.wait_ms(1_000);
         script.compact(oldest, "ok");
@@ -56,7 +56,7 @@ fn automatic_compaction_must_keep_revisions_within_the_retention_period() {
 #[test]
 fn automatic_compaction_must_keep_the_configured_number_of_revisions() {
     for (count, is_early) in [(1, false), (2, true)] {
-        let mut script = script(Some(Retention::Revisions(count)));
+        let mut script = script(Some(RecordedCompactionRetention::Revisions(count)));
         write_two(&mut script);
         script.compact(2, "ok");
         if is_early {
@@ -90,9 +90,9 @@ fn automatic_compaction_is_a_violation_when_no_retention_is_configured() {
 fn revisions_older_than_the_retention_must_be_compacted_in_time() {
     // The limit is 1 s of retention, 1 s of compaction interval, 300 ms of sampling and 4 s of slack.
     for (retention, ms, due) in [
-        (Retention::TimeMs(1_000), 6_300, 2),
+        (RecordedCompactionRetention::TimeMs(1_000), 6_300, 2),
         // With a retention of two revisions, no compaction is due before revision 3 is written.
-        (Retention::Revisions(2), 304_000, 1),
+        (RecordedCompactionRetention::Revisions(2), 304_000, 1),
     ] {
         for (after_ms, is_late, is_disturbed) in [
             (ms - 100, false, false),
@@ -103,15 +103,15 @@ fn revisions_older_than_the_retention_must_be_compacted_in_time() {
             let [first, second] = write_two(&mut script);
             if is_disturbed {
                 let what = "kill n3".into();
-                script.push(What::Fault { what });
+                script.push(HistoryEventKind::Fault { what });
             }
             let begun = match retention {
-                Retention::TimeMs(_) => first,
-                Retention::Revisions(_) => second,
+                RecordedCompactionRetention::TimeMs(_) => first,
+                RecordedCompactionRetention::Revisions(_) => second,
             };
             let waited_ms = if begun == first { 1_000 } else { 0 };
             script.wait_ms(after_ms - waited_ms);
-            script.push(What::Healed);
+            script.push(HistoryEventKind::Healed);
             if is_late {
                 let words = [format!("up to revision {due}")];
                 let words = words.each_ref().map(String::as_str);
@@ -125,7 +125,7 @@ fn revisions_older_than_the_retention_must_be_compacted_in_time() {
 
 #[test]
 fn automatic_compaction_is_not_required_after_a_manual_compaction() {
-    let mut script = script(Some(Retention::TimeMs(1_000)));
+    let mut script = script(Some(RecordedCompactionRetention::TimeMs(1_000)));
     write_two(&mut script);
     script.execute("a", 1, None, Op::Compact { revision: 3 });
     script.compact(3, COMPACTED);
@@ -136,7 +136,7 @@ fn automatic_compaction_is_not_required_after_a_manual_compaction() {
 #[test]
 fn automatic_compaction_must_have_the_result_that_the_model_expects() {
     let after = |decision: &str| {
-        let mut script = script(Some(Retention::TimeMs(1)));
+        let mut script = script(Some(RecordedCompactionRetention::TimeMs(1)));
         write_two(&mut script);
         script.wait_ms(1_000);
         script.compact(2, "ok");
@@ -148,7 +148,7 @@ fn automatic_compaction_must_have_the_result_that_the_model_expects() {
     assert_undecided(&after("corrupt cluster"), "which the model does not know");
 
     // A read at an automatically compacted revision is rejected.
-    let mut script = script(Some(Retention::TimeMs(1)));
+    let mut script = script(Some(RecordedCompactionRetention::TimeMs(1)));
     write_two(&mut script);
     script.wait_ms(1_000);
     script.compact(3, "ok");

@@ -4,7 +4,7 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Op, Reply, What};
+use crate::record::{HistoryEventKind, Op, Reply};
 
 /// Id of alice's client certificate in the test history. A token is identified by the call number of its login. A
 /// certificate has no login, so the test gives it this number instead.
@@ -14,7 +14,7 @@ const CERTIFICATE: u64 = 1_000_000;
 /// history builder and the call number of root's login.
 fn script_with_certificate() -> (TestHistoryBuilder, u64) {
     let (mut script, root) = TestHistoryBuilder::with_auth();
-    script.push(What::Certified {
+    script.push(HistoryEventKind::Certified {
         client: "service".into(),
         user: "alice".into(),
     });

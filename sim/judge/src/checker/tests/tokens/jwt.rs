@@ -4,7 +4,7 @@
 use super::script::*;
 use super::{assert_passes, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Op, Outcome, Signed, SignedRules, What};
+use crate::record::{ClusterJwtSettings, HistoryEventKind, IssuedJwt, Op, Outcome};
 
 /// JWT TTL in these tests, in milliseconds.
 const TTL_MS: i64 = 10_000;
@@ -29,7 +29,9 @@ impl TestHistoryBuilder {
     fn sign_externally(&mut self, user: &str, revision: u64, lives_ms: i64) -> u64 {
         let call = self.read_at("issuer", 1, None, Op::AuthStatus {}, self.index());
         self.sign(call, user, revision, lives_ms);
-        let Some(What::Signed(signed)) = self.events.last().map(|event| event.what.clone()) else {
+        let Some(HistoryEventKind::Signed(signed)) =
+            self.events.last().map(|event| event.what.clone())
+        else {
             unreachable!("the last event is the JWT that was just recorded")
         };
         self.states
@@ -44,7 +46,7 @@ impl TestHistoryBuilder {
     /// Usually this is `refusal` itself. If the member ignored the call's token and so rejected the caller as
     /// anonymous, the client receives an invalid-token error instead.
     pub(in crate::checker::tests) fn client_error(&self, call: u64, refusal: Refusal) -> Refusal {
-        let has_token = |what: &What| matches!(what, What::Invoke { call: number, token: Some(_), .. } if *number == call);
+        let has_token = |what: &HistoryEventKind| matches!(what, HistoryEventKind::Invoke { call: number, token: Some(_), .. } if *number == call);
         match refusal {
             Refusal::UserEmpty if self.events.iter().any(|event| has_token(&event.what)) => {
                 Refusal::InvalidToken
@@ -55,7 +57,7 @@ impl TestHistoryBuilder {
 
     fn sign(&mut self, call: u64, user: &str, revision: u64, lives_ms: i64) {
         let now_us = i64::try_from(self.now_us).unwrap();
-        self.push(What::Signed(Box::new(Signed {
+        self.push(HistoryEventKind::Signed(Box::new(IssuedJwt {
             call,
             user: user.into(),
             revision,
@@ -71,7 +73,7 @@ impl TestHistoryBuilder {
 /// Returns the history builder, the call number of root's login, and the call number of alice's login.
 fn logged_in() -> (TestHistoryBuilder, u64, u64) {
     let mut script = TestHistoryBuilder::new();
-    script.signed = Some(SignedRules {
+    script.signed = Some(ClusterJwtSettings {
         ttl_s: 10,
         verify_only: vec![3],
     });
@@ -98,7 +100,7 @@ fn jwt_with_an_old_auth_revision_is_rejected_for_kv_calls_but_not_for_admin_call
     script.respond(read, Err(Refusal::OldRevision));
     script.execute("root", 1, Some(root), user_add("carol", "c"));
     let returned = script.events.iter().find_map(|event| match &event.what {
-        What::Return { call, outcome } if *call == refused => Some(outcome.clone()),
+        HistoryEventKind::Return { call, outcome } if *call == refused => Some(outcome.clone()),
         _ => None,
     });
     assert!(
@@ -186,7 +188,7 @@ fn jwt_lifetime_must_equal_the_ttl_on_the_signing_members_clock() {
 /// Makes the wall clock of `member` run `ahead_ms` milliseconds ahead of the simulated time, from this point of the
 /// history on.
 fn set_clock(script: &mut TestHistoryBuilder, member: u64, ahead_ms: i64) {
-    script.push(What::Clock {
+    script.push(HistoryEventKind::Clock {
         member,
         ahead_us: ahead_ms * 1_000,
         drift_ppm: 0,
@@ -204,7 +206,7 @@ fn jwt_expires_according_to_each_members_own_clock() {
     assert_passes(&wrong);
     // The same error is a violation on a member whose clock is correct.
     for event in &mut wrong.events {
-        if let What::Invoke { call, member, .. } = &mut event.what
+        if let HistoryEventKind::Invoke { call, member, .. } = &mut event.what
             && *call == early
         {
             *member = 2;
@@ -263,7 +265,7 @@ fn jwt_identifies_its_user_even_while_auth_is_disabled() {
     // The write is sent before auth is enabled and is committed afterwards.
     let late_write = |is_named| {
         let mut script = TestHistoryBuilder::new();
-        script.signed = Some(SignedRules {
+        script.signed = Some(ClusterJwtSettings {
             ttl_s: 10,
             verify_only: Vec::new(),
         });
@@ -292,7 +294,7 @@ fn lagging_member_may_accept_a_jwt_before_applying_the_login() {
     let now = revision(&script);
     let alice = script.log_in_with_jwt(1, ("alice", "old"), now, TTL_MS);
     let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
-    script.push(What::Served {
+    script.push(HistoryEventKind::Served {
         member: 2,
         call: read,
         index: before,
@@ -310,7 +312,7 @@ fn serializable_read_may_check_a_jwt_against_stale_auth_state() {
     script.execute("root", 1, Some(root), change_password("alice", "new"));
     // The member has applied the password change, but still serves reads from the state before it.
     let read = script.invoke("alice", 2, Some(alice), local_get("/app/x"));
-    script.push(What::Served {
+    script.push(HistoryEventKind::Served {
         member: 2,
         call: read,
         index: old,
@@ -331,7 +333,7 @@ fn expired_jwt_must_fail_with_invalid_token_rather_than_empty_user_name() {
         let decided = script.commit_from(request, now, false);
         assert_eq!(decided, Err(Refusal::UserEmpty));
         let outcome = refused(error);
-        script.push(What::Return {
+        script.push(HistoryEventKind::Return {
             call: write,
             outcome,
         });

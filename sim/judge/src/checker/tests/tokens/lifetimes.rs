@@ -4,23 +4,23 @@
 use super::script::*;
 use super::{assert_passes, assert_undecided, assert_violates};
 use crate::model::Refusal;
-use crate::record::{Op, Reply, TokenRules, What};
+use crate::record::{HistoryEventKind, Op, Reply, SimpleTokenSettings};
 
 /// Token TTL in these tests, in milliseconds.
 const TTL_MS: u64 = 60_000;
 
-fn rules() -> TokenRules {
-    TokenRules {
+fn rules() -> SimpleTokenSettings {
+    SimpleTokenSettings {
         ttl_ms: TTL_MS,
-        ..TokenRules::default()
+        ..SimpleTokenSettings::default()
     }
 }
 
 /// Builds a cluster that has a leader and auth enabled. Returns the history builder and the call numbers of root's and
 /// alice's logins.
-fn logged_in(rules: TokenRules) -> (TestHistoryBuilder, u64, u64) {
+fn logged_in(rules: SimpleTokenSettings) -> (TestHistoryBuilder, u64, u64) {
     let (mut script, root) = TestHistoryBuilder::with_auth_and_rules(rules);
-    script.push(What::Role {
+    script.push(HistoryEventKind::Role {
         member: 1,
         term: 1,
         leader: true,
@@ -69,7 +69,7 @@ fn token_expiry_proposed_before_the_last_refresh_has_no_effect() {
 #[test]
 fn token_must_not_expire_early() {
     let early = |after_ms, drift_ppm| {
-        let (mut script, _, alice) = logged_in(TokenRules {
+        let (mut script, _, alice) = logged_in(SimpleTokenSettings {
             drift_ppm,
             ..rules()
         });
@@ -92,7 +92,7 @@ fn token_must_not_expire_early() {
 #[test]
 fn unused_token_must_expire_after_the_idle_limit() {
     let idle = |between: &dyn Fn(&mut TestHistoryBuilder), drift_ppm| {
-        let (mut script, _, alice) = logged_in(TokenRules {
+        let (mut script, _, alice) = logged_in(SimpleTokenSettings {
             drift_ppm,
             ..rules()
         });
@@ -102,7 +102,7 @@ fn unused_token_must_expire_after_the_idle_limit() {
         let call = script.execute("alice", 2, Some(alice), put("/app/x", "1"));
         (script.history(), [call, alice])
     };
-    let fault = |what: &str| What::Fault { what: what.into() };
+    let fault = |what: &str| HistoryEventKind::Fault { what: what.into() };
     let (history, calls) = idle(&|_| {}, 0);
     let words = ["should have expired", "the idle limit is 90000 ms"];
     assert_violates(&history, "P17", &calls, &words);
@@ -113,7 +113,7 @@ fn unused_token_must_expire_after_the_idle_limit() {
     let restart = |script: &mut TestHistoryBuilder| script.restart(2, script.index());
     assert_passes(&idle(&restart, 0).0);
     let leads = |script: &mut TestHistoryBuilder| {
-        script.push(What::Role {
+        script.push(HistoryEventKind::Role {
             member: 2,
             term: 2,
             leader: true,
@@ -163,7 +163,7 @@ fn token_must_be_refreshed_soon_after_each_use() {
     assert_passes(&used(20_000, &refresh).0);
     let cut = |script: &mut TestHistoryBuilder, _| {
         let what = "cut n1 <-> n2+n3".into();
-        script.push(What::Fault { what });
+        script.push(HistoryEventKind::Fault { what });
     };
     assert_passes(&used(20_000, &cut).0);
     let end = |script: &mut TestHistoryBuilder, _| {
@@ -176,7 +176,7 @@ fn token_must_be_refreshed_soon_after_each_use() {
 
 #[test]
 fn login_over_the_per_user_token_limit_evicts_the_least_recently_refreshed_token() {
-    let rules = TokenRules {
+    let rules = SimpleTokenSettings {
         per_user_max: 2,
         ..rules()
     };
@@ -208,7 +208,7 @@ fn login_over_the_per_user_token_limit_evicts_the_least_recently_refreshed_token
 #[test]
 fn too_many_tokens_error_is_returned_exactly_when_the_limit_is_reached() {
     let full = |total_max, answer: Result<Reply, Refusal>| {
-        let (mut script, _, _) = logged_in(TokenRules {
+        let (mut script, _, _) = logged_in(SimpleTokenSettings {
             total_max,
             ..rules()
         });
@@ -252,7 +252,7 @@ fn unknown_result_of_a_token_refresh_gives_an_undecided_verdict() {
     script.refresh(&[alice]);
     let mut history = script.history();
     for event in &mut history.events {
-        if let What::Applied(applied) = &mut event.what
+        if let HistoryEventKind::Applied(applied) = &mut event.what
             && applied.kind == "token-refresh"
         {
             applied.decision = "no".into();

@@ -1,0 +1,6 @@
+//! Former names of public items, kept so that programs written against earlier releases still build (`docs/api.md`).
+//!
+//! Enums are re-exported under the old name, because a type alias cannot import variants.
+
+#[deprecated(note = "renamed to `MachineRunState`")]
+pub use crate::machine::MachineRunState as Condition;
