@@ -32,6 +32,10 @@ pub(crate) mod config {
     pub type Extras = crate::config::OptionalMemberConfig;
     #[deprecated(note = "renamed to `RollingUpgradeConfig`")]
     pub type Age = crate::config::RollingUpgradeConfig;
+    #[deprecated(note = "renamed to `OptionalMemberConfig`")]
+    pub type ExtraConfig = crate::config::OptionalMemberConfig;
+    #[deprecated(note = "renamed to `RollingUpgradeConfig`")]
+    pub type VersionConfig = crate::config::RollingUpgradeConfig;
     #[deprecated(note = "renamed to `ClientConnectionConfig`")]
     pub type ClientRules = crate::config::ClientConnectionConfig;
     #[deprecated(note = "renamed to `HttpEndpointConfig`")]
@@ -123,6 +127,10 @@ pub(crate) mod platform {
     pub type Setter<T> = crate::platform::WatchChannelSender<T>;
     #[deprecated(note = "renamed to `WatchChannelReceiver`")]
     pub type Watched<T> = crate::platform::WatchChannelReceiver<T>;
+    #[deprecated(note = "renamed to `WatchChannelSender`")]
+    pub type WatchedValueSetter<T> = crate::platform::WatchChannelSender<T>;
+    #[deprecated(note = "renamed to `WatchChannelReceiver`")]
+    pub type WatchedValue<T> = crate::platform::WatchChannelReceiver<T>;
     #[deprecated(note = "renamed to `BackgroundPool`")]
     pub type Background = crate::platform::BackgroundPool;
     #[cfg(simulated)]

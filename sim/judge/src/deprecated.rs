@@ -37,38 +37,7 @@ pub mod history {
         PutOptions, Reply, SortBy, V2Ask, WatchOptions, place_key,
     };
 
-    #[deprecated(note = "renamed to `EntryAppliedEvent`")]
-    pub type Applied = crate::record::EntryAppliedEvent;
-    #[deprecated(note = "renamed to `ReceivedWatchEvent`")]
-    pub type Change = crate::record::ReceivedWatchEvent;
-    #[deprecated(note = "renamed to `RangeOrInequalityCompare`")]
-    pub type Condition = crate::record::RangeOrInequalityCompare;
-    #[deprecated(note = "renamed to `SnapshotInstalledEvent`")]
-    pub type Installed = crate::record::SnapshotInstalledEvent;
-    #[deprecated(note = "renamed to `LeaseExpiryDetails`")]
-    pub type LeaseNote = crate::record::LeaseExpiryDetails;
-    #[deprecated(note = "renamed to `RaftMessageDeliveryOutcome`")]
-    pub use crate::record::RaftMessageDeliveryOutcome as MessageEnd;
-    #[deprecated(note = "renamed to `RaftMessageGroup`")]
-    pub type Messages = crate::record::RaftMessageGroup;
-    #[deprecated(note = "renamed to `CompareTargetValue`")]
-    pub use crate::record::CompareTargetValue as Operand;
-    #[deprecated(note = "renamed to `ReturnedKeyValue`")]
-    pub type Pair = crate::record::ReturnedKeyValue;
-    #[deprecated(note = "renamed to `CompareOperatorKind`")]
-    pub use crate::record::CompareOperatorKind as Relation;
-    #[deprecated(note = "renamed to `RecordedCompactionRetention`")]
-    pub use crate::record::RecordedCompactionRetention as Retention;
-    #[deprecated(note = "renamed to `IssuedJwt`")]
-    pub type Signed = crate::record::IssuedJwt;
-    #[deprecated(note = "renamed to `ClusterJwtSettings`")]
-    pub type SignedRules = crate::record::ClusterJwtSettings;
-    #[deprecated(note = "renamed to `RefreshedOrExpiredToken`")]
-    pub type TokenNote = crate::record::RefreshedOrExpiredToken;
-    #[deprecated(note = "renamed to `SimpleTokenSettings`")]
-    pub type TokenRules = crate::record::SimpleTokenSettings;
-    #[deprecated(note = "renamed to `WatchCallResult`")]
-    pub type Watched = crate::record::WatchCallResult;
+    pub use super::record_aliases::*;
 
     /// Frozen predecessor of [`record::History`], which documents the fields.
     #[deprecated(note = "use `record::History`")]
@@ -630,6 +599,56 @@ fn convert<T: Serialize, U: DeserializeOwned>(value: &T) -> serde_json::Result<U
 /// Converts a value that both generations of types can represent.
 fn convert_known<T: Serialize, U: DeserializeOwned>(value: &T) -> U {
     convert(value).expect("a successor has every field and variant of its frozen type")
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod record_aliases {
+    #[deprecated(note = "renamed to `EntryAppliedEvent`")]
+    pub type Applied = crate::record::EntryAppliedEvent;
+    #[deprecated(note = "renamed to `ReceivedWatchEvent`")]
+    pub type Change = crate::record::ReceivedWatchEvent;
+    #[deprecated(note = "renamed to `RangeOrInequalityCompare`")]
+    pub type Condition = crate::record::RangeOrInequalityCompare;
+    #[deprecated(note = "renamed to `SnapshotInstalledEvent`")]
+    pub type Installed = crate::record::SnapshotInstalledEvent;
+    #[deprecated(note = "renamed to `LeaseExpiryDetails`")]
+    pub type LeaseNote = crate::record::LeaseExpiryDetails;
+    #[deprecated(note = "renamed to `RaftMessageDeliveryOutcome`")]
+    pub use crate::record::RaftMessageDeliveryOutcome as MessageEnd;
+    #[deprecated(note = "renamed to `RaftMessageGroup`")]
+    pub type Messages = crate::record::RaftMessageGroup;
+    #[deprecated(note = "renamed to `CompareTargetValue`")]
+    pub use crate::record::CompareTargetValue as Operand;
+    #[deprecated(note = "renamed to `ReturnedKeyValue`")]
+    pub type Pair = crate::record::ReturnedKeyValue;
+    #[deprecated(note = "renamed to `CompareOperatorKind`")]
+    pub use crate::record::CompareOperatorKind as Relation;
+    #[deprecated(note = "renamed to `RecordedCompactionRetention`")]
+    pub use crate::record::RecordedCompactionRetention as Retention;
+    #[deprecated(note = "renamed to `IssuedJwt`")]
+    pub type Signed = crate::record::IssuedJwt;
+    #[deprecated(note = "renamed to `ClusterJwtSettings`")]
+    pub type SignedRules = crate::record::ClusterJwtSettings;
+    #[deprecated(note = "renamed to `RefreshedOrExpiredToken`")]
+    pub type TokenNote = crate::record::RefreshedOrExpiredToken;
+    #[deprecated(note = "renamed to `SimpleTokenSettings`")]
+    pub type TokenRules = crate::record::SimpleTokenSettings;
+    #[deprecated(note = "renamed to `WatchCallResult`")]
+    pub type Watched = crate::record::WatchCallResult;
+    #[deprecated(note = "renamed to `HistoryEventKind`")]
+    pub use crate::record::HistoryEventKind as What;
+}
+
+#[allow(
+    missing_docs,
+    reason = "the deprecation note names the documented successor"
+)]
+pub(crate) mod summary_aliases {
+    #[deprecated(note = "renamed to `VerdictSummary`")]
+    pub type Summary = crate::summary::VerdictSummary;
 }
 
 #[allow(

@@ -24,6 +24,8 @@ pub use response::{
 pub use rule_set::RuleSet;
 pub use v2::V2Ask;
 
+pub use crate::deprecated::record_aliases::*;
+
 use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use serde::{Deserialize, Serialize};

@@ -9,6 +9,8 @@ use crate::words::{describe_op, seconds};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use crate::deprecated::summary_aliases::*;
+
 /// Maximum number of calls that get their own line of description in the summary of a verdict. Any further calls are
 /// listed only by their numbers.
 const CALL_LINES_MAX: usize = 12;
