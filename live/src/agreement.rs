@@ -19,9 +19,9 @@ use tonic::{Code, Request, Status};
 /// Id of the property that all members hold the same state.
 pub(crate) const MEMBER_AGREEMENT: &str = "P9";
 
-/// Number of times that all members are read before a difference between them is reported. The difference must be the
-/// same each time. Members are not read at one instant, so they can seem to differ once if a delayed write takes
-/// effect.
+/// Number of times that the state of all members is read before a difference between members is reported. Every read
+/// must show the same difference. One read is not enough: the members are read at slightly different times, so a
+/// delayed write can take effect in between.
 const CONFIRMING_READINGS: usize = 3;
 
 /// Timeout for reading all members once.
@@ -30,13 +30,13 @@ const READING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Total time for which the comparison of the members is retried if a member cannot be read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Delay before the members are read again.
+/// Delay between two rounds of reading and comparing the state of all members.
 const READING_DELAY: Duration = Duration::from_millis(20);
 
 /// Maximum number of differences that a verdict lists.
 const DIFFERENCES_MAX: usize = 8;
 
-/// Name of the item of a [`MemberState`] that says whether authentication is on.
+/// Key in a [`MemberState`] map whose value says whether authentication is enabled.
 const AUTHENTICATION: &str = "authentication";
 
 /// The state of one member as text. It maps the name of each item, such as `user "alice"`, to the item's value.
@@ -47,7 +47,8 @@ type Differences = BTreeMap<String, Vec<Option<String>>>;
 
 impl AdminClient {
     /// Compares the members' revisions and authentication state, and the keys, users and roles in the namespace
-    /// `names`. Returns a violation if they differ persistently. Returns `None` if they agree or cannot all be read.
+    /// `names`. Returns a violation if repeated comparisons all show the same difference. Returns `None` otherwise, or
+    /// if a member cannot be read.
     pub(crate) async fn find_disagreement(&self, names: &PlanNamespace) -> Option<Verdict> {
         let start = Instant::now();
         let mut readings: Vec<Differences> = Vec::new();
@@ -181,7 +182,8 @@ fn differences(states: &[MemberState]) -> Differences {
     all
 }
 
-/// Returns the differences that are exactly the same in all `readings`.
+/// Returns the differences between members that appear, with the same values, in every element of `readings`. Each
+/// element is the result of comparing the state of all members once.
 fn persistent_differences(readings: &[Differences]) -> Differences {
     let mut persistent = readings.first().cloned().unwrap_or_default();
     persistent.retain(|item, values| readings.iter().all(|other| other.get(item) == Some(values)));

@@ -205,8 +205,8 @@ impl Args {
             .map(Duration::from_secs)
     }
 
-    /// Returns the flags that select the cluster and the rules, for a command that repeats a plan. `--user` and `--on`
-    /// are left out, because they can contain passwords.
+    /// Returns the flags that select the cluster and the checker's rule set, for use in a suggested command that reruns
+    /// a failed plan. `--user` and `--on` are left out, because they can contain passwords.
     pub(crate) fn cluster_flags(&self) -> Vec<String> {
         let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
         let endpoints = (!self.endpoints.is_empty()).then(|| self.endpoints.join(","));

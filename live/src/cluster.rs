@@ -26,7 +26,8 @@ use tokio::time::sleep;
 /// Time within which the members of a new local cluster must serve requests.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Number of attempts to start a local cluster, if another program takes a port between its choice and its use.
+/// Maximum number of attempts to start a local cluster. An attempt can fail because another program takes a chosen port
+/// before the member listens on it.
 const START_ATTEMPTS: u32 = 3;
 
 /// Interval at which the processes of a local cluster are checked for an exit.
@@ -54,7 +55,7 @@ impl ClusterUnderTestSpec {
 /// The result of one plan, including what happened to the server processes.
 pub(crate) struct PlanRun {
     pub(crate) result: PlanResult,
-    /// The verdict on a member of a local cluster that exited by itself during the plan.
+    /// The verdict that reports a crash, if a member of a local cluster exited unexpectedly during the plan.
     pub(crate) crash: Option<Verdict>,
 }
 
@@ -180,8 +181,8 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Returns whether the cluster still has the number of members with which it started, and no alarm. A call that the
-    /// server wrongly allowed can change both.
+    /// Returns whether the cluster still has its initial number of members and has no active alarm. A server that
+    /// wrongly allows a call may have changed its membership or raised an alarm.
     async fn has_initial_members_and_no_alarm(&self) -> bool {
         let admin = &self.runner.members;
         let request = pb::MemberListRequest { linearizable: true };

@@ -85,7 +85,7 @@ pub(crate) struct ShrunkPlanStats {
     pub(crate) faults: usize,
     /// Number of times that the shrunk plan was run to measure how often it fails.
     pub(crate) runs: u32,
-    /// Number of measuring runs in which the shrunk plan showed the finding.
+    /// Number of runs, out of `runs`, in which the shrunk plan reproduced the original failure.
     pub(crate) failures: u32,
 }
 
@@ -108,8 +108,9 @@ pub(crate) struct Reproduction {
 }
 
 impl Reproduction {
-    /// Returns the number of calls in the shrunk plan, or `None` if the plan has not been shrunk. A shrunk plan that
-    /// failed in none of its measuring runs is useless, so it counts as having the maximum number of calls.
+    /// Returns the number of calls in the shrunk plan, or `None` if the plan has not been shrunk. If the shrunk plan
+    /// never failed when its failure rate was measured, returns the maximum number, so that any other shrunk plan is
+    /// preferred.
     fn calls(&self) -> Option<u64> {
         self.shrunk_plan.map(|figures| match figures.failures {
             0 => u64::MAX,
@@ -137,7 +138,7 @@ pub(crate) struct FindingRow {
     reproduction: Reproduction,
 }
 
-/// The findings of a session, keyed by signature. `Display` prints the table.
+/// The failures of all plans so far, with one row per signature (identifier of a cause). `Display` prints the table.
 #[derive(Default)]
 pub(crate) struct FindingTable(BTreeMap<String, FindingRow>);
 
@@ -165,8 +166,9 @@ impl FindingTable {
         row.count == 1
     }
 
-    /// Returns whether the plan that has just shown the finding `signature` should be saved and shrunk. The first plan
-    /// of a finding always is. The next few are too, as long as no shrunk plan meets [`SHRUNK_CALLS_GOAL`].
+    /// Returns whether a plan that has just failed with the cause `signature` should be saved and shrunk. This is true
+    /// for the first plan with that cause. It is also true for the next few, until one has been shrunk to at most
+    /// [`SHRUNK_CALLS_GOAL`] calls.
     pub(crate) fn needs_reproduction(&self, signature: &str) -> bool {
         self.0.get(signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
@@ -174,7 +176,8 @@ impl FindingTable {
         })
     }
 
-    /// Stores how to repeat the finding with this signature, unless a smaller plan is stored for it already.
+    /// Stores the files and commands that reproduce the failure with this signature, unless a smaller plan is stored
+    /// for that failure already.
     pub(crate) fn set_reproduction(&mut self, signature: &str, reproduction: Reproduction) {
         if let Some(row) = self.0.get_mut(signature)
             && (row.reproduction.calls())

@@ -54,7 +54,8 @@ impl PlanNamespace {
         }
     }
 
-    /// Returns the ID in the cluster of the plan's lease `lease`. The ID 0 stands for no lease, and stays 0.
+    /// Converts a lease ID in the plan to the lease ID that is sent to the cluster. The ID 0 stands for no lease, and
+    /// stays 0.
     pub(crate) fn lease(&self, lease: i64) -> i64 {
         match lease {
             0 => 0,
@@ -223,8 +224,8 @@ impl PlanNamespace {
         reply
     }
 
-    /// Returns the plan's name for a key. The key of a lock or an election ends with a lease ID in hexadecimal, which
-    /// is translated too.
+    /// Converts a key in the cluster to the key that the plan uses, by removing the namespace's prefix. The key of a
+    /// lock or an election ends with a lease ID in hexadecimal, which is converted to the plan's lease ID.
     fn strip_key_prefix(&self, key: &Text) -> Text {
         let key = key.strip_prefix(&self.key_prefix).unwrap_or(key);
         key.replace(&format!("/{:x}", self.lease_base >> 4), "/")

@@ -13,7 +13,8 @@ use gatehouse_judge::record::History;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Maximum number of runs in the command that repeats a finding. The command stops at the first violation.
+/// Value of `--plans` in the suggested `gatehouse-live` command that reproduces a failure. The command runs the failing
+/// plan up to this many times, and stops at the first violation.
 const REPEAT_RUNS: u32 = 20;
 
 /// A plan that has failed, with one of its failures.
@@ -25,7 +26,8 @@ pub(crate) struct FailedPlan<'f> {
     pub(crate) history: &'f History,
 }
 
-/// Runs the shrinker's plans on the cluster under test, and looks for one signature in their results.
+/// Runs the shrinker's candidate plans on the cluster under test. A run counts as failed only if it has a failure with
+/// the same signature (identifier of the cause) as the original failure.
 struct FindingReproducer<'t> {
     cluster: &'t mut TestCluster,
     signature: &'t str,
@@ -47,7 +49,8 @@ impl PlanTester for FindingReproducer<'_> {
     }
 }
 
-/// Shrinks the plan of `failed` if the flags ask for that, prints the result, and saves the files that repeat it.
+/// Saves the plan of `failed`, and returns the file paths and commands with which a user can reproduce the failure. If
+/// shrinking is enabled, also shrinks the plan, and saves and prints the shrunk plan.
 pub(crate) async fn prepare(
     failed: &FailedPlan<'_>,
     cluster: &mut TestCluster,

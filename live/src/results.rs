@@ -60,7 +60,8 @@ pub(crate) struct AccumulatedPlanResults {
     format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
-    /// Start of the session, moved forward by the time that shrinking has taken.
+    /// The time at which testing started, plus the time spent on shrinking since then. The time elapsed since this
+    /// instant therefore excludes shrinking.
     start: Instant,
     plans: u64,
     calls: u64,
@@ -175,7 +176,8 @@ impl AccumulatedPlanResults {
         Ok(failures.iter().filter(is_needed).collect())
     }
 
-    /// Stores how to repeat the finding with this signature. `took` is the time that shrinking its plan has taken.
+    /// Stores the files and commands that reproduce the failure with this signature. `took` is the time spent on
+    /// shrinking the failing plan.
     pub(crate) fn add_reproduction(
         &mut self,
         signature: &str,

@@ -25,8 +25,8 @@ pub(crate) struct ClusterStateBeforePlan {
     pub(crate) revision: i64,
     /// Whether the user `root` exists.
     pub(crate) has_root: bool,
-    /// The peer URL of a member, or an empty string if the plan adds no member. A plan's MemberAdd names this URL, so
-    /// that the call fails after its permission check and the membership stays unchanged.
+    /// The peer URL of an existing member, or an empty string if the plan has no MemberAdd call. MemberAdd calls use
+    /// this URL. Because the URL is taken, even a permitted call fails, and the membership stays unchanged.
     pub(crate) taken_peer_url: String,
 }
 

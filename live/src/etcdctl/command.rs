@@ -17,7 +17,8 @@ pub(super) struct EtcdctlCommand {
     pub(super) words: Vec<EtcdctlArgument>,
     /// The lines of the command's input, each as one quoted shell word.
     pub(super) input: Vec<String>,
-    /// Whether the input must stay open for a while, because the command ends when its input does.
+    /// Whether the command's standard input must stay open for a while, because `etcdctl` exits as soon as it is
+    /// closed.
     pub(super) keeps_input_open: bool,
 }
 

@@ -82,7 +82,8 @@ fn comment(text: &str) -> String {
     format!("# {}", text.replace(char::is_control, " "))
 }
 
-/// Returns the shell command for `call`, which is one of `calls`. Adds a lease that the call grants to `leases`.
+/// Returns the shell command that sends `call`, which is one of `calls`. If the call grants a lease, adds the lease's
+/// id to `leases`.
 fn command_line(
     call: &RecordedCall<'_>,
     calls: &[RecordedCall<'_>],
@@ -160,7 +161,8 @@ mod tests {
         }
     }
 
-    /// Runs the script of `ops` with a stand-in for `etcdctl`, which prints its arguments and its input.
+    /// Generates the shell script for `ops`, runs it and returns its output. The script calls a fake `etcdctl`, which
+    /// prints its arguments and its standard input.
     fn output_of(ops: &[Value]) -> String {
         let stand_in = r#"etcdctl() { case $* in *'lease grant'*) echo 'lease abc granted' ;;
             *) printf '[%s]' "$@"; echo; cat ;; esac; }; sleep() { :; }"#;

@@ -19,7 +19,8 @@ use tokio::time::sleep;
 pub(crate) enum FaultInjector {
     /// The shell commands from `--on`.
     Commands(FaultCommands),
-    /// Signals and the relay of a local cluster. The list holds the kinds of faults that generated plans may contain.
+    /// Injects faults into a local cluster, with process signals and a TCP proxy between the members. The list holds
+    /// the kinds of faults that generated plans may contain.
     Local(Arc<LocalCluster>, Vec<LocalClusterFaultKind>),
 }
 

@@ -14,7 +14,8 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-/// Environment variable that makes this program run as the cleaner. Its value is the directory to delete.
+/// Environment variable that makes this program run as the cleaner, a child process that removes a local cluster after
+/// its parent ends. The value is the directory to delete.
 const DIRECTORY_VARIABLE: &str = "GATEHOUSE_LIVE_CLEANER_DIRECTORY";
 
 /// Start of the name of every cluster directory. The cleaner deletes no other directory.
@@ -70,8 +71,8 @@ impl CleanerProcess {
         self.send(&format!("add {}\n", group.as_raw_nonzero()));
     }
 
-    /// Tells the cleaner not to kill the process group `group`. The group has ended, and another program may get its
-    /// id.
+    /// Tells the cleaner process not to kill the process group `group`. Call this when the group has exited, because
+    /// another program may then get the same id.
     pub(super) fn remove_group(&self, group: Pid) {
         self.send(&format!("remove {}\n", group.as_raw_nonzero()));
     }

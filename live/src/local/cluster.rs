@@ -68,7 +68,8 @@ pub(crate) struct MemberExit {
 struct MemberAddresses {
     client: SocketAddr,
     peer: SocketAddr,
-    /// Address of the relay, which the member advertises to its peers instead of `peer`.
+    /// Address of the TCP proxy (relay) that forwards to `peer` and injects network faults. The member advertises this
+    /// address to its peers.
     relay: SocketAddr,
 }
 

@@ -143,7 +143,7 @@ impl MemberProcess {
         }
     }
 
-    /// Locks the state, and updates it if the process has exited by itself.
+    /// Locks and returns the process's state. First sets the state to `Exited` if the process has exited by itself.
     fn current_state(&self) -> MutexGuard<'_, ProcessState> {
         // Every update is a single assignment, so a poisoned lock still holds consistent data.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,8 +186,8 @@ fn kill_when_parent_dies(command: &mut Command) {
     unsafe { command.pre_exec(set_signal) };
 }
 
-/// Returns the last lines of `log`, shortened and without control characters. If the line with the cause of an
-/// exit comes before those lines, the result begins with it.
+/// Returns the last lines of `log`, shortened and without control characters. If an earlier line says why the server
+/// exited, such as a panic message, that line is put first.
 fn last_lines(log: &str) -> Vec<String> {
     let lines: Vec<&str> = log.lines().filter(|line| !line.is_empty()).collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(LOG_LINES));

@@ -48,7 +48,7 @@ pub(super) type ActiveLinkFaults = BTreeMap<u64, LinkFault>;
 /// block.
 pub(super) type CallerLookup = Arc<dyn Fn(u16) -> Option<u64> + Send + Sync>;
 
-/// The part of the relay that forwards connections to one member.
+/// A TCP proxy that forwards peer connections to one member, and can block or delay their data.
 #[derive(Clone)]
 pub(super) struct MemberRelay {
     pub(super) member: u64,

@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 /// Number of runs that measure how often the shrunk plan fails.
 const MEASURING_RUNS: u32 = 10;
 
-/// Number of runs in a row in which a plan must fail after a fault has been removed from it. A race that a fault makes
-/// certain often also happens without the fault, but less reliably.
+/// Number of consecutive runs in which a plan must still fail before the shrinker removes a fault from it. The number
+/// is high because a race that always happens with the fault often also happens without it, but less reliably.
 const RUNS_WITHOUT_FAULT: u32 = 6;
 
-/// Maximum number of runs of each smaller plan, for each phase of the search. The phases are used only for a finding
-/// that no plan shows twice in a row.
+/// Maximum number of runs that the shrinker spends on one candidate plan, with one element per phase of the search.
+/// These phases apply only to an intermittent failure, which the shrinker could not reproduce twice in a row.
 const ATTEMPTS_PER_PHASE: [u32; 3] = [2, 5, 12];
 
-/// A run that showed the finding which is being shrunk.
+/// A run of a plan that reproduced the failure that the shrinker is looking for.
 #[derive(Clone)]
 pub(crate) struct FailedRun {
     pub(crate) history: History,
@@ -29,9 +29,9 @@ pub(crate) struct FailedRun {
     pub(crate) verdict: Verdict,
 }
 
-/// Runs plans for the shrinker, and recognises the finding that is being shrunk.
+/// Runs candidate plans for the shrinker, and reports whether they reproduce the failure of the original plan.
 pub(crate) trait PlanTester {
-    /// Runs `plan` once with `seed`. Returns the run if it showed the finding.
+    /// Runs `plan` once with `seed`. Returns the run if it reproduced the original failure, and `None` otherwise.
     async fn run(&mut self, plan: &Plan, seed: u64) -> Result<Option<FailedRun>, LiveError>;
 
     /// Returns whether the user has asked the program to stop.
@@ -43,22 +43,22 @@ pub(crate) struct ShrunkPlan {
     pub(crate) plan: Plan,
     /// A failed run of `plan`.
     pub(crate) run: FailedRun,
-    /// Number of times that `plan` was run after the search.
+    /// Number of times that `plan` was run after shrinking, to measure how often it fails.
     pub(crate) runs: u32,
-    /// Number of runs after the search in which `plan` showed the finding.
+    /// Number of runs, out of `runs`, in which `plan` reproduced the original failure.
     pub(crate) failures: u32,
     /// A failed run in which the calls of `plan` were sent as `etcdctl` would send them: one at a time, each after its
     /// own login. `None` if the finding does not appear that way.
     pub(crate) etcdctl_run: Option<FailedRun>,
 }
 
-/// The condition on which the shrinker accepts a smaller variant of a plan as the new smallest failing plan.
+/// How reliably a candidate plan must fail for the shrinker to keep it as the smallest failing plan so far.
 #[derive(Clone, Copy)]
 enum ShrunkPlanAcceptanceRule {
-    /// The variant fails in this many runs in a row. This keeps a reliable plan from being replaced by one that failed
-    /// by chance.
+    /// The candidate plan must fail in this many consecutive runs. This keeps a plan that fails reliably from being
+    /// replaced by one that failed by chance.
     FailsInARow(u32),
-    /// The variant fails once within this many runs.
+    /// The candidate plan must fail at least once in this many runs.
     FailsWithin(u32),
 }
 
@@ -107,7 +107,8 @@ struct ShrinkSearch<'t, T> {
     plan: Plan,
     /// A failed run of `plan`.
     run: FailedRun,
-    /// The variants that did not fail in the current phase. They are not run again.
+    /// The candidate plans that did not fail often enough in the current phase of the search. The phase does not run
+    /// them again.
     rejected: Vec<Plan>,
     seed: u64,
     start: Instant,
@@ -119,7 +120,8 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         self.start.elapsed() >= self.budget || self.tester.is_interrupted()
     }
 
-    /// Removes and simplifies parts of the plan until no variant is accepted.
+    /// Removes and simplifies parts of the current plan, and keeps each change after which the plan still fails as
+    /// often as `acceptance` requires. Stops when no further change can be kept, or when the time is up.
     async fn reduce(&mut self, acceptance: ShrunkPlanAcceptanceRule) -> Result<(), LiveError> {
         loop {
             let before = self.plan.clone();
@@ -155,7 +157,9 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         }
     }
 
-    /// Replaces the plan by the first sequential variant that is accepted. Returns whether there is one.
+    /// Tries to replace the current plan by a plan without concurrency, in which one client repeats calls of the failed
+    /// run. Keeps the first such plan that fails as often as `acceptance` requires. Returns whether the plan was
+    /// replaced.
     async fn adopt_sequential_variant(
         &mut self,
         acceptance: ShrunkPlanAcceptanceRule,
@@ -165,7 +169,8 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         self.adopt_first(variants, acceptance).await
     }
 
-    /// Replaces the plan by the first of `variants` that is accepted. Returns whether there is one.
+    /// Replaces the current plan by the first plan in `variants` that fails as often as `acceptance` requires. Returns
+    /// whether the plan was replaced.
     async fn adopt_first(
         &mut self,
         variants: Vec<Plan>,
@@ -179,7 +184,8 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         Ok(false)
     }
 
-    /// Tries each variant that `variants` derives from the current plan, and continues from every accepted one.
+    /// Runs the candidate plans that `variants` derives from the current plan. A candidate that fails as often as
+    /// `acceptance` requires becomes the current plan, and the remaining candidates are then derived from it.
     async fn adopt_each(
         &mut self,
         variants: impl Fn(&Plan) -> Vec<Plan>,
@@ -231,7 +237,7 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         Ok(true)
     }
 
-    /// Runs `plan` as often as `acceptance` requires. Returns a failed run if the plan is accepted.
+    /// Runs `plan` to find out whether it fails as often as `acceptance` requires. If so, returns the last failed run.
     async fn test(
         &mut self,
         plan: &Plan,
@@ -255,7 +261,8 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         Ok(None)
     }
 
-    /// Tests whether `etcdctl` could show the finding, and measures how often the plan fails.
+    /// Measures how often the shrunk plan fails. Also tests whether the plan still fails if its calls are sent as an
+    /// `etcdctl` script would send them.
     async fn measure(mut self) -> Result<ShrunkPlan, LiveError> {
         let scripted = as_etcdctl_would_run(&self.plan, &self.run.history);
         let etcdctl_run = self

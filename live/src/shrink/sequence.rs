@@ -16,15 +16,15 @@ const SETUP_CLIENT: &str = "setup";
 /// timeout.
 const LAG_MS: RandomRange = RandomRange { low: 40, high: 40 };
 
-/// Timeout of a Lock or Campaign call in a sequential plan, in milliseconds. It is short, because no other client can
-/// release a lock that is held.
+/// Timeout of a Lock or Campaign call in a plan that has only one client, in milliseconds. It is short, because there
+/// is no other client that could release a held lock.
 const QUEUE_TIMEOUT_MS: u64 = 150;
 
 /// A call in a history, with its outcome.
 pub(crate) struct RecordedCall<'h> {
     pub(crate) number: u64,
     pub(crate) member: u64,
-    /// Number of the login whose token the call presented.
+    /// Call number of the login that issued the auth token with which this call was sent.
     pub(crate) token: Option<u64>,
     pub(crate) op: &'h Op,
     /// The outcome, or `None` if the call never returned.
@@ -90,11 +90,12 @@ pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
     calls.into_values().collect()
 }
 
-/// Returns sequential variants of `plan`, the smallest and simplest first. `history` is a failed run of `plan`, and
-/// `blamed` holds the numbers of the calls that show the failure.
+/// Returns candidate plans without concurrency, the smallest and simplest first. In each, one client repeats some calls
+/// of `history`, which is a failed run of `plan`. `blamed` holds the numbers of the calls that show the failure.
 ///
-/// The variants repeat the blamed calls alone, then also the earlier writes, and then all earlier calls. Each selection
-/// is sent to a single member, to the original members while one of them lags, and to those members without a fault.
+/// Three sets of calls are tried: the `blamed` calls, those calls plus the earlier writes, and those calls plus all
+/// earlier calls. Each set is sent in three ways: to a single member, to the original members while one of them lags,
+/// and to the original members without a fault.
 pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]) -> Vec<Plan> {
     let calls = recorded_calls(history);
     let last = blamed.iter().copied().max().unwrap_or(u64::MAX);
@@ -148,9 +149,9 @@ pub(super) fn as_etcdctl_would_run(plan: &Plan, history: &History) -> Plan {
     with_single_client(plan, steps)
 }
 
-/// Makes `plan`, which ran on a cluster with `members` members, pass the validation of plan files. That validation
-/// rejects a member number above the plan's number of machines. It also rejects a login as a user whom no step creates,
-/// unless the step expects an error.
+/// Adjusts `plan` so that it can be saved and loaded as a plan file. `members` is the size of the cluster on which it
+/// ran. Loading rejects a member number above the plan's number of machines. It also rejects a login as a user whom no
+/// step creates, unless the login step expects an error.
 pub(crate) fn make_loadable(plan: &mut Plan, members: u64) {
     // Raising `cluster.members` instead would aim the plan's membership calls at a real member.
     let missing = members
@@ -202,7 +203,7 @@ fn with_single_client(plan: &Plan, steps: Vec<PlanStep>) -> Plan {
     plan
 }
 
-/// Returns a copy of the sequential plan `plan` that sends all calls, including the set-up, to member 1.
+/// Returns a copy of the single-client plan `plan` that sends all calls, including the set-up, to member 1.
 fn on_one_member(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     for step in &mut plan.setup {
@@ -223,9 +224,11 @@ pub(super) fn is_on_one_member(plan: &Plan) -> bool {
     is_on_first && plan.faults.is_empty() && *plan == on_one_member(plan)
 }
 
-/// Returns the sequential plan `plan` with a login as root before its first call, or `None` if it begins with a login
-/// already. The login proves that the member has applied the set-up. Without such a proof, the checker must assume that
-/// a wrongly allowed call was answered from an older state.
+/// Inserts a login as root before the first call of the single-client plan `plan`. Returns `None` if the first call is
+/// a login already, or if the set-up does not create root.
+///
+/// The login proves to the checker that the member has applied the set-up. Without that proof, a wrongly allowed call
+/// is not a violation, because the member might have answered it from the state before the set-up.
 fn after_root_login(mut plan: Plan) -> Option<Plan> {
     let login = plan.setup.iter().find_map(|step| match step.op.clone() {
         Op::UserAdd { user, password } if user == ROOT => Some(Op::Login { user, password }),

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 const BUDGET: Duration = Duration::from_secs(600);
 
-/// Fails every `period`th run in which the role `bug` is added and later deleted, if `is_exposed` holds for the plan.
+/// A fake cluster with a bug. A plan triggers the bug if it adds and later deletes the role `bug`, and `is_exposed`
+/// returns true for the plan. One in every `period` runs that trigger the bug fails.
 struct FakeCluster {
     is_exposed: fn(&Plan) -> bool,
     period: u32,
