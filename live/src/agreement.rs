@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn item_that_one_member_lacks_is_reported_with_the_value_at_each_member() {
+    fn report_of_a_user_missing_on_one_member_lists_the_state_of_every_member() {
         let (key, user) = (("key a", "1"), ("user b", "roles []"));
         let found = reading(&[&[key, user], &[key], &[key, user]]);
         assert_eq!(
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn difference_that_changes_between_readings_is_not_persistent() {
+    fn difference_between_members_is_ignored_if_a_second_read_gives_other_values() {
         let at = |first, second| {
             reading(&[
                 &[("key", "1"), ("revision", first)],

@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_plans_are_shrunk_until_one_is_small_and_the_smallest_is_kept() {
+    fn finding_keeps_the_smallest_of_a_limited_number_of_shrunk_plans() {
         let failure = PlanFailure {
             signature: "a".to_owned(),
             severity: Severity::NoProgress,

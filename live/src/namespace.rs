@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn open_ended_watch_leaves_the_namespace_only_if_that_is_allowed() {
+    fn open_ended_watch_is_limited_to_the_namespace_by_default() {
         let watch = Op::Watch {
             key: "a".into(),
             range_end: "\0".into(),
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn lock_key_gets_the_lease_id_of_the_cluster_and_loses_it_in_replies() {
+    fn lease_id_in_a_lock_key_is_translated_between_plan_and_cluster() {
         let names = PlanNamespace::new("live/x/1");
         let Op::Lock { name, lease } = names.add_prefixes(&Op::Lock {
             name: "a".into(),

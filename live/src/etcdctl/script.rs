@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn transaction_input_has_quoted_keys_and_the_id_of_a_granted_lease() {
+    fn script_passes_quoted_keys_and_granted_lease_ids_to_etcdctl_txn() {
         let output = output_of(&[
             json!({"do": "lease-grant", "lease": 7, "ttl": 60}),
             json!({
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn open_range_end_is_expressed_for_reads_and_watches() {
+    fn script_supports_gets_and_watches_of_open_ended_key_ranges() {
         let output = output_of(&[
             json!({"do": "get", "key": "\0", "range_end": "\0"}),
             json!({"do": "watch", "key": "a", "range_end": "\0", "for_ms": 5}),
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn script_for_a_disagreement_ends_by_reading_every_member() {
+    fn script_reads_every_member_if_the_members_have_diverged() {
         let mut run = run_of(&[json!({"do": "user-add", "user": "root", "password": "p"})]);
         run.history.header.members = 2;
         run.verdict.property = Some(MEMBER_AGREEMENT.to_owned());
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn call_that_etcdctl_cannot_send_is_named_instead_of_a_script() {
+    fn script_generation_fails_with_a_description_of_the_unsupported_call() {
         let rows = [
             (
                 json!({"do": "txn", "success": [{"do": "txn"}]}),

@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cleaner_kills_only_groups_that_were_added_and_not_removed() {
+    fn cleaner_kills_only_process_groups_that_are_still_registered() {
         let input = "add 20\nadd 30\nremove 20\nadd 1\nadd -5\nnonsense\nadd 40\n";
         assert_eq!(remaining_groups(input.as_bytes()), [30, 40].into());
     }

@@ -75,7 +75,7 @@ async fn shrunk(is_exposed: fn(&Plan) -> bool, period: u32, budget: Duration) ->
 }
 
 #[tokio::test]
-async fn failure_without_concurrency_shrinks_to_its_calls_in_one_client() {
+async fn plan_shrinks_to_one_client_if_the_failure_needs_no_concurrency() {
     let small = shrunk(|_| true, 1, BUDGET).await;
     let [client] = &small.plan.clients[..] else {
         panic!("expected one client");
@@ -88,21 +88,21 @@ async fn failure_without_concurrency_shrinks_to_its_calls_in_one_client() {
 }
 
 #[tokio::test]
-async fn failure_that_needs_two_clients_keeps_them_and_gets_no_script() {
+async fn shrinker_keeps_two_clients_if_the_failure_needs_concurrency() {
     let small = shrunk(|plan| plan.clients.len() > 1, 1, BUDGET).await;
     assert_eq!((small.plan.clients.len(), small.plan.calls()), (2, 2));
     assert!(small.etcdctl_run.is_none());
 }
 
 #[tokio::test]
-async fn failure_that_needs_a_lagging_member_gets_a_delay_fault() {
+async fn shrinker_adds_a_network_delay_if_the_failure_needs_a_lagging_member() {
     let needs_lag = |plan: &Plan| plan.clients.len() > 1 || !plan.faults.is_empty();
     let small = shrunk(needs_lag, 1, BUDGET).await;
     assert_eq!((small.plan.faults.len(), small.plan.calls()), (1, 2));
 }
 
 #[tokio::test]
-async fn fault_is_kept_if_the_plan_fails_only_sometimes_without_it() {
+async fn shrinker_keeps_a_fault_needed_for_a_reliable_failure() {
     static RUNS_WITHOUT_FAULT: AtomicU32 = AtomicU32::new(0);
     // Without a fault, three runs in a row fail, and then three pass. Plans on one member never fail.
     let is_exposed = |plan: &Plan| {
@@ -121,7 +121,7 @@ async fn intermittent_failure_is_shrunk_and_its_rate_is_measured() {
 }
 
 #[tokio::test]
-async fn plan_is_unchanged_when_the_time_budget_is_used_up() {
+async fn shrinker_with_no_time_budget_leaves_the_plan_unchanged() {
     let small = shrunk(|_| true, 1, Duration::ZERO).await;
     assert_eq!(small.plan.calls(), live_plan(1).calls() + 2);
 }

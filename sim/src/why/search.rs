@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn search_for_failure_cause_finds_the_event_making_all_reruns_fail() {
+    fn search_finds_the_event_after_which_every_rerun_fails() {
         for decisive in [1, 20, 137, 200, 263] {
             let found = decisive_event(|event, key| event >= decisive || key.is_multiple_of(3));
             assert_eq!(found, decisive);
@@ -170,17 +170,17 @@ mod tests {
     }
 
     #[test]
-    fn search_for_failure_cause_tolerates_one_passing_rerun() {
+    fn failure_counts_as_inevitable_despite_one_passing_rerun() {
         assert_eq!(decisive_event(|event, key| event >= 50 && key != 4), 50);
     }
 
     #[test]
-    fn search_for_failure_cause_picks_the_later_of_two_possible_events() {
+    fn search_blames_the_later_event_if_a_failure_becomes_inevitable_twice() {
         assert_eq!(decisive_event(|event, _| !(70..130).contains(&event)), 130);
     }
 
     #[test]
-    fn search_for_failure_cause_discards_a_false_positive_after_more_reruns() {
+    fn search_does_not_blame_an_event_if_additional_reruns_pass() {
         assert_eq!(
             decisive_event(|event, key| event >= 90 || (event >= 50 && key <= 12)),
             90
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn search_for_failure_cause_finds_no_event_if_every_rerun_fails() {
+    fn failure_is_inevitable_from_the_start_if_every_rerun_fails() {
         assert_eq!(decisive_event(|_, _| true), 0);
     }
 }
