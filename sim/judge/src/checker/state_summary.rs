@@ -15,14 +15,14 @@ const MAX_SHOWN: usize = 4;
 
 /// Selects the users, roles and keys that are shown when a verdict summarises the expected state.
 #[derive(Debug, Default)]
-struct StateDescriptionFilter<'h> {
+struct UsersRolesAndKeysToShow<'h> {
     users: BTreeSet<&'h str>,
     roles: BTreeSet<&'h str>,
     /// Key ranges that the state summary shows, each as `(key, range_end)`.
     keys: BTreeSet<(&'h str, &'h str)>,
 }
 
-impl<'h> StateDescriptionFilter<'h> {
+impl<'h> UsersRolesAndKeysToShow<'h> {
     /// Adds the users, roles and keys that `op` refers to.
     fn add(&mut self, op: &'h Op) {
         match op {
@@ -177,7 +177,7 @@ pub(super) fn around(evidence: &IndexedHistory<'_>, calls: &[u64]) -> Vec<String
     let Some(index) = evidence.view_index(first).or(entry) else {
         return Vec::new();
     };
-    let mut scope = StateDescriptionFilter::default();
+    let mut scope = UsersRolesAndKeysToShow::default();
     for number in calls {
         let call = run.call(*number);
         let user = run.user_of(call);

@@ -334,7 +334,7 @@ pub enum HistoryEventKind {
     /// A member loaded its JWT key files, when it started or because they had changed. This event is recorded only in
     /// runs whose JWT keys can rotate.
     KeysLoaded {
-        /// Member that loaded its files.
+        /// Number of the member that loaded its JWT key files.
         member: u64,
         /// Number of the oldest JWT signing key that the member trusts, according to the key files that it loaded.
         oldest_key: u64,

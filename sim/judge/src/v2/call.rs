@@ -19,8 +19,7 @@ pub(super) struct V2Call {
 /// sent.
 #[derive(PartialEq)]
 pub(super) struct AuthChangesCompletedBeforeCall {
-    /// Number of the call for which the completed auth changes were collected. They had all completed before this call
-    /// was sent.
+    /// Call number of the call that was sent after these auth changes had completed.
     pub(super) call: u64,
     /// Call numbers of the completed auth changes that were acknowledged by the same member that serves `call`. That
     /// member must already have applied these changes.
