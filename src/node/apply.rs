@@ -30,9 +30,9 @@ use tokio::sync::oneshot;
 /// batch.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Limits how many old raft log entries are removed after a batch of entries has been applied. The limit is this
-/// constant plus twice the number of entries in the batch, so that removal keeps up with the growth of the log. Without
-/// a limit, removing thousands of entries at once would delay the next request.
+/// Base value of the limit on how many old raft log entries are removed at a time. Removing thousands at once would
+/// delay the next request. After applying a batch of `n` entries, the member removes at most `TRUNCATION_STEP + 2 * n`
+/// old ones, so removal keeps up with the growth of the log.
 const TRUNCATION_STEP: u64 = 250;
 
 /// Results of applying a batch of log entries, or of installing a raft snapshot. The event loop acts on these results
@@ -66,8 +66,9 @@ pub(super) struct AppliedBatchResults {
 }
 
 impl AppliedBatchResults {
-    /// Returns an `AppliedBatchResults` that makes the event loop give readers a new snapshot of the state, even though
-    /// no entry was applied. The previous snapshot is then dropped, which frees any data that only it referred to.
+    /// Returns a result that claims that entries were applied, although none were. This makes the event loop give
+    /// readers a new snapshot of the state. The purpose is to drop the previous snapshot, which may keep deleted data
+    /// alive.
     pub(super) fn republish() -> AppliedBatchResults {
         AppliedBatchResults {
             applied: true,
@@ -88,9 +89,9 @@ pub(super) struct LogEntryApplier {
     pub(super) digests: Arc<StateHashHistory>,
     pub(super) clock: Clock,
     pub(super) metrics: Arc<MemberMetrics>,
-    /// The audit log, which records the applied auth changes. The audit log must be synced to disk before each sync of
-    /// the store. After a store sync, a restart does not apply the same raft log entries again, so an audit record that
-    /// was lost in a crash would never be written again.
+    /// The audit log, which records the applied auth changes. It must be synced to disk before each sync of the store.
+    /// Otherwise a crash could lose an audit record for good, because a restart does not apply entries again that the
+    /// store already has.
     pub(super) audit: AuditLog,
 }
 
@@ -264,13 +265,12 @@ impl LogEntryApplier {
         Ok(())
     }
 
-    /// Writes log entries and raft's hard state to the write-ahead log (WAL).
+    /// Writes log entries and raft's hard state to the write-ahead log (WAL). Falls back to a store transaction if
+    /// there is no room to buffer the entries, or if they overwrite existing entries.
     ///
-    /// In two cases they are written in a store transaction instead: if there is no room to buffer the entries, or if
-    /// the entries overwrite existing ones.
-    ///
-    /// Returns a pair. The first value is the sequence number of the write, which the caller uses to wait until the
-    /// write is durable. The second value is true if the WAL was used, and false if a store transaction was used.
+    /// Returns a pair:
+    /// - The sequence number of the write. The caller uses it to wait until the write is durable.
+    /// - Whether the WAL was used.
     fn write_entries(
         &self,
         entries: &[Entry],

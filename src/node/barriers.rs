@@ -33,9 +33,9 @@ pub(super) struct ReadIndexBatcher {
 }
 
 struct InFlightReadIndexRequest {
-    /// Sequence number of the first ReadIndex request that was sent for this batch of reads. Retries of the request get
-    /// higher numbers. A response to the first request or to any retry completes the batch, because each of these
-    /// requests was sent after the reads had arrived.
+    /// Sequence number of the first ReadIndex request for this batch of reads. Retries get higher numbers. A response
+    /// with this number or a higher one completes the batch. This is safe, because all of those requests were sent
+    /// after the reads had arrived.
     first: u64,
     callers: Vec<oneshot::Sender<u64>>,
     ticks: u32,

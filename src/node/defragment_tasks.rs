@@ -16,9 +16,9 @@ const RESERVED_BYTES: u64 = if cfg!(simulated) { 128 << 10 } else { 32 << 20 };
 /// Interval at which the cleanup after a defragmentation checks whether any reader still uses the old database file.
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Limit on the wait for readers of the old database file after a defragmentation, as a number of polls. The cleanup
-/// task waits for the readers so that it can close the file itself. If a reader, such as a backup, outlasts the wait,
-/// that reader closes the file when it finishes.
+/// Maximum number of times that the cleanup task checks whether the old database file still has readers. The task runs
+/// after a defragmentation, and closes the file once the readers are gone. If it gives up, the last reader, such as a
+/// backup, closes the file.
 const READER_POLLS_MAX: u32 = 20;
 
 /// Reason why a defragmentation failed. These errors are not fatal: the member keeps running with its current files.

@@ -12,8 +12,8 @@ pub(super) struct DefragmentationState {
     pub(super) phase: Option<DefragmentPhase>,
     /// Callers that wait for the running defragmentation. They receive whether it succeeded.
     callers: Vec<oneshot::Sender<bool>>,
-    /// Callers that wait for the next defragmentation. Such a caller may want to reclaim the space that a recent
-    /// compaction has freed. The running defragmentation may have started before that compaction, so it is not enough.
+    /// Callers that wait for the next defragmentation, because they arrived while one was running. The running one is
+    /// not enough for them: it may have started before the compaction whose space they want to reclaim.
     queued: Vec<oneshot::Sender<bool>>,
 }
 
@@ -22,9 +22,9 @@ pub(super) enum DefragmentPhase {
     /// The defragmentation is waiting for the compaction at `revision` to finish removing old key versions. Without
     /// this wait, those versions would be copied into the new database file.
     AwaitingCompaction { revision: i64 },
-    /// The store must be synced to disk next. The sync turns the space of deleted values into free gaps in the blob
-    /// file (the file that holds large values). The defragmentation fills these gaps by moving values, in one or more
-    /// passes. `passes` is the number of completed passes.
+    /// The next step is to sync the store to disk. The sync frees the space of deleted values, which leaves gaps in the
+    /// blob file (the file that holds large values). A later phase moves values into those gaps. `passes` counts how
+    /// often that phase has run so far.
     Syncing { passes: u8 },
     /// Values are being moved into the free gaps of the blob file (the file that holds large values), so that the file
     /// can shrink. This may take more than one pass. `passes` is the number of completed passes.

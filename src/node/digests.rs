@@ -23,8 +23,8 @@ struct RecentStateHashes {
 }
 
 impl StateHashHistory {
-    /// Creates a history of state hashes that contains a single hash. That hash is `meta.digest`, and it belongs to the
-    /// log index `meta.applied_index`.
+    /// Creates a history of state hashes. Its first entry is the current hash, `meta.digest`, at the log index
+    /// `meta.applied_index`.
     pub(super) fn new(meta: &StateMeta) -> StateHashHistory {
         StateHashHistory(Mutex::new(RecentStateHashes::new(meta)))
     }

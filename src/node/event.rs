@@ -32,8 +32,8 @@ pub(super) enum EventLoopInput {
     Removed,
     /// A peer reports that this member's version is too old for the cluster. The field is the cluster's version.
     Outdated(Version),
-    /// A corruption check found that this member's state has diverged from the cluster's. Too many voters reported a
-    /// different state: the remaining voters cannot form a quorum that agrees with this member.
+    /// A corruption check found that this member's state has diverged from the cluster's. So many voters reported a
+    /// different state that no quorum can agree with this member.
     Diverged {
         /// Applied index at which the corruption check compared the states of the members.
         index: u64,

@@ -58,7 +58,8 @@ const COMMITTED_BYTES_MAX: u64 = 1 << 20;
 pub struct StartOptions {
     /// The Gatehouse version that the member advertises to its peers. It may differ from the version of this build.
     pub version_config: RollingUpgradeConfig,
-    /// Whether the peers have confirmed that this member has never run before. If so, a missing store is created.
+    /// Whether the peers have confirmed that this member has never run before. A member with that confirmation may
+    /// create its store if the store is missing.
     pub is_unknown: bool,
     /// Whether lease checkpoints are enabled (`--experimental-enable-lease-checkpoint`). If they are, leases keep their
     /// remaining TTL when the leader changes. Otherwise they get their full TTL again.

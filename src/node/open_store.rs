@@ -76,9 +76,9 @@ pub(super) async fn open_as(
     Ok((storage, loaded, commits))
 }
 
-/// Implements a deliberately planted bug that loses revisions at startup. The bug acts only if a compaction was
-/// unfinished when the member stopped. It then sets the store's current revision to the revision of the newest key
-/// version that the compaction keeps.
+/// Implements the planted bug `RevisionFromLiveVersions`, which moves the store's revision backwards at startup. If the
+/// member stopped during a compaction, the function takes the current revision from the newest key version that the
+/// compaction keeps. Any later revisions are lost.
 fn planted_derive_revision_from_live_versions(image: &mut PersistedStateRecords) {
     let kept = State::restore(image.clone()).image().history;
     if kept.len() < image.history.len() {

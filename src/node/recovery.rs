@@ -20,9 +20,10 @@ const REVISION_STEP_MIN: u64 = 1 << 32;
 /// Upper bound of the random number that `--force-new-cluster` adds to the auth revision, on top of
 /// [`REVISION_STEP_MIN`].
 ///
-/// An operator may use the flag on two members of the same former cluster, which creates two new clusters. The random
-/// number gives each new cluster a different auth revision, so that the clusters reject each other's JWTs. The bound is
-/// low enough that a JSON number still holds the auth revision exactly.
+/// An operator may use the flag on two members of one cluster, which creates two new clusters. The random number gives
+/// them different auth revisions, so that they reject each other's JWTs.
+///
+/// The bound is low enough that the auth revision still fits into a JSON number without rounding.
 const REVISION_STEP_SPREAD: u64 = 1 << 42;
 
 /// The inputs that a member needs when it starts with `--force-new-cluster`, which makes it the only member of a new
@@ -37,11 +38,11 @@ pub(super) struct ForceNewClusterInputs<'a> {
 }
 
 /// Carries out `--force-new-cluster`, which makes this member the only member of a new cluster. `forced` is `None` if
-/// the flag is not set. Returns `loaded`, the contents of the store, updated if a new cluster was created.
+/// the flag is not set. `loaded` holds the contents of the store, and is returned with any changes applied.
 ///
 /// The flag is ignored if it was also set at the member's previous start, because operators tend to leave it in systemd
-/// units and manifests. If it took effect again, a restart would remove all members that have been added since the
-/// recovery. Those members would keep running as a second cluster.
+/// units and manifests. Without this rule, each restart would remove all members added since the recovery. Those
+/// members would keep running as a second cluster.
 ///
 /// # Errors
 /// Returns an error if the disk fails or the log cannot be applied.

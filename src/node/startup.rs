@@ -53,11 +53,10 @@ impl StartupCatchUpTracker {
     }
 }
 
-/// Whether this member has published its name and client URLs, that is, whether they appear in the replicated state.
+/// Whether this member's name and client URLs appear in the replicated state.
 ///
-/// A member proposes them only after its first ReadIndex has completed (see
-/// [`Node::introduce`](super::Node::introduce)). If they are present, the member has therefore caught up with the
-/// cluster at least once.
+/// If they do, the member has caught up with the cluster at least once. It proposes them only after it has completed a
+/// ReadIndex request and applied the log up to that index (see [`Node::introduce`](super::Node::introduce)).
 fn has_published(view: &ReadView, config: &Config) -> bool {
     view.state.member(config.member_id).is_some_and(|own| {
         !own.name.is_empty() && (!own.client_urls.is_empty() || config.advertise_client.is_empty())

@@ -22,7 +22,8 @@ pub enum AuthRequirement {
     Own,
     /// The caller must have the role `root`.
     Admin,
-    /// The caller must have the role `root`, or the maintenance role in the field, such as `gatehouse:backup`.
+    /// The caller must have either the role `root` or the maintenance role in the field. A maintenance role, such as
+    /// `gatehouse:backup`, is a Gatehouse extension that allows a fixed set of maintenance RPCs.
     Maintenance(MaintenanceRole),
 }
 
@@ -36,9 +37,10 @@ pub enum CallerPrivilegeLevel {
     BadToken,
     /// A user without any role.
     Powerless,
-    /// A user who lacks the role `root`, but who is entitled to make this particular call. For a call on keys, the user
-    /// has permission on all those keys. For a call that reads a user or a role, it is the user's own record or a role
-    /// that the user holds. For a maintenance call, the user holds the maintenance role that allows it.
+    /// A user who lacks the role `root`, but is entitled to make this particular call:
+    /// - For a call on keys, the user has permission on all those keys.
+    /// - For a call that reads a user or a role, the user asks about itself or about a role that it holds.
+    /// - For a maintenance call, the user holds the Gatehouse role that allows the call, such as `gatehouse:backup`.
     Entitled,
     /// A user with the role `root`.
     Admin,
@@ -118,8 +120,9 @@ impl AuthRequirement {
     /// alarms.
     pub const ALARM_CHANGE: AuthRequirement = Maintenance(Maintain);
 
-    /// Returns the maintenance role whose holders may make the RPC named `call` without having the role `root`. Returns
-    /// `None` if no maintenance role covers that RPC.
+    /// Returns the maintenance role that allows the RPC named `call`, or `None` if there is none. A maintenance role,
+    /// such as `gatehouse:backup`, is a Gatehouse extension. It lets a user call certain RPCs without having the role
+    /// `root`.
     pub(crate) fn maintenance_role_for(call: &str) -> Option<MaintenanceRole> {
         let requirement = match call {
             "Alarm" => AuthRequirement::ALARM_CHANGE,
@@ -148,9 +151,8 @@ impl AuthRequirement {
         panic!("the RPC is missing from the CALLS table")
     }
 
-    /// Returns the result that the server's auth check gives to a caller of the class `caller`, for an RPC with this
-    /// requirement. `Ok` means that the caller is allowed. The server makes the auth check before it validates the
-    /// request itself.
+    /// Returns whether this auth requirement admits a class of callers, such as anonymous callers or admins. `Ok` means
+    /// that callers of the class `caller` are allowed. The server checks auth before it validates the request itself.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserEmpty`], [`ApplyError::InvalidAuthToken`] or [`ApplyError::PermissionDenied`] if such

@@ -46,14 +46,12 @@ impl Caller {
     };
 
     /// Returns the `Caller` for a request that authenticates `user` with a JWT from an external identity provider.
-    /// Unlike the JWTs that Gatehouse issues, such a token contains no auth revision.
     ///
-    /// The returned caller has an ordinary JWT credential with the auth revision `u64::MAX`. A client cannot claim this
-    /// revision in a token of its own. The revision never becomes outdated, not even after a password change. The
-    /// credential is therefore valid as long as the user exists.
+    /// Such a JWT contains no auth revision, so the caller gets an ordinary JWT credential with the revision
+    /// `u64::MAX`. A client cannot claim that revision in a token of its own.
     ///
-    /// Older releases treat this credential in the same way, so a log entry that contains it requires no minimum
-    /// cluster version.
+    /// The credential never becomes stale, not even after a password change. It is valid as long as the user exists.
+    /// Older releases treat it in the same way, so its log entry requires no minimum cluster version.
     pub(crate) fn with_provider_token(user: UserName) -> Caller {
         Caller {
             identity: CallerIdentity::User(user, Credential::Jwt(u64::MAX)),
@@ -429,8 +427,8 @@ pub struct TokenLimits {
     /// recently refreshed token is evicted. The order of refreshes is their order in the raft log.
     pub per_user: u64,
     /// Maximum number of live tokens of all users together; 0 means no limit. A login that would exceed this limit is
-    /// rejected. The exception is a user who is at the per-user limit: the login then evicts one of that user's tokens,
-    /// which makes space for the new token.
+    /// rejected. A user who is at the per-user limit can still log in, because the new token replaces one of that
+    /// user's old tokens.
     pub total: u64,
 }
 

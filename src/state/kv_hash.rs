@@ -13,12 +13,11 @@ impl State {
     ///
     /// - Positive: the keys that exist at `revision`, with their values and metadata. Compaction does not affect this
     ///   hash.
-    /// - Zero: as for a positive value, at the latest revision.
-    /// - Negative: all versions of all keys, except the versions that compaction has removed.
+    /// - Zero: the keys that exist at the latest revision.
+    /// - Negative: all key versions that compaction has not removed.
     ///
-    /// Releases before Gatehouse 0.5 always hash all remaining key versions up to `revision`. While the cluster version
-    /// is below 0.5, this function does so too. The hashes of old and new members can thus be compared during a rolling
-    /// upgrade.
+    /// While the cluster version is below 0.5, the first two cases hash all uncompacted key versions up to that
+    /// revision. Older Gatehouse releases do the same, so hashes stay comparable during a rolling upgrade.
     ///
     /// # Errors
     /// Returns [`ApplyError::FutureRevision`] or [`ApplyError::Compacted`] for an unavailable revision, and

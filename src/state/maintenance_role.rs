@@ -47,8 +47,9 @@ impl MaintenanceRole {
         roles.find(|role| role.name() == name.as_str())
     }
 
-    /// Returns a warning that the role with this name allows no maintenance RPCs. The warning applies if the role was
-    /// imported from etcd, or was created before the cluster version supported maintenance roles.
+    /// Returns the warning text for a role that has this maintenance role's name, such as `gatehouse:backup`, but
+    /// allows no maintenance RPCs. That happens if the role was imported from etcd, or was created before the cluster
+    /// version supported maintenance roles.
     pub(crate) fn inactive_warning(self) -> String {
         format!(
             "role `{}` allows no maintenance calls, because it comes from etcd or from a cluster version before {}: \
@@ -69,7 +70,8 @@ impl MaintenanceRole {
     }
 }
 
-/// A set of maintenance roles. The default is the empty set.
+/// A set of maintenance roles. These are Gatehouse's built-in roles, such as `gatehouse:backup`, that allow maintenance
+/// RPCs without the role `root`. The default is the empty set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MaintenanceRoleSet(u32);
 

@@ -370,8 +370,8 @@ impl State {
 
     /// Runs the permission check `may` on every key that is attached to the lease `id`.
     ///
-    /// The check passes at once if the caller has the role `root` or if the lease has no keys. In those two cases it
-    /// passes even if the caller's auth revision is stale. etcd does the same (`server/etcdserver/v3_server.go`).
+    /// The check is skipped if the caller has the role `root` or if the lease has no keys. A JWT with a stale auth
+    /// revision is therefore accepted in those two cases, as in etcd (`server/etcdserver/v3_server.go`).
     fn permit_attached(
         &self,
         caller: &Caller,
@@ -403,9 +403,9 @@ impl State {
         self.auth.is_inactive(role)
     }
 
-    /// Whether `user` has been granted the role named `role.name()`, such as `gatehouse:backup`. Only the name is
-    /// checked. A role that was created before the cluster version supported maintenance roles counts too, although it
-    /// allows no maintenance RPCs.
+    /// Whether `user` holds a role with the name of the maintenance role `role`, such as `gatehouse:backup`. This does
+    /// not prove that the user may call the maintenance RPCs. A role of that name allows none if it was created before
+    /// the cluster version supported maintenance roles.
     pub(crate) fn holds_role_named(&self, user: &UserName, role: MaintenanceRole) -> bool {
         self.auth.holds_role_named(user, role)
     }
@@ -460,9 +460,9 @@ impl State {
         self.auth.enabled()
     }
 
-    /// Whether permissions on individual keys cannot affect the outcome of a request from `caller`. This is true in two
-    /// cases. Either the caller may access all keys, or the caller is rejected in any case because its credential is
-    /// missing or invalid.
+    /// Whether checking permissions key by key is unnecessary for `caller`. This is true in two cases:
+    /// - The caller may access all keys.
+    /// - The caller's credential is missing or invalid, so its request is rejected whichever keys it names.
     pub(crate) fn is_unrestricted(&self, caller: &Caller) -> bool {
         self.auth.is_unrestricted(caller).unwrap_or(true)
     }

@@ -199,8 +199,10 @@ pub enum ApplyError {
     /// A login would exceed the limit on the total number of simple tokens.
     #[error("too many requests")]
     TooManyTokens,
-    /// The auth change is invalid, for one of two reasons. It would delete the user `root`, or delete or revoke that
-    /// user's role `root`, while auth is enabled. Or it would grant a permission on an empty key range.
+    /// The auth change is invalid. It would do one of the following:
+    /// - delete the user `root` or the role `root` while auth is enabled;
+    /// - revoke the role `root` from the user `root` while auth is enabled;
+    /// - grant a permission on an empty key range.
     #[error("invalid auth management")]
     InvalidAuthMgmt,
     /// RoleGrantPermission was called without a permission.

@@ -175,10 +175,10 @@ impl StateMeta {
     /// than any realistic number of such changes.
     const RESTORE_REVISION_BUMP: u64 = 1 << 32;
 
-    /// Returns the initial metadata for a cluster that is restored from a backup. This metadata makes all existing
-    /// credentials invalid, for two reasons. A credential that was issued after the backup was taken must not work in
-    /// the restored cluster. A credential that was issued before the backup may have been revoked by a change that the
-    /// backup lacks.
+    /// Returns the initial metadata for a cluster that is restored from a backup. The metadata invalidates all existing
+    /// credentials:
+    /// - A credential issued after the backup was taken must not work in the restored cluster.
+    /// - A credential issued before the backup was taken may have been revoked since.
     pub(crate) fn restored(self) -> StateMeta {
         let auth_revision = self
             .auth_revision

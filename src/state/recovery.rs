@@ -7,17 +7,17 @@ use super::record::{MemberRecord, MemberRole, StateMeta};
 use crate::planted::{Bug, planted};
 
 impl State {
-    /// Computes the change of state for `--force-new-cluster`. Returns the new metadata and the store writes. They
-    /// remove all members except the one with the id `survivor`, and make that member a voter.
+    /// Computes the new metadata and the store writes for `--force-new-cluster`. They make three changes:
     ///
-    /// `configured` holds the survivor's name and peer URLs from its command-line flags. The name is always stored,
-    /// because at its next start the member uses the name to verify that the store is its own. The peer URLs are stored
-    /// only if the survivor had been removed from the cluster.
+    /// - All members except `survivor` are removed, and `survivor` becomes a voter.
+    /// - The survivor gets the name in `configured`, which comes from its command-line flags. At its next start, it
+    ///   uses that name to verify that the store is its own. It gets the peer URLs in `configured` only if it had been
+    ///   removed from the cluster.
+    /// - All auth tokens become invalid, because the survivor may have missed log entries that revoked them. Simple
+    ///   tokens are deleted. JWTs are invalidated by adding `revision_step` to the auth revision.
     ///
-    /// The change invalidates all tokens, because log entries that the survivor never received may have revoked any of
-    /// them. Simple tokens are deleted. JWTs are invalidated by raising the auth revision by `revision_step`. That step
-    /// must exceed the number of auth changes that the survivor has missed, because the former cluster may have issued
-    /// JWTs after those changes.
+    /// `revision_step` must exceed the number of auth changes that the survivor has missed. Otherwise a JWT that the
+    /// former cluster issued after those changes could stay valid.
     pub(crate) fn force_new_cluster(
         &self,
         survivor: u64,

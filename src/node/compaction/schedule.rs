@@ -41,8 +41,8 @@ enum CompactionRetentionMode {
         samples: VecDeque<i64>,
         /// Time of the last compaction. Before the first compaction, it is the time at which the schedule was created.
         since: Duration,
-        /// Time that must pass after `since` before the next compaction is due. Before the first compaction, this time
-        /// is the whole retention period.
+        /// Delay from the time in the field `since` until the next compaction is due. For the first compaction, the
+        /// delay is the whole retention period.
         wait: Duration,
     },
     /// Retention by count. Compaction keeps this many of the most recent revisions.

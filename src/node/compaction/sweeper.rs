@@ -14,9 +14,9 @@ use tokio::sync::oneshot;
 /// steps.
 const STEP_ROWS: usize = if cfg!(simulated) { 8 } else { 500 };
 
-/// Number of obsolete key versions that compaction removes from the store before it syncs the store to disk. The number
-/// is a trade-off. The store can reuse freed pages only after a sync, so syncs are needed. But the more changes have
-/// accumulated, the longer a sync takes.
+/// Number of obsolete key versions that compaction removes from the store between two disk syncs. A lower number lets
+/// the store reuse freed pages sooner, because it can reuse them only after a sync. It also keeps each sync short. A
+/// higher number means fewer syncs.
 const ROWS_PER_SYNC: usize = if cfg!(simulated) { 24 } else { 10_000 };
 
 /// Removes the key versions that a compaction has made obsolete. The work is split into small steps that run in the

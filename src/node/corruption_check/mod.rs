@@ -62,9 +62,10 @@ impl CorruptionChecker {
     /// Runs one periodic corruption check, and raises the CORRUPT alarm for each member whose state differs from the
     /// quorum's.
     ///
-    /// A check is inconclusive if the states differ but too few members responded to show which state is correct.
-    /// `was_inconclusive` says whether the previous check was inconclusive. The first inconclusive check raises no
-    /// alarm, and the method returns true. A second one in a row raises the alarm anyway.
+    /// A check is inconclusive if the states differ, but too few members responded to show which state is correct. The
+    /// method then acts on `was_inconclusive`, its own result from the previous check:
+    /// - If false, it raises no alarm and returns true.
+    /// - If true, it raises the alarm for every member that responded.
     async fn run_periodic_check(&self, was_inconclusive: bool) -> bool {
         let view = self.node.view();
         let Some(reports) = self.collect_digests(&view).await else {
@@ -97,9 +98,9 @@ impl CorruptionChecker {
         false
     }
 
-    /// Runs the corruption check at startup, and repeats it until the result is conclusive. Returns true once a quorum
-    /// has reported the same state as this member. If so many voters report a different state that no quorum can agree
-    /// with this member, the method stops the member and returns false.
+    /// Runs the corruption check at startup, and repeats it until the result is conclusive:
+    /// - If a quorum reports the same state as this member, returns true.
+    /// - If too many voters report a different state for such a quorum to exist, stops the member and returns false.
     async fn run_startup_check(&self) -> bool {
         loop {
             let deadline = Instant::now() + self.node.config().request_timeout();
@@ -195,8 +196,8 @@ enum CorruptionCheckResult {
     Consistent,
     /// The result is unknown, because too few voters responded to show whether the member's state is corrupt.
     Unknown,
-    /// The checked member has diverged from the cluster. The field holds the ids of the voters that reported a
-    /// different state. Without those voters, no quorum is left that could agree with the member.
+    /// The checked member has diverged from the cluster. So many voters reported a different state that no quorum can
+    /// agree with the member. The field holds the ids of those voters.
     Diverged(Vec<u64>),
 }
 
@@ -235,10 +236,10 @@ impl CorruptionCheckResponses {
         self.differ() && self.quorum_digest().is_none() && is_silent
     }
 
-    /// Returns the ids of the members that may be corrupt. These are the members whose state hash differs from the hash
-    /// that a quorum reported.
-    ///
-    /// If the hashes differ but no hash was reported by a quorum, every member that responded is returned.
+    /// Returns the ids of the members that may be corrupt, judging by the state hashes that the members reported:
+    /// - If all hashes are equal, the result is empty.
+    /// - If a quorum agrees on one hash, the result lists the members with a different hash.
+    /// - Otherwise, the result lists every member that responded.
     fn suspects(&self) -> Vec<u64> {
         let (differ, quorum_digest) = (self.differ(), self.quorum_digest());
         let is_suspect = |digest: u64| {

@@ -62,9 +62,10 @@ impl EventLoop {
 
     /// Passes membership changes to raft after the state machine has accepted them.
     ///
-    /// The removal of this member itself is not passed to raft, because raft-rs requires a leader to be part of its own
-    /// configuration. A removed leader therefore still counts towards the quorum until it stops. This is safe, because
-    /// every quorum of the old configuration overlaps every quorum of the new configuration.
+    /// One change is left out: the removal of this member itself. raft-rs requires a leader to be part of its own
+    /// configuration. A removed leader therefore keeps using the old configuration, and counts itself towards the
+    /// quorum, until it stops. This is safe, because every quorum of the old configuration overlaps every quorum of the
+    /// new one.
     pub(super) fn apply_conf_changes(
         &mut self,
         changes: &[ConfChangeV2],
@@ -85,9 +86,9 @@ impl EventLoop {
     /// Sets the commit index in raft's stored `HardState` to the applied index, and syncs it to disk. Call this after
     /// applying a membership change.
     ///
-    /// Normally, a new commit index reaches the disk only with the next log entries. If the member crashed before then,
-    /// it would restart with the old membership. It might then never reach a quorum, because the old membership may
-    /// include a member that has left the cluster.
+    /// Normally, a new commit index reaches the disk only with the next log entries. After a crash before then, the
+    /// member would not know that the change is committed, and would use the old membership. It might then wait forever
+    /// for the vote of a member that has left the cluster.
     ///
     /// # Errors
     /// Every error is fatal: the member must stop.
@@ -103,12 +104,11 @@ impl EventLoop {
     /// Stops this member if it has been removed from the cluster and the remaining members no longer need it. Call this
     /// on every tick.
     ///
-    /// After applying its own removal, the member keeps running for one election timeout. It may be the only member
-    /// that knows that the removal is committed, so the others need time to learn that from it.
-    ///
-    /// If only one voter remains, this function does not stop the member. Until that voter has applied the removal, it
-    /// needs this member's vote to win an election. Afterwards, the voter rejects this member's raft messages with an
-    /// error, and that error stops the member.
+    /// - Normally, the member stops one election timeout after applying its own removal. The delay lets it tell the
+    ///   others that the removal is committed, which they may not know yet.
+    /// - If only one voter remains, this function never stops the member. That voter needs this member's vote to win an
+    ///   election until it has applied the removal. It then rejects this member's raft messages, and that rejection
+    ///   stops the member.
     ///
     /// # Errors
     /// Returns [`MemberError::Removed`] when the member must stop.
@@ -123,18 +123,19 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Whether the cluster had exactly two voters, including this member, before this member's removal. Call it only
-    /// after the removal. If the result is true, the remaining voter may still need this member's vote to win an
-    /// election.
+    /// Whether the last remaining voter may still need this member's vote to win an election. Call it only after this
+    /// member has been removed from the cluster. The result is true if the cluster had two voters before the removal,
+    /// and this member was one of them.
     fn is_needed_by_last_voter(&self) -> bool {
         let raft = &self.raft.raft;
         let voters = raft.prs().conf().to_conf_state().voters;
         voters.len() == 2 && voters.contains(&raft.id)
     }
 
-    /// Publishes the index that lets linearizable reads skip the ReadIndex request in a single-member cluster. If this
-    /// member is the leader and the only member, the published value is its applied index. Otherwise the value is 0,
-    /// which means that reads need a ReadIndex request.
+    /// Tells the request handlers whether linearizable reads may skip the ReadIndex request, by setting `sole_index`:
+    /// - If this member is the only member and the leader, and has applied an entry of its term, the value is its
+    ///   applied index. Reads use that index.
+    /// - Otherwise the value is 0, and reads need a ReadIndex request.
     ///
     /// Call this before newly applied log entries become visible to reads.
     pub(super) fn publish_sole_member_index(&self) {

@@ -485,8 +485,8 @@ impl EventLoop {
     }
 
     /// Returns an error if a request handler has failed to read from the store. The error stops the member, so that no
-    /// other request reads corrupt data. The event loop makes this check because a handler can only fail its own
-    /// request and cannot stop the member.
+    /// other request reads corrupt data. A handler cannot stop the member itself, so the event loop checks on its
+    /// behalf.
     fn check_readers(&self) -> Result<(), MemberError> {
         let failure = self.applier.storage.take_failure();
         failure.map_or(Ok(()), |failure| Err(failure.into()))

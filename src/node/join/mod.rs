@@ -52,9 +52,10 @@ pub(super) async fn fetch_ids(
     }
 }
 
-/// Whether the peers would be able to detect it if this member later restarted without its data. The only sign that a
-/// member has run before is the client URLs that it publishes at startup. The result is therefore true only if this
-/// member has peers and advertises client URLs.
+/// Whether this member's peers could tell that it has run before, if it later restarted without its data.
+///
+/// Peers can tell only from the client URLs that a member publishes at startup. The result is therefore true only if
+/// this member has peers and advertises client URLs.
 pub(super) fn is_recognisable_by_peers(config: &Config) -> bool {
     config.members.len() > 1 && !config.advertise_client.is_empty()
 }

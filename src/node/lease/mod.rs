@@ -117,10 +117,11 @@ impl LeaseExpirer {
         }
     }
 
-    /// Handles the start of a new raft term. Call this when the member has applied the first log entry of the term.
+    /// Gives every lease its full TTL again if this member is a follower and lease checkpoints are disabled. Call this
+    /// when the member has applied the first log entry of a new raft term.
     ///
-    /// Unless lease checkpoints are enabled, a new leader gives every lease its full TTL again. This method makes a
-    /// follower do the same, because a follower answers LeaseTimeToLive from its own lease deadlines.
+    /// The new leader resets its lease deadlines in the same way. A follower must match it, because a follower answers
+    /// LeaseTimeToLive from its own deadlines.
     pub(in crate::node) fn term_began(&mut self) {
         if self.leader_term.is_none() {
             self.restart_leases();

@@ -19,16 +19,18 @@ const TAIL_ENTRIES_MAX: usize = 4096;
 /// Maximum total size of the entries cached in memory, in bytes.
 const TAIL_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum number of applied entries that remain in the log after a truncation, so that a slightly lagging follower can
-/// catch up without a snapshot. etcd calls this `DefaultSnapshotCatchUpEntries`. The actual number is also capped at
-/// half of `--snapshot-count`, so that a truncation has entries to remove even if that flag is small.
+/// Maximum number of applied entries that remain in the log after a truncation. These entries let a slightly lagging
+/// follower catch up without a snapshot. etcd calls this `DefaultSnapshotCatchUpEntries`.
+///
+/// If half of `--snapshot-count` is lower, that number is used. Otherwise a small `--snapshot-count` would leave a
+/// truncation nothing to remove.
 const CATCH_UP_ENTRIES_MAX: u64 = 5_000;
 
-/// Smallest value that the size limit of the raft log can have, in bytes. The actual limit is the size of the key-value
-/// data divided by `SIZE_LIMIT_DIVISOR`, but never less than this value.
+/// Lower bound of the raft log's size limit, in bytes. Above this bound, the limit is the size of the key-value data
+/// divided by `SIZE_LIMIT_DIVISOR`.
 ///
-/// The limit grows with the data for this reason: a follower that needs a truncated entry must receive all key-value
-/// data as a snapshot. The larger that snapshot is, the more it pays to keep a long log.
+/// The limit grows with the data because a follower that needs a truncated entry must receive all data as a snapshot. A
+/// long log avoids such snapshots, which matters more when they are large.
 const SIZE_LIMIT_MIN_BYTES: u64 = 64 << 20;
 const SIZE_LIMIT_DIVISOR: u64 = 4;
 
@@ -152,12 +154,12 @@ impl RaftLogStore {
         self.truncate_up_to = index;
     }
 
-    /// Returns the index range of the log entries that can be truncated when the applied index is `applied`, and the
-    /// term of the last entry in that range.
+    /// Returns the index range of the log entries that can be truncated, and the term of the last entry in that range.
+    /// `applied` is the applied index.
     ///
-    /// If `members_changed` is true, the range includes at least entry 1. Removing that entry forces raft to send a
-    /// snapshot to a newly added member. A new member cannot replay the log from its start, because only the initial
-    /// members know the state that existed before entry 1.
+    /// If `members_changed` is true, entry 1 is always truncated. This forces raft to send a snapshot to a newly added
+    /// member. Replaying the log from entry 1 would not work for that member, because it lacks the cluster's initial
+    /// state, which is not in the log.
     pub(super) fn truncatable(
         &self,
         applied: u64,
@@ -180,9 +182,9 @@ impl RaftLogStore {
         Some((self.first_index..first, term))
     }
 
-    /// Returns the next batch of old log entries to remove: their index range, and the term of the last of them. The
-    /// batch holds at most `limit` entries from the start of the range that [`RaftLogStore::truncatable`] returns.
-    /// Later calls return the rest of that range.
+    /// Returns the next batch of old log entries to remove, as their index range and the term of the last entry. The
+    /// batch is the first `limit` entries of [`RaftLogStore::truncatable`], or all of them if there are fewer. Later
+    /// calls return the rest.
     pub(super) fn truncation_step(
         &mut self,
         applied: u64,

@@ -6,8 +6,10 @@
 use raft::eraftpb::{Message, MessageType};
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// gRPC metadata key whose value says whether a stream uses the main connection or the heartbeat connection. By setting
-/// this key, the sender also declares that it accepts empty keepalive frames in the response stream.
+/// gRPC metadata key that says which of the two connections to a peer a stream uses: the main connection or the
+/// heartbeat connection.
+///
+/// The presence of the key has a second meaning: the sender accepts empty keepalive frames in the response stream.
 const LANE_METADATA_KEY: &str = "gatehouse-lane";
 
 /// Identifies one of the two connections to a peer: the main connection, or the separate connection for heartbeats.

@@ -406,9 +406,9 @@ impl PeerTransport {
 
     /// Forwards `proposals` to `leader`. The leader may append them to its log only if its current term is `term`.
     ///
-    /// For each proposal that the leader has definitely not appended, the event loop receives a
-    /// [`EventLoopInput::NotAppended`]. In all other cases no event is sent, even if the leader's response is lost. This
-    /// member then learns the outcome from the log entries that it applies.
+    /// The event loop receives an [`EventLoopInput::NotAppended`] for each proposal that the leader has definitely not
+    /// appended. It receives no event for the other proposals, even if the leader's response is lost. Their outcome
+    /// shows when this member applies the log.
     pub(in crate::node) fn forward(
         &mut self,
         leader: u64,

@@ -38,8 +38,8 @@ impl RepeatedMsgAppendFilter {
         }
     }
 
-    /// Handles a `message` received from the follower. This filter remembers the last large append message that the
-    /// follower has not answered. If `message` is the answer, the filter forgets that append message.
+    /// Checks whether `message`, received from the follower, answers the large `MsgAppend` that this filter remembers
+    /// as unanswered. If so, the filter forgets that `MsgAppend`.
     pub(super) fn received(&mut self, message: &Message) {
         if message.get_msg_type() == MessageType::MsgAppendResponse {
             self.unanswered.take_if(|(_, index)| {

@@ -7,11 +7,11 @@ use crate::planted::{Bug, planted};
 use crate::platform::{Channel, ChannelOptions, ClientTls, Keepalive, ServeOptions};
 use std::time::Duration;
 
-/// Keepalive settings for both ends of a connection between peers. These values are used if the election timeout is at
-/// most one second. For a longer election timeout, the values are scaled up.
+/// Keepalive settings for both ends of a connection between peers. They are scaled up if the election timeout is longer
+/// than one second.
 ///
-/// Keepalive pings are needed because a network partition causes no error on the connection. Without pings, the member
-/// would keep using the stalled connection, which takes seven seconds to recover from a partition.
+/// A network partition causes no error on a connection, so only keepalive pings reveal it. Without pings, the member
+/// would keep the stalled connection, which needs seven seconds to recover after the partition ends.
 pub const PEER_KEEPALIVE: Keepalive = Keepalive {
     interval: Duration::from_millis(500),
     timeout: Duration::from_secs(1),
@@ -38,8 +38,8 @@ pub(crate) struct PeerTimeouts {
     pub(in crate::node) first_response: Duration,
     /// The raft election timeout in ticks. If the configured timeout is shorter than ten ticks, this value is ten.
     pub(in crate::node) election_ticks: u32,
-    /// Whether any data received on a connection counts as proof that the connection is alive, even if a keepalive ping
-    /// has not been acknowledged in time. The value is always true, unless the simulator has switched on a planted bug.
+    /// Whether any received data proves that a connection is alive, even while a keepalive ping is overdue. Only a
+    /// planted bug in the simulator sets this to false.
     pub(in crate::node) counts_progress: bool,
     keepalive: Keepalive,
 }
@@ -65,9 +65,9 @@ impl PeerTimeouts {
         }
     }
 
-    /// Returns the interval between keepalive frames. These are empty frames that the receiver of a raft message stream
-    /// sends back to the sender. The interval is shorter than the HTTP/2 ping interval, so that a frame arrives before
-    /// the sender would need to ping.
+    /// Returns the interval between keepalive frames. The receiver of a raft message stream sends these empty frames
+    /// back to show that the connection is alive. The interval is shorter than the HTTP/2 ping interval, so the other
+    /// side gets a frame before it would send a ping.
     pub(in crate::node) fn keepalive_frame_interval(self) -> Duration {
         self.keepalive.interval * 9 / 10
     }

@@ -164,16 +164,18 @@ impl ProposalTracker {
         }
     }
 
-    /// Queues for resending all proposals that the leader dropped instead of appending them to its log. This method is
-    /// called on every tick and when the leader changes. On the leader, it is also called after entries have been
-    /// applied.
+    /// Queues all dropped proposals to be sent again. A proposal counts as dropped if the leader did not append it to
+    /// the log. This method is called on every tick and when the leader changes. On the leader, it is also called after
+    /// entries have been applied.
     pub(in crate::node) fn retry_dropped(&mut self) {
         self.unsent.extend(self.dropped.drain(..));
     }
 
-    /// Queues for resending all pending proposals that were sent in a term before `term`. Called when this member
-    /// applies the first log entry of `term`. From that moment on, a proposal that was sent in an earlier term can no
-    /// longer be applied, so resending it cannot apply it twice.
+    /// Queues all pending proposals from terms before `term` to be sent again. Called when this member applies the
+    /// first log entry of `term`.
+    ///
+    /// In a raft log, no entry of an earlier term can follow that entry. A proposal that is still pending was therefore
+    /// lost, and sending it again cannot apply it twice.
     pub(in crate::node) fn term_began(&mut self, term: u64) {
         for (request_id, waiting) in &mut self.waiting {
             if waiting.sent_in.is_some_and(|sent_in| sent_in < term) {

@@ -239,9 +239,9 @@ impl SnapshotInbox {
         }
     }
 
-    /// Resets the idle timer of the incoming snapshot if its sender is `leader`, the current leader. A snapshot from
-    /// the current leader is therefore never discarded as idle. The received parts remain useful however slow the
-    /// transfer is, because the leader keeps sending until this member has caught up.
+    /// Resets the idle timer of the incoming snapshot if the current leader, `leader`, is its sender. Such a snapshot
+    /// is therefore never discarded as idle. The leader keeps sending until this member has caught up, so the received
+    /// parts stay useful even if the transfer is slow.
     pub(in crate::node) fn keep_if_sent_by(&mut self, leader: u64) {
         if let Some(staged) = self
             .staged

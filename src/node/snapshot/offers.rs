@@ -16,8 +16,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// after the snapshot was taken.
 const IDLE_ELECTION_TIMEOUTS_MAX: u32 = 10;
 
-/// A snapshot that the leader holds in order to send it to followers. The snapshot is sent in parts. This type also
-/// remembers the position in the store at which each part starts, for the parts that have been read so far.
+/// A snapshot that the leader holds in order to send it to followers.
+///
+/// The snapshot is read from the store and sent one part at a time. The start position of each part is remembered, so
+/// that the part can be read again.
 pub(in crate::node) struct OutgoingSnapshot {
     /// Id of the snapshot. No other snapshot taken by this member has the same id, not even after a restart.
     pub(in crate::node) id: u64,
@@ -114,8 +116,8 @@ struct SnapshotHeldForFollower {
     idle_ticks: u32,
 }
 
-/// The snapshots that the leader currently holds in order to send them to followers. Each such snapshot is called an
-/// offer. The offers are indexed by the id of the receiving member, and several members may share the same snapshot.
+/// The snapshots that the leader holds in order to send them to followers, by follower id. Several followers may share
+/// one snapshot. The code also calls these snapshots offers.
 pub(in crate::node) struct OutgoingSnapshots {
     next_id: u64,
     part_bytes: usize,

@@ -9,11 +9,11 @@ use crate::platform::{Disk, blocking};
 use crate::state::{State, Version};
 use crate::storage::{BackupStream, CommitDurability, LoadedStore, Storage};
 
-/// Creates a backup from `copy`, which is a copy of the disk of a stopped member.
+/// Creates a backup from `copy`, which is a copy of the disk of a stopped member. Afterwards, `copy` must not be used
+/// to start a member.
 ///
-/// All entries in the member's log are applied as if they were committed. The reason is that the log may hold a write
-/// that was acknowledged to a client, although this member never learnt that the write was committed. Afterwards,
-/// `copy` must not be used to start a member.
+/// All entries in the member's log are applied, even those that it does not know to be committed. The leader may have
+/// committed such an entry and acknowledged it to a client.
 ///
 /// # Errors
 /// Returns the errors that starting a member on this disk would return.

@@ -37,11 +37,11 @@ pub async fn restore(
     restore_as(ids, &members, disk, backup).await
 }
 
-/// Restores the data of an etcd member onto `disk`, like [`restore`]. The cluster id, the member ids and the peer URLs
-/// are taken over unchanged from `etcd`.
+/// Restores the data of an etcd member onto `disk`. Unlike [`restore`], this function keeps the identity of the etcd
+/// cluster: the cluster id, the member ids and the peer URLs all come from `etcd`.
 ///
-/// If the cluster has only one member, that member is renamed to `name`. The reason is that etcd starts such a member
-/// with any `--name`, so the flag may differ from the stored name.
+/// In a single-member cluster, the member is renamed to `name`. etcd starts such a member with any `--name`, so the
+/// name in its data may differ from the name that the operator uses.
 ///
 /// # Errors
 /// Returns the errors of [`restore`].

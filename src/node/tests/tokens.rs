@@ -12,9 +12,9 @@ use tokio::time::{Instant, sleep};
 
 const TTL: Duration = Duration::from_secs(2);
 
-/// Extra time that the tests allow before a token must have expired. A log entry that is proposed on a tick takes a
-/// while until every member has applied it. This value covers that delay twice: once for the entry that refreshes the
-/// token, and once for the entry that expires it.
+/// Extra time that the tests allow before a token must have expired. It covers the delay from proposing a log entry
+/// until every member has applied it. That delay occurs twice: for the entry that refreshes the token, and for the
+/// entry that expires it.
 const PROPAGATION_DELAY: Duration = Duration::from_millis(400);
 
 /// Proposes `op` on behalf of the server itself (`Caller::INTERNAL`), which has every permission.

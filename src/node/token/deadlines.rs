@@ -25,17 +25,17 @@ pub(in crate::node) struct TokenDeadlines {
     /// Minimum time between two (time, applied index) samples. The leader uses these samples to decide which tokens
     /// have expired.
     spacing: Duration,
-    /// Longest gap between two calls of `poll` that counts as normal. After a longer gap, the leader assumes that its
-    /// process was paused. Token refreshes that arrived during the pause may not have been processed yet, so that call
-    /// of `poll` expires no tokens.
+    /// Longest normal gap between two calls of `poll`. After a longer gap, the leader assumes that its process was
+    /// paused, and that call of `poll` expires no tokens. The reason is that token refreshes from the time of the pause
+    /// may still be waiting to be processed.
     pause_threshold: Duration,
     /// Term in which this member is the leader; `None` if it is not.
     leader_term: Option<u64>,
     /// Samples of this member's applied index, as (time, applied index) pairs. Both the times and the indices increase
     /// from front to back.
     samples: VecDeque<(Duration, u64)>,
-    /// Log index that separates expired tokens from valid ones. A token has expired if the log entry of its login, or
-    /// of its last refresh, is at or before this index. The value is 0 if no token has expired.
+    /// Log index up to which auth tokens have expired, or 0 if none has. A token has expired if its latest log entry
+    /// (its login or its last refresh) is at or before this index.
     expired_up_to_index: u64,
     last_poll: Duration,
 }
@@ -84,11 +84,13 @@ impl TokenDeadlines {
         self.samples.push_back((now, index));
     }
 
-    /// Returns a log index that separates expired tokens from valid ones. A token has expired if the log entry of its
-    /// login, or of its last refresh, is at or before the returned index.
+    /// Returns the log index up to which auth tokens have expired. A token has expired if its latest log entry (its
+    /// login or its last refresh) is at or before that index.
     ///
-    /// Returns `None` in three cases: no token has expired, this member is not the leader, or the member's process has
-    /// just resumed after being paused.
+    /// Returns `None` in three cases:
+    /// - No token has expired.
+    /// - This member is not the leader.
+    /// - The member's process has just resumed after a pause.
     pub(in crate::node) fn poll(&mut self, now: Duration) -> Option<u64> {
         while let Some((when, index)) = self.samples.front().copied()
             && when + self.expiry_delay <= now
@@ -106,8 +108,8 @@ impl TokenDeadlines {
 mod tests {
     use super::*;
 
-    /// Token lifetime in these tests. An idle token expires after 1.25 lifetimes, so 8 s was chosen to give an expiry
-    /// after exactly 10 s.
+    /// Token lifetime in these tests. An idle token expires after 1.25 times its lifetime, which is exactly 10 s for
+    /// this value.
     const LIFETIME: Duration = Duration::from_secs(8);
 
     /// Calls `poll` at steps of 100 ms until the time reaches `until_ms` milliseconds. Returns the result of the last

@@ -75,9 +75,10 @@ impl TokenLifetimeManager {
         self.deadlines.applied(self.clock.mono(), index);
     }
 
-    /// Implements a planted bug (a known bug that the simulator can switch on). Adds the logins that were just applied
-    /// to a bounded queue, and waits while that queue is full. Only a tick empties the queue, but ticks run in the same
-    /// event loop as this function. A full queue therefore deadlocks the event loop.
+    /// Implements the planted bug `TokenKeeperLockCycle`, a deadlock that the simulator can switch on.
+    ///
+    /// The function adds the logins in `effects` to a bounded queue, and waits while the queue is full. Only a tick of
+    /// the event loop empties the queue. The waiting function blocks the event loop, so that tick never comes.
     pub(in crate::node) async fn planted_wait_for_login_queue(
         &self,
         effects: &[AppliedEntryEffects],

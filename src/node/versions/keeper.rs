@@ -39,11 +39,11 @@ impl ClusterVersionUpgrader {
         }
     }
 
-    /// Returns a proposal to raise the cluster version. There is such a proposal only if this member is the leader and
-    /// all members support a version above the current cluster version.
+    /// Returns a proposal to raise the cluster version, if this member is the leader and all members support a higher
+    /// version.
     ///
-    /// The callback `others` returns the lowest version among the other members. It returns `None` if one of those
-    /// members has not reported its version.
+    /// The callback `others` must return the lowest version among the other members, or `None` if any of their versions
+    /// is unknown.
     pub(in crate::node) fn tick(
         &mut self,
         state: &State,

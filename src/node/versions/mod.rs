@@ -35,9 +35,11 @@ pub(in crate::node) fn required_cluster_version(
     }
 }
 
-/// Returns the lowest cluster version at which `entry` may be appended to the log. `entry` must be one that the member
-/// proposes without a client request, such as a lease expiry. All versions that can decode such an entry apply it in
-/// the same way, so the result depends only on which versions can decode it.
+/// Returns the lowest cluster version at which the internal log entry `entry` may be appended. An internal entry is one
+/// that a member proposes without a client request, such as a lease expiry.
+///
+/// For a client's entry, it also matters whether all versions apply the entry in the same way. For an internal entry
+/// they always do, so it matters only which versions can decode it.
 pub(in crate::node) fn required_version_for_internal(state: &State, entry: &Bytes) -> Version {
     match state.version() >= Version::CURRENT {
         true => Version::OLDEST,
@@ -51,11 +53,11 @@ pub(in crate::node) fn needs_newer_cluster(needed: Version, state: &State) -> bo
     needed > state.version() && !planted(Bug::NewerEntryTooEarly)
 }
 
-/// Returns whether a member with this `version` emulates an early release of the server. This happens only in
-/// simulations. Such a member does not send its version to its peers, and it can decode only the log entries that the
-/// early release could decode.
+/// Returns whether a member with this `version` emulates an early Gatehouse release. This is true only for the oldest
+/// version, and only in simulations.
 ///
-/// Outside simulations, a member can decode all entries, even if it advertises an old version.
+/// An emulating member does not send its version to its peers. It also cannot decode the kinds of log entry that later
+/// releases added. Any other member decodes all entries, whichever version it advertises.
 fn emulates_earlier_build(version: Version) -> bool {
     cfg!(simulated) && version == Version::OLDEST
 }

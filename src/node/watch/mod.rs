@@ -338,9 +338,9 @@ impl WatchStream {
         }
     }
 
-    /// Returns whether this member has skipped auth changes by installing a raft snapshot. The snapshot shows only the
-    /// final permissions, so the caller of a watch may have lost its permission and regained it unnoticed. If the
-    /// result is true, no watch of this stream may deliver further events.
+    /// Returns whether this member has skipped auth changes by installing a raft snapshot. If so, no watch of this
+    /// stream may deliver further events. The reason is that a snapshot shows only the final permissions: a watcher may
+    /// have lost its permission in between, and then regained it.
     ///
     /// Call this after fetching events and before sending them to the client.
     pub(crate) fn has_missed_auth_changes(&self) -> bool {

@@ -65,8 +65,9 @@ impl AuthStore {
         }
     }
 
-    /// Checks that the caller has the role `root` or the maintenance role `role`. The maintenance role counts only if
-    /// it was created at a cluster version that supports maintenance roles.
+    /// Checks that the caller has the role `root` or the maintenance role `role`. A maintenance role, such as
+    /// `gatehouse:backup`, is a Gatehouse extension that allows a fixed set of maintenance RPCs. A role of that name
+    /// does not count if it was created before the cluster version supported the extension.
     ///
     /// # Errors
     /// Returns the same errors as [`AuthStore::check_admin`].
@@ -181,9 +182,9 @@ impl AuthStore {
     /// Checks that the caller of a long-running request, such as a wait for a lock, is still authenticated. Returns a
     /// `Caller` to use for the further operations of that request.
     ///
-    /// The original token may have expired by now, or its auth revision may be stale. In that case, the returned
-    /// `Caller` has a substitute credential: a JWT with the current auth revision. The substitute stays valid until the
-    /// next auth change.
+    /// A long-running request may outlive its token, but each further operation needs a valid credential. If the token
+    /// has expired or is stale, the returned `Caller` therefore holds a JWT credential with the current auth revision.
+    /// That credential is valid until the next auth change.
     ///
     /// # Errors
     /// Returns the errors of [`AuthStore::long_running_access`].
@@ -273,14 +274,14 @@ impl AuthStore {
     }
 }
 
-/// Returns the auth revision in the `revision` claim of the caller's JWT. Key-value requests with that JWT are rejected
-/// once the cluster's auth revision is higher.
+/// Returns the auth revision that the caller's JWT claims. Key-value requests with that JWT are rejected once the
+/// cluster's auth revision is higher.
 ///
-/// Returns `None` if the caller's credential is not a JWT. For other credentials, the auth revision depends on which
-/// member received the request, so it is not used.
-///
-/// A simple token needs no revision. The replicated state itself records whether the token is valid and what its user
-/// may do, so an unrelated auth change need not invalidate the token.
+/// Returns `None` for any other credential, for two reasons:
+/// - Such a credential carries no revision of its own. The revision in `caller` depends on which member received the
+///   request.
+/// - A simple token needs no revision, because the replicated state records whether the token is valid and what its
+///   user may do. An unrelated auth change therefore need not invalidate the token.
 fn claimed_revision(caller: &Caller) -> Option<u64> {
     match caller.identity {
         CallerIdentity::User(_, Credential::Jwt(_)) if planted(Bug::AuthRevisionIgnoredB) => None,
@@ -399,11 +400,11 @@ mod tests {
         prefix_hash: [1; 32],
     };
 
-    /// Returns a state with a user `alice` who has one token. Her credential epoch is 5, which means that her
-    /// credentials are valid from auth revision 5. Her token records the credential epoch `epoch`.
+    /// Returns a state with a user `alice` who has one token. Her credential epoch (the auth revision from which her
+    /// credentials are valid) is 5. The epoch stored in her token is `epoch`.
     ///
-    /// Outside tests, the two epochs can differ only if the data is corrupt, because a user's tokens are revoked
-    /// whenever the user's epoch changes.
+    /// Outside tests, the two can differ only if the data is corrupt, because changing a user's epoch revokes the
+    /// user's tokens.
     fn state_with_token_epoch(epoch: u64) -> State {
         let alice = UserRecord {
             created_revision: 3,

@@ -148,8 +148,10 @@ impl AuthStore {
     }
 
     /// Returns the credential epoch of `user`, which is the auth revision from which the user's credentials are valid.
-    /// The epoch is the highest of three auth revisions: the one of the user's creation, the one of the user's last
-    /// password change, and `epoch_floor`.
+    /// It is the highest of these auth revisions:
+    /// - the revision of the user's creation;
+    /// - the revision of the user's last password change;
+    /// - `epoch_floor`, the minimum for all users.
     fn epoch(&self, user: &UserRecord) -> u64 {
         user.created_revision
             .max(user.password_revision)

@@ -138,9 +138,9 @@ impl AuthStore {
         !self.maintenance_roles.contains(role) && self.role(&role.name().into()).is_ok()
     }
 
-    /// Whether `user` has been granted the role named `role.name()`, such as `gatehouse:backup`. Only the name is
-    /// checked. A role that was created before the cluster version supported maintenance roles counts too, although it
-    /// allows no maintenance RPCs.
+    /// Whether `user` holds a role with the name of the maintenance role `role`, such as `gatehouse:backup`. This does
+    /// not prove that the user may call the maintenance RPCs. A role of that name allows none if it was created before
+    /// the cluster version supported maintenance roles.
     pub(in crate::state) fn holds_role_named(
         &self,
         user: &UserName,

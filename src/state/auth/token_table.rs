@@ -125,9 +125,11 @@ impl TokenTable {
         order_keys.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Implements a planted bug: keeps the tokens of `user` valid when they should be revoked. A token is valid only
-    /// while its stored `epoch` matches the user's, so this function writes the user's new `epoch` into each token.
-    /// Returns the updated token records.
+    /// Implements a planted bug: keeps the tokens of `user` valid when they should be revoked. Returns the updated
+    /// token records.
+    ///
+    /// Each token stores its user's credential epoch, a number that a password change advances. A token with an old
+    /// epoch is invalid. This function therefore writes the new `epoch` into each token.
     pub(super) fn planted_move_to_epoch(
         &mut self,
         user: &UserName,

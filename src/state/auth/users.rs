@@ -72,8 +72,8 @@ impl AuthStore {
 
     /// Replaces a user's password and revokes the user's tokens.
     ///
-    /// A user who was created with `no_password` still has no password afterwards. That user's earlier credentials are
-    /// invalidated all the same, because the client expects a password change to invalidate them.
+    /// A user who was created with `no_password` does not get a password. That user's tokens are still revoked, because
+    /// the client expects this of a password change.
     ///
     /// # Errors
     /// Returns [`ApplyError::UserNotFound`] for an unknown user.
@@ -149,8 +149,10 @@ impl AuthStore {
         self.users.get(name).ok_or(ApplyError::UserNotFound)
     }
 
-    /// Implements a planted bug: keeps a user's tokens valid when they should be revoked. A token is valid only while
-    /// its stored `epoch` matches the user's, so this function writes the user's new `epoch` into each token.
+    /// Implements a planted bug: keeps a user's tokens valid when they should be revoked.
+    ///
+    /// Each token stores its user's credential epoch, a number that a password change advances. A token with an old
+    /// epoch is invalid. This function therefore writes the new `epoch` into each token.
     pub(super) fn planted_keep_tokens(
         &mut self,
         name: &UserName,

@@ -52,9 +52,8 @@ mod tests {
     use crate::state::lease::LeaseTable;
     use crate::state::{KvRecord, KvRevision};
 
-    /// Runs two compactions in a cluster whose cluster version is `cluster`. The history has one key, which was put at
-    /// revision 2 and deleted at revision 3. The first compaction is at revision 3, and the second is at revision 4.
-    /// Returns the revisions that remain after each compaction.
+    /// Runs two compactions at the cluster version `cluster`, and returns the revisions that remain after each. The
+    /// only key was put at revision 2 and deleted at revision 3. The compactions are at revisions 3 and 4.
     fn remaining_revisions(cluster: Version) -> [Vec<i64>; 2] {
         let records = [(2, false), (3, true)].map(|(main, tombstone)| {
             let record = KvRecord {

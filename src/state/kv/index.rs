@@ -48,16 +48,16 @@ pub(in crate::state) struct KvIndex {
     pub(super) older: OrdMap<(u64, KvRevision), SupersededKeyVersion>,
     /// The numeric id that will be assigned to the next new key. The map `older` identifies keys by these ids.
     next_key_id: u64,
-    /// Number of obsolete tombstones that have moved from the field `newest` (the latest version of each key) to the
-    /// field `older` (the superseded versions). A tombstone moves when its deleted key is created again.
+    /// Number of obsolete tombstones that have moved from `newest` (the latest version of each key) to `older` (the
+    /// superseded versions). A tombstone moves when its deleted key is created again.
     ///
-    /// A background scan removes compacted versions. It misses a tombstone that moves after `older` has been scanned.
-    /// If this counter has changed, the scan therefore goes through `older` again.
+    /// The background scan that removes compacted versions reads this counter. If the counter changes during the scan,
+    /// a tombstone may have reached `older` too late to be seen. The scan then goes through `older` again.
     pub(super) moved_tombstones: u64,
 }
 
-/// Compares the contents of two key indexes. Each index gives its keys internal numeric ids. The comparison ignores
-/// these ids, because they depend on when the member was started.
+/// Compares the contents of two key indexes. The internal numeric ids of the keys are ignored. Ids are assigned anew at
+/// each start of a member, so equal contents can have different ids.
 impl PartialEq for KvIndex {
     fn eq(&self, other: &KvIndex) -> bool {
         let revisions = |index: &KvIndex| (index.revision, index.compact_revision);
@@ -174,13 +174,15 @@ impl KvIndex {
         }
     }
 
-    /// Compacts the index to `revision` in a single step. Returns the revisions of the removed versions, in ascending
-    /// order.
+    /// Compacts the key index to `revision` at once, without a background sweep. Returns the revisions of the removed
+    /// key versions, in ascending order.
     ///
-    /// For each key, consider the version that is current at `revision`. All older versions of the key are removed. The
-    /// current version is removed too if it is a tombstone. The argument `last` limits both rules: only versions
-    /// written at or before revision `last` are removed. A `last` below `revision` thus keeps the tombstones that were
-    /// written at `revision` itself.
+    /// Two kinds of key version are removed:
+    /// - versions that were replaced at or before `revision`;
+    /// - tombstones.
+    ///
+    /// In both cases, only versions written at or before the revision `last` are removed. To keep the tombstones
+    /// written at `revision` itself, pass a `last` below `revision`.
     pub(in crate::state) fn compact_in_one_step(
         &mut self,
         revision: i64,
@@ -253,8 +255,8 @@ impl KvIndex {
         self.newest.count(&interval, read.last(), &was_alive)
     }
 
-    /// Returns the version of one key that a read at the revision `read` sees. Returns `None` if the key did not exist
-    /// at that revision. The key is identified by `latest`, which is its latest version.
+    /// Returns the version of a key that was current at the revision `read`, or `None` if the key did not exist then.
+    /// The argument `latest` is the key's latest version, and identifies the key.
     fn alive_at(&self, latest: &LatestKeyVersion, read: ReadRevision) -> Option<LiveKeyMetadata> {
         let last = read.last();
         if latest.at.main <= last {

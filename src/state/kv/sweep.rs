@@ -16,9 +16,11 @@ pub(crate) struct CompactionSweep {
     /// compaction made obsolete. A later compaction needs a new sweep.
     revision: i64,
     /// Value of the counter [`KvIndex::moved_tombstones`] at the start of this sweep (a background scan that removes
-    /// compacted key versions). The counter rises when a deleted key is created again, which turns the key's obsolete
-    /// tombstone into a superseded version. If the counter has changed by the end of the sweep, the superseded versions
-    /// must be scanned again.
+    /// compacted key versions).
+    ///
+    /// The counter rises when a deleted key is created again. The key's tombstone then moves to the list of superseded
+    /// versions, which the sweep may have scanned already. If the counter has changed, the sweep therefore scans that
+    /// list again.
     moved_tombstones: u64,
     position: CompactionSweepPosition,
 }
@@ -31,9 +33,9 @@ enum CompactionSweepPosition {
     /// The sweep is scanning the latest version of each key, looking for obsolete tombstones. The field is the key at
     /// which the scan resumes.
     Newest(Vec<u8>),
-    /// The sweep is scanning the superseded key versions for a second time. A deleted key may have been created again
-    /// after the first scan. Its tombstone then became a superseded version, which the first scan has missed. The field
-    /// is the position at which the second scan resumes.
+    /// The sweep is scanning the superseded key versions for a second time, to find tombstones that the first scan
+    /// missed. A tombstone is missed if it became a superseded version after the first scan, because its key was
+    /// created again. The field is the position at which the second scan resumes.
     Moved(Bound<(u64, KvRevision)>),
     Done,
 }

@@ -64,11 +64,11 @@ impl MemberTable {
         self.change_unchecked(op, effects)
     }
 
-    /// Checks that the membership change `op` does not leave the cluster without a quorum: a majority of the voters
+    /// Checks that the membership change `op` does not leave the cluster without a quorum. A majority of the voters
     /// must have started at least once.
     ///
-    /// The check is skipped if `op` removes a member that is not a voter, or promotes a member that is not a learner.
-    /// If such a change is invalid, a later check rejects it with a more specific error.
+    /// Two kinds of change always pass this check: removing a non-voter, and promoting a non-learner. If such a change
+    /// is invalid, a later check rejects it with a more specific error.
     fn check_started_quorum(&self, op: &MemberOp) -> Result<(), ApplyError> {
         let has_role = |id: &u64, role| self.get(*id).is_some_and(|member| member.role == role);
         let (started, voters) = self.count_started_and_voters(None);

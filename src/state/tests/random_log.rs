@@ -35,15 +35,15 @@ enum GeneratedCaller {
 #[derive(Clone, Debug)]
 enum GeneratedLogEntry {
     Request(GeneratedCaller, Op),
-    /// A login. The `u64` is subtracted from the user's current credential epoch (the auth revision from which the
-    /// user's credentials are valid). A non-zero value thus simulates a login whose password was checked before the
-    /// user's credentials changed.
+    /// A login. The `u64` simulates a password check that is out of date; 0 means that the check is current. The number
+    /// is subtracted from the user's credential epoch (the auth revision from which the user's credentials are valid).
     Login(UserName, u64, TokenKind, TokenLimits),
     /// A log entry that refreshes tokens. Each number selects one of the tokens that have been issued so far.
     Refresh(GeneratedCaller, Vec<usize>),
-    /// A log entry that expires previously issued tokens. Each pair stands for one token. The first number selects the
-    /// token. The second number is subtracted from the token's current refresh count. A non-zero second number thus
-    /// simulates an expiry that was proposed before the token's latest refresh.
+    /// A log entry that expires previously issued tokens. Each pair stands for one token:
+    /// - The first number selects the token.
+    /// - The second number is subtracted from the token's refresh count. A non-zero value simulates an expiry that was
+    ///   proposed before the token's latest refresh.
     Expire(GeneratedCaller, Vec<(usize, u64)>),
     /// An empty raft entry.
     Empty,

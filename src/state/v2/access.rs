@@ -21,9 +21,9 @@ pub(super) enum V2KeyAccess<'a> {
 pub(super) enum V2AccessLevel {
     /// No access.
     Nothing,
-    /// The caller may access the path as a directory, but not as a key. The path must therefore be a directory or not
-    /// exist yet. For example, the pattern `/a/*` gives this level of access to a request for `/a/`: it covers the
-    /// contents of a directory `/a`, but not a key named `/a`.
+    /// The caller may access the path only if it is a directory or does not exist yet. For example, the pattern `/a/*`
+    /// gives this level to a request for `/a/`. That pattern covers the contents of a directory `/a`, but not a key
+    /// named `/a`.
     Directory,
     /// The caller may access the path, no matter whether it is a key or a directory.
     Anything,
@@ -129,11 +129,13 @@ impl V2AuthStore {
     }
 }
 
-/// The names of the roles that the caller of a v2 request holds. The key patterns of those roles are not included.
+/// The names of the roles that the caller of a v2 request holds.
 ///
-/// With `--v2-auth=receiver`, the member that receives a request authorises it in two steps. First it looks up these
-/// role names. Later it checks the request against the key patterns of the roles. As in etcd, each step uses the
-/// member's latest state, so the two steps may see different states.
+/// With `--v2-auth=receiver`, the member that receives a request authorises it in two steps:
+/// 1. It looks up the caller's role names, which gives a value of this type.
+/// 2. It looks up the key patterns of those roles, and checks the request against them.
+///
+/// As in etcd, each step uses the member's latest state, so the two steps may see different states.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum V2CallerRoleNames {
     /// The caller may access all keys, because it is an admin or auth is disabled.
@@ -162,12 +164,16 @@ impl V2State {
         })
     }
 
-    /// Whether a caller who holds `caller_roles` is allowed to read the v2 keys in `scope`.
+    /// Whether a caller who holds `caller_roles` may read the v2 keys in `scope`. This is the check for
+    /// `--v2-auth=receiver`, where the caller's role names were looked up earlier. The key patterns of the roles come
+    /// from this state.
     pub fn lets_read(&self, caller_roles: &V2CallerRoleNames, scope: &V2KeyScope) -> bool {
         self.may_read(&self.access_of(caller_roles), scope)
     }
 
-    /// Whether a caller who holds `caller_roles` is allowed to make the v2 write `write`.
+    /// Whether a caller who holds `caller_roles` may make the v2 write `write`. This is the check for
+    /// `--v2-auth=receiver`, where the caller's role names were looked up earlier. The key patterns of the roles come
+    /// from this state.
     pub fn lets_write(&self, caller_roles: &V2CallerRoleNames, write: &KeyWrite) -> bool {
         self.may_write(&self.access_of(caller_roles), write)
     }
@@ -188,9 +194,8 @@ impl V2State {
         }
     }
 
-    /// Whether a caller with the given `access` may make the v2 write `write`. A caller who has access only to the
-    /// contents of a directory may create and delete that directory. Such a caller may not write a key at the
-    /// directory's own path.
+    /// Whether a caller with the given `access` may make the v2 write `write`. A pattern such as `/a/*` allows creating
+    /// and deleting the directory `/a`, but not writing a key named `/a`.
     pub(super) fn may_write(&self, access: &V2KeyAccess<'_>, write: &KeyWrite) -> bool {
         match access.write_level(&write.scope()) {
             V2AccessLevel::Nothing => false,

@@ -20,12 +20,14 @@ pub(super) struct V2AuthStore {
     pub(super) roles: OrdMap<RoleName, Role>,
 }
 
-/// The writes and the response that a v2 auth change will produce.
+/// A planned change to the users, roles or auth status of etcd's v2 API. The change has been validated, but not applied
+/// yet. The plan holds the writes that carry out the change, and the response for the client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthChangePlan {
-    /// Writes that carry out the change.
+    /// Writes that carry out the planned auth change. Each one stores or deletes a v2 user or role, or enables or
+    /// disables v2 auth.
     pub writes: Vec<V2AuthStoreWrite>,
-    /// Response for the client.
+    /// The response that the client receives once the planned auth change has been applied.
     pub answer: AuthChangeResponse,
 }
 

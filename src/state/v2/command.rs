@@ -52,9 +52,9 @@ pub enum Op {
     Expire(i64),
     /// Changes a v2 user, changes a v2 role, or enables or disables v2 auth.
     Change(AuthChange),
-    /// Stores changes to v2 users and roles that are already validated and computed. With `--v2-auth=receiver`, the
-    /// member that received the request computes these writes from its local state before it proposes them. As in etcd,
-    /// they overwrite any change that was applied in the meantime.
+    /// Writes v2 users and roles without validating the change again. This operation is used with `--v2-auth=receiver`:
+    /// the member that receives a request validates it and computes the writes before it proposes them. As in etcd, the
+    /// writes overwrite any change that was applied in the meantime.
     Store(Vec<V2AuthStoreWrite>),
 }
 

@@ -70,9 +70,10 @@ impl V2EventHistory {
     }
 }
 
-/// Whether a watch on `scope` should receive `event`. Every watch receives the changes of the watched path itself. It
-/// also receives the removal of any directory above that path. A recursive watch additionally receives the changes of
-/// the path's descendants, unless they are hidden (their names start with `_`).
+/// Whether a watch on `scope` should receive `event`. A watch receives:
+/// - changes of the watched path itself;
+/// - the removal of any directory above that path;
+/// - if the watch is recursive, changes below that path, except to hidden nodes (names that start with `_`).
 fn matches_watch(event: &V2KeyEvent, scope: &V2KeyScope) -> bool {
     let V2KeyScope {
         path, recursive, ..

@@ -104,8 +104,8 @@ impl V2KeyEvent {
 pub struct User {
     /// Hash of the user's password.
     pub password: PasswordHash,
-    /// The v2 index (change sequence number) at which the password was set. When a request is applied, this index
-    /// reveals whether the request was authenticated with an earlier password.
+    /// The v2 index (change sequence number) at which the password was set. A request carries this index from its
+    /// password check. If the index differs when the request is applied, the password has changed in between.
     pub password_index: u64,
     /// Names of the user's roles. A name may refer to a role that does not exist. `None` means that the list has never
     /// been set. Responses to clients distinguish that case from an empty list.

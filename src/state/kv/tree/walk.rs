@@ -71,9 +71,9 @@ impl KeyTree {
 
     /// Counts the keys of `range` that existed at `revision`. The range must not be empty.
     ///
-    /// The callback `was_alive` decides whether one key existed at `revision`. It is called only for the keys in two
-    /// kinds of leaves: leaves that have changed since `revision`, and leaves at either end of the range. For all other
-    /// leaves, the counts stored in the tree are used.
+    /// Most leaves are not scanned, because the tree stores their key counts. A leaf is scanned only if it has changed
+    /// since `revision` or lies at either end of the range. For each key in such a leaf, the callback `was_alive` says
+    /// whether the key existed at `revision`.
     pub(in crate::state) fn count(
         &self,
         range: &KeyRange,
@@ -94,7 +94,7 @@ impl KeyTree {
         tombstones
     }
 
-    /// Calls `visit` for each key that is in a leaf with at least one tombstone. All other leaves are skipped. The keys
+    /// Calls `visit` for each key that shares a leaf with a tombstone, including the tombstones themselves. The keys
     /// are visited in order, beginning at `start`. The scan stops early if `visit` returns `Break`.
     pub(in crate::state) fn visit_near_tombstones(
         &self,
