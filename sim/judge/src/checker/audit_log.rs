@@ -67,8 +67,8 @@ struct MemberAuditEvents<'h> {
     /// The increases of the member's applied index, oldest first. An increase that a crash undid is not listed.
     advances: Vec<AppliedIndexAdvance>,
     has_had_disk_fault: bool,
-    /// Ranges of log indices whose audit records are allowed to be missing. After a disk fault, the member synced these
-    /// entries to its store although it could not sync their audit records.
+    /// Ranges of log indices whose audit records are allowed to be missing. The member had suffered a disk fault, and
+    /// reported that it made these entries durable without being able to sync their audit records.
     excused: Vec<RangeInclusive<u64>>,
     lines: Vec<&'h str>,
     /// The history event that records the last lines of the member's audit log, as `(event index, time in

@@ -4,9 +4,11 @@
 use crate::record::{Event, History, HistoryEventKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Time that the checker allows a fault-free cluster for one action, in microseconds. Such actions are committing a log
-/// entry, noticing that a deadline has passed, and notifying a client. The time is far longer than a network round trip
-/// plus a raft tick. A cluster therefore exceeds it only if the action never happens.
+/// Time limit for one action of a fault-free cluster, in microseconds. An action is, for example, committing a log
+/// entry, noticing that a deadline has passed, or notifying a client.
+///
+/// The limit is far longer than a network round trip plus a raft tick. A cluster that exceeds it is therefore stuck,
+/// and not just slow.
 pub(super) const SLACK_US: u64 = 2_000_000;
 
 /// For each kind of fault, the two prefixes that identify its events in a history. An event whose description begins
@@ -58,9 +60,8 @@ const HEAL: &str = "heal";
 /// missing leader.
 #[derive(Debug, Default)]
 pub(super) struct ClusterInstabilityPeriods {
-    /// The intervals in which the cluster was unstable, as `(start, end)` in microseconds, sorted by start. If an
-    /// interval ends before an earlier one does, its `end` is raised to that earlier interval's end. The ends are
-    /// therefore sorted too.
+    /// The intervals in which the cluster was unstable, as `(start, end)` in microseconds, sorted by start. Each `end`
+    /// is raised to the highest `end` among the preceding intervals, so the list is sorted by end too.
     intervals: Vec<(u64, u64)>,
     /// Time of the history's last event, in microseconds.
     end_us: u64,
@@ -130,9 +131,8 @@ impl ClusterInstabilityPeriods {
 #[derive(Debug, Default)]
 struct ClusterStabilityTracker {
     leaders: BTreeSet<u64>,
-    /// Number of active faults for each pair `(kind of fault, affected members)`. The kind is an index into
-    /// [`FAULT_PREFIXES`]. For a disk fault, it is an index into [`DISK_FAULT_TEXTS`] plus the length of
-    /// `FAULT_PREFIXES`.
+    /// Number of active faults for each pair `(kind of fault, affected members)`. The kinds are numbered from 0: first
+    /// the elements of [`FAULT_PREFIXES`], then those of [`DISK_FAULT_TEXTS`].
     faults: BTreeMap<(usize, String), u64>,
     /// Whether the history has reported a fault whose description the checker does not recognise. Such a fault counts
     /// as active until an event reports that all faults have been healed.

@@ -20,9 +20,9 @@ const CHECKPOINT_MIN_TTL_SECS: i64 = 300;
 
 const SECOND_US: u64 = 1_000_000;
 
-/// Lead time that a lease renewal needs, in microseconds. If a client sends a renewal at least this long before the
-/// lease would expire, the renewal must keep the lease alive. For a lease with a TTL of 5 s, etcd's clients send their
-/// renewals more than 3 s before the expiry.
+/// A renewal must keep its lease alive if the client sends it at least this long before the lease would expire. The
+/// value is in microseconds. For comparison, etcd's clients renew a lease with a TTL of 5 s more than 3 s before it
+/// would expire.
 const RENEWAL_LEAD_US: u64 = 3_000_000;
 
 /// Checks the timing of lease expiries in the replayed part of the log.

@@ -24,13 +24,13 @@ pub(super) struct RejectedCallChecker {
     by_first_index: BTreeMap<u64, Vec<u64>>,
     /// Call numbers of the rejected calls. The map's key is the highest log index whose state the call may have seen.
     by_last_index: BTreeMap<u64, Vec<u64>>,
-    /// The rejected calls whose error the checker has not been able to justify yet, by call number. An error is
-    /// justified once the log replay reaches a state in which the error is correct. A call is listed only while the
-    /// replay is at a state that the call may have seen.
+    /// The rejected calls that still lack a state in which their error is correct, by call number.
+    ///
+    /// A call is added when the log replay reaches the first state that the call may have seen. It is removed once a
+    /// state justifies its error, or after the last state that it may have seen.
     unjustified: BTreeMap<u64, Refusal>,
-    /// Two counters of the reference model, as they were when the calls in `unjustified` were last checked. The first
-    /// counts auth changes, and the second counts invalidated tokens. Most errors need to be checked again only after
-    /// one of these counters has changed.
+    /// The reference model's `(number of auth changes, number of invalidated tokens)` when the errors of the calls in
+    /// `unjustified` were last checked. Most errors need another check only after one of these numbers has changed.
     last_checked: (u64, u64),
 }
 

@@ -14,19 +14,20 @@ use std::collections::BTreeMap;
 /// Inclusive range of log indices that a serializable read may have been served from.
 #[derive(Clone, Copy, Debug, Default)]
 struct CandidateLogIndexRange {
-    /// Lowest log index from which the read may have been served. It is the larger of two lower bounds. First, reads on
-    /// one member are monotonic, so the read cannot be older than what the member had served before. Second, the member
-    /// has no state older than the applied index that it found on disk when it started.
+    /// Lowest log index from which the read may have been served. It is the larger of two lower bounds:
+    /// - The highest index that the member had served before, because reads on one member never go back in time.
+    /// - The applied index that the member had on disk when it started, because it has no older state.
     low: u64,
     /// Highest index that the member had applied when the call returned.
     high: u64,
 }
 
-/// Checks the serializable reads in `mismatches` a second time. The response of each read did not match the state at
-/// the log index that the member reported for it.
+/// Decides whether the serializable reads in `mismatches` are violations. The response of each of these reads did not
+/// match the state at the log index that the member reported for it.
 ///
-/// The function tries the other log indices from which the member was allowed to serve the read. If one of them
-/// matches, the member reported a wrong index, and the result is `Undecided`. If none matches, the read is a violation.
+/// The function tries the other log indices from which the member was allowed to serve the read:
+/// - If one of them matches, the member only reported a wrong index, and the result is `Undecided`.
+/// - If none matches, the read is a violation.
 pub(super) fn recheck(
     evidence: &IndexedHistory<'_>,
     mismatches: BTreeMap<u64, PropertyViolation>,

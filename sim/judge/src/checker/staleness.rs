@@ -25,10 +25,10 @@ pub struct RevokedAccessStats {
     /// Longest time for which revoked access stayed usable, in milliseconds. The time starts when the revocation is
     /// acknowledged. It ends when a client sends a read that still succeeds with the revoked access.
     pub max_ms: u64,
-    /// Largest number of log entries for which revoked access stayed usable.
+    /// Longest period for which revoked access stayed usable, measured in log entries.
     ///
-    /// For each read that succeeded with revoked access, the checker takes the highest applied index of any member when
-    /// the read was sent. It subtracts the log index of the revocation. This field holds the largest difference.
+    /// The period starts at the log index of the revocation. It ends at the highest index that any member had applied
+    /// when a client sent a read that still succeeded with the revoked access.
     pub max_entries: u64,
     /// Number of serializable reads that succeeded although the caller's access had already been revoked.
     pub calls: u64,
@@ -90,8 +90,8 @@ pub(super) fn measure(
     staleness
 }
 
-/// Returns how the highest log index that was acknowledged to any client grew over time. The list has one element for
-/// each response that raised this index. An element holds the time of the response, in microseconds, and the new index.
+/// Returns a `(time in microseconds, log index)` pair for each response that acknowledged a higher log index than all
+/// earlier responses did.
 fn acknowledged_indices(evidence: &IndexedHistory<'_>) -> Vec<(u64, u64)> {
     let mut answered: Vec<(u64, u64)> = Vec::new();
     for Event { at_us, what } in &evidence.history.events {

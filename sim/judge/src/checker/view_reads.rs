@@ -34,9 +34,9 @@ pub(super) struct ReadResponseChecker {
     /// Call numbers of the linearizable calls that were answered from a stale state. The map's key is the lowest log
     /// index whose state the call was allowed to see.
     outdated: BTreeMap<u64, Vec<u64>>,
-    /// Call numbers of the serializable reads that were served by a lagging member. Such a read did not see a log entry
-    /// that the cluster had acknowledged before the read was sent. The map's key is the highest log index that had been
-    /// acknowledged at that time.
+    /// Call numbers of the serializable reads that a lagging member served from a stale state. The map's key is the
+    /// highest log index that had been acknowledged to any client when the read was sent. The read did not see the
+    /// entry at that index.
     lagging: BTreeMap<u64, Vec<u64>>,
     /// Serializable reads whose response looks wrong, by call number. The response does not match the state at the log
     /// index that the member reported for the read.
@@ -123,8 +123,9 @@ impl ReadResponseChecker {
     /// Checks reads against one state of the reference model. `indices` is the range of log indices that have this
     /// state.
     ///
-    /// Two groups of calls are checked. The calls in the first group were answered from this state. The calls in the
-    /// second group should have seen this state, but were answered from an older one.
+    /// Two groups of reads are checked:
+    /// - reads that were answered from this state;
+    /// - reads that should have seen this state, but were answered from an older one.
     pub(super) fn visit_state(
         &mut self,
         pass: &RaftLogReplayState<'_>,

@@ -97,9 +97,10 @@ impl AuthStateTimeline {
     }
 }
 
-/// Returns the numbers of the GrantPermission calls after which etcd may keep a role's old permission for a key range
-/// as well as the new one. This can happen if the role was granted the same range before, and was also granted a
-/// different range with the same first key.
+/// Returns the numbers of the GrantPermission calls for which etcd may keep the role's old permission next to the new
+/// one, instead of replacing it. This can happen if earlier calls granted the role both of these:
+/// - the same key range;
+/// - a different key range with the same first key.
 pub(super) fn repeated_grants(calls: &BTreeMap<u64, Call<'_>>) -> BTreeSet<u64> {
     let grants = calls.values().filter_map(|call| match call.op {
         Op::GrantPermission { role, grant } if !call.is_refused() => Some((call, role, grant)),
@@ -137,8 +138,10 @@ fn is_auth_change(op: &Op) -> bool {
     )
 }
 
-/// Returns the auth changes that `op` may amount to. Normally this is only `op` itself. If `is_additive` is true, `op`
-/// is a grant that may leave an earlier permission in place, so a grant of both read and write access is returned too.
+/// Returns the possible effects of the auth change `op`, each as an operation. Normally the only one is `op` itself.
+///
+/// `is_additive` means that `op` is a grant that may add to the role's earlier permission on the same range, instead of
+/// replacing it. A grant of both read and write access is then a second possible effect.
 fn possible_effects(op: &Op, is_additive: bool) -> Vec<Op> {
     let mut effects = vec![op.clone()];
     if is_additive && let Op::GrantPermission { role, grant } = op {

@@ -9,8 +9,8 @@ use std::fmt;
 /// Event index that stands for "after the end of the history".
 pub(super) const NEVER: usize = usize::MAX;
 
-/// An interval of a history, given by two event indices. It starts just after the event `from` and ends just before the
-/// event `to`.
+/// An interval between two events of a history. `from` and `to` are positions in the history's list of events, not raft
+/// log indices. The interval excludes both of these events.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct HistoryIndexRange {
     pub(super) from: usize,

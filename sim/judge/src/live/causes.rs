@@ -16,8 +16,8 @@ pub(super) struct ViolationCause {
 }
 
 impl ViolationCause {
-    /// Returns a copy of this cause with a new `impact`: `UnauthorisedWrite` if `is_write` is true, and `DataDisclosed`
-    /// otherwise.
+    /// Returns a copy of this cause whose `impact` matches the kind of access that was wrongly allowed:
+    /// `UnauthorisedWrite` if `is_write` is true, and `DataDisclosed` otherwise.
     pub(super) fn for_access(self, is_write: bool) -> ViolationCause {
         let impact = if is_write {
             ViolationImpact::UnauthorisedWrite

@@ -20,12 +20,16 @@ use std::collections::{BTreeMap, BTreeSet};
 /// afterwards, uses these results.
 #[derive(Default)]
 pub(super) struct AuthorisationCheckResults {
-    /// Numbers of the calls whose token and permissions the linearization search must not check. The server's decision
-    /// to allow or deny such a call has already been reported as wrong, or the rule set may tolerate it.
+    /// Numbers of the calls whose token and permissions the later linearizability check must skip. A call is listed for
+    /// one of two reasons:
+    /// - It has already been reported as wrongly allowed or wrongly denied.
+    /// - The selected rules (etcd's or Gatehouse's) may tolerate the server's decision on it.
     pub(super) settled: BTreeSet<u64>,
     /// The calls that may have been executed without permission, keyed by call number. The server did not reject these
-    /// calls, although each was forbidden in at least one auth state that was possible at the time. The value is the
-    /// cause to report if the linearization search proves that the call lacked permission.
+    /// calls, but at least one auth state that was possible at the time forbids each of them.
+    ///
+    /// The value is the violation cause to report if the later linearizability check proves that the permission was
+    /// missing.
     pub(super) suspects: BTreeMap<u64, ViolationCause>,
     /// Numbers of the lock and election calls that were denied before they could write their key.
     pub(super) denied_outright: BTreeSet<u64>,
@@ -54,8 +58,8 @@ pub(super) fn check(
     decisions
 }
 
-/// The reason why a call must be denied in a given auth state. Values are ordered like the auth checks: the later the
-/// check that fails, the greater the value.
+/// The reason why a call must be denied in a given auth state. The variants are in the order in which a server makes
+/// its auth checks, so a greater value means that the caller passed more checks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum DenialReason {
     NoValidToken,
@@ -69,7 +73,7 @@ struct AuthDecisionCheck<'e, 'h> {
     indexed: &'e IndexedHistory<'h>,
     call: &'e Call<'h>,
     category: CallAuthorisationCategory,
-    /// The interval of the history that bounds how stale the member's auth state can be. If the member that handles the
+    /// The interval of the history from which a lagging member's auth state may date. If the member that handles the
     /// call lags, it may use any auth state that the cluster had during this interval.
     lagging: HistoryIndexRange,
     /// The interval of the history against which the call is authorised. Under both etcd's and Gatehouse's rules, the
@@ -329,8 +333,10 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         )
     }
 
-    /// Returns whether the call is allowed if its token is checked against the outdated state of a lagging member. The
-    /// token's user must still have had the `needed` permissions at some moment during the call.
+    /// Returns whether a stale token check on a lagging member can explain why the call was allowed. Two conditions
+    /// must hold:
+    /// - The token may be valid in an auth state that the lagging member may still have had.
+    /// - The token's user may have had the `needed` permissions at some moment during the call.
     fn is_allowed_with_lagging_token(&self, needed: &[RequiredPermission<'_>]) -> bool {
         self.indexed.token(self.call).is_some_and(|token| {
             let is_permitted = |state| {
@@ -344,11 +350,11 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         })
     }
 
-    /// Returns why the call must be denied, if every auth state that was possible during `interval` denies it. Returns
-    /// `None` if some state may allow the call.
+    /// Returns why the call must be denied, or `None` if some auth state that was possible during `interval` allows it.
     ///
-    /// The tuple holds the reason for the denial, the auth state to which that reason applies, and the permissions that
-    /// the call needs. Of all possible states, the one in which the caller passes the most checks is chosen.
+    /// The possible states may deny the call for different reasons. The method picks the state in which the caller
+    /// passes the most auth checks. It returns the reason for the denial in that state, the state itself, and the
+    /// permissions that the call needs.
     fn certain_denial(
         &self,
         interval: HistoryIndexRange,
@@ -365,11 +371,10 @@ impl<'e, 'h> AuthDecisionCheck<'e, 'h> {
         Some((denial, state, needed))
     }
 
-    /// Checks whether the call may have lacked permission. If so, returns the cause to report in case a later check
-    /// proves the violation.
+    /// Returns a violation cause if at least one auth state that was possible during the call denies the call. This is
+    /// only a suspicion. The cause is reported only if a later check proves that the call lacked permission.
     ///
-    /// Returns `None` if the call is allowed in every auth state that was possible while it ran. Also returns `None`
-    /// for calls other than key-value calls and auth calls.
+    /// Only key-value calls and calls to the Auth API are examined. The result is `None` for all other calls.
     fn possible_denial(&self) -> Option<ViolationCause> {
         if !self.needs_current_state() {
             return None;

@@ -8,7 +8,8 @@ use crate::record::{Failure, History, RuleSet};
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Collects the results of the checks of one history: the violations, and the counts of tolerated deviations.
+/// Collects the results of checking one history. These are the violations, and a count for each questionable server
+/// behaviour that the selected rules (etcd's or Gatehouse's) tolerate.
 pub(super) struct FindingCollector {
     pub(super) rules: RuleSet,
     by_signature: BTreeMap<&'static str, Finding>,
@@ -84,7 +85,7 @@ impl FindingCollector {
         self.undecided.get_or_insert(verdict);
     }
 
-    /// Records that `call` cannot be checked. `reason` follows the call's description in the verdict's sentence.
+    /// Records that `call` cannot be checked. The verdict's message is a description of the call followed by `reason`.
     pub(super) fn add_uncheckable(&mut self, call: &Call<'_>, reason: &str) {
         self.add_undecided(Verdict {
             kind: VerdictKind::Undecided,
@@ -120,8 +121,8 @@ impl FindingCollector {
     }
 }
 
-/// Returns the failure that is recorded at the end of `history`, if that failure is that the members held different
-/// states after the run.
+/// Returns the failure recorded at the end of `history`, but only if it says that the members ended the run with
+/// different states.
 pub(super) fn disagreement(history: &History) -> Option<&Failure> {
     let failure = history.end()?.err()?;
     let is_disagreement = failure.property == causes::MEMBERS_DISAGREE.property;

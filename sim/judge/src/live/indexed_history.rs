@@ -33,8 +33,8 @@ pub(super) struct SimpleToken<'h> {
     /// The epochs that the user may have had when the token was issued. An epoch is a number that changes whenever the
     /// user's tokens become invalid, for example at a password change.
     ///
-    /// The set is empty if the login should have failed. The linearization search reports that login as a violation, so
-    /// the other checks let a server either accept or reject the token.
+    /// The set is empty if the login should have failed. The linearizability check reports such a login. Later calls
+    /// with its token are not reported, whether the server accepts or rejects the token.
     epochs: BTreeSet<u64>,
 }
 
@@ -129,7 +129,7 @@ impl<'h> IndexedHistory<'h> {
         })
     }
 
-    /// Returns whether the member of `call` was down at some time since the login that issued the call's token.
+    /// Returns whether the member that handles `call` has been down at any time since the call's token was issued.
     pub(super) fn has_restarted_since_login(&self, call: &Call<'_>) -> bool {
         self.token(call).is_some_and(|token| {
             let mut outages = self.outages.iter();
@@ -139,11 +139,11 @@ impl<'h> IndexedHistory<'h> {
         })
     }
 
-    /// Returns the interval of the history that bounds how stale the member that handles `call` can be. The member may
-    /// be in any state that the cluster had during this interval.
+    /// Returns the interval of the history from which the state of a lagging member may date, for the member that
+    /// handles `call`. That member may be in any state that the cluster had during this interval.
     ///
-    /// A member must catch up with the cluster to answer a linearizable call. The interval therefore starts at the send
-    /// time of the latest linearizable call that the member answered before `call`. The interval ends with `call`.
+    /// The interval starts at the send time of the last linearizable call that the member answered before `call`. The
+    /// member had to catch up with the cluster to answer that call. The interval ends when `call` ends.
     pub(super) fn lagging_interval(&self, call: &Call<'_>) -> HistoryIndexRange {
         let is_linearizable = |op: &Op| {
             let category = CallAuthorisationCategory::of(op);

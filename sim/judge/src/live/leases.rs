@@ -10,8 +10,11 @@ use crate::record::{Op, Reply, ReturnedKeyValue, place_key};
 use crate::text::Text;
 use crate::words;
 
-/// Looks for a call whose use of a lease makes the history impossible to check from the clients' responses alone. An
-/// example is the grant of a lease that may have expired. Returns the call and the reason.
+/// Looks for a call that makes the history impossible to check from the clients' responses alone. Returns the call and
+/// the reason.
+///
+/// Only calls that use leases are examined. An example is a LeaseGrant whose lease may have expired during the history,
+/// because clients cannot see when a lease expires.
 pub(super) fn find_uncheckable<'h>(
     indexed: &IndexedHistory<'h>,
 ) -> Option<(Call<'h>, &'static str)> {
@@ -128,7 +131,8 @@ fn check_listed_keys(
     }
 }
 
-/// Checks that `pair`, which the linearizable read `call` returned, was not attached to a lease that had been revoked.
+/// Checks that the linearizable read `call` did not return a key whose lease had already been revoked. `pair` is one of
+/// the key-value pairs that the read returned.
 fn check_not_revoked(
     indexed: &IndexedHistory<'_>,
     call: &Call<'_>,

@@ -17,8 +17,10 @@ use crate::text::Text;
 use crate::verdict::{Verdict, VerdictKind};
 use std::collections::BTreeSet;
 
-/// Checks that the history is linearizable. If the server's decision to allow or deny a call has already been reported
-/// or tolerated, that decision is not checked again.
+/// Checks that the history is linearizable.
+///
+/// An earlier check has already judged whether the server was right to allow or deny each call. If `decisions` marks a
+/// call as settled by that check, the call's token and permissions are not checked again.
 pub(super) fn check(
     indexed: &IndexedHistory<'_>,
     decisions: &AuthorisationCheckResults,
@@ -69,9 +71,10 @@ pub(super) fn check(
     }
 }
 
-/// Returns whether `call` must be left out of the linearization search. This is the case if the call's response depends
-/// on something that the search does not check, such as a lease. Pass true for `is_authorised` if the search does not
-/// check the call's token and permissions.
+/// Returns whether `call` must be left out of the search for a linearization. A call is left out if its response
+/// depends on something that the search does not check, such as a lease.
+///
+/// `is_authorised` means that the search takes the call's token and permissions as valid, without checking them.
 fn is_left_out(call: &Call<'_>, is_authorised: bool) -> bool {
     match call.op {
         Op::RoleGet { .. } => is_authorised,
@@ -181,13 +184,14 @@ fn stand_ins(indexed: &IndexedHistory<'_>, call: &Call<'_>) -> Vec<Op> {
     stand_ins.collect()
 }
 
-/// Looks for a call that ran without permission, in a history that is not linearizable. Returns the cause of violation
-/// to report for that call.
+/// Tries to explain a non-linearizable history by a call that ran without permission. Returns the cause to report for
+/// that call, or `None` if no such call is found.
 ///
-/// `decisions.suspects` lists the calls that may have lacked permission. This function exempts these calls from the
-/// auth check, adding one call at a time, until the history becomes linearizable. It blames the call that was added
-/// last. A server's missing permission check is thus reported with the same cause even if the call raced with an auth
-/// change or lost its response.
+/// `decisions.suspects` lists the calls that may have lacked permission. The function turns off the auth check for the
+/// first suspect, then also for the second, and so on. It blames the suspect at which the history becomes linearizable.
+///
+/// This way, a permission check that the server lacks is always reported with the same cause. That holds even if the
+/// call raced with an auth change or lost its response.
 fn blame_suspect(
     history: &History,
     assumptions: &LinearizationSearchAssumptions,

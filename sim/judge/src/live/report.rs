@@ -14,8 +14,8 @@ pub struct Report {
     pub verdict: Verdict,
     /// The violations that were found, one for each cause, with the most severe first.
     pub findings: Vec<Finding>,
-    /// For each deviation that the rule set tolerates, the number of calls that showed it. Deviations that no call
-    /// showed are left out.
+    /// Counts of the server behaviours that were seen and that only the selected rules (etcd's or Gatehouse's)
+    /// tolerate. Each value is the number of calls that showed the behaviour, and is never 0.
     pub tolerated: BTreeMap<ToleratedServerBehaviour, u64>,
 }
 

@@ -66,8 +66,8 @@ impl CallAuthorisationCategory {
 #[derive(Clone, Debug)]
 pub(super) struct RequiredPermission<'h> {
     pub(super) cause: ViolationCause,
-    /// Number of the call that attached this permission's key to a lease. It is set only if the permission is needed
-    /// because the checked call uses that lease.
+    /// Set if the call needs this permission only because it uses a lease to which the key is attached. The value is
+    /// the number of the call that attached the key.
     pub(super) attached_by: Option<u64>,
     permission: Permission<'h>,
 }
@@ -79,7 +79,8 @@ enum Permission<'h> {
         key: Text,
         range_end: Text,
     },
-    /// The caller needs a role that allows the given operation. Usually only the role `root` does.
+    /// The caller needs a role that allows this operation, rather than a permission on keys. For most such operations,
+    /// this must be the role `root`.
     Role(&'h Op),
 }
 
@@ -128,9 +129,10 @@ impl fmt::Display for RequiredPermission<'_> {
     }
 }
 
-/// Sort order of the extra permissions that a call needs for its options or parts, such as `prev_kv` or a nested
-/// transaction. Each element is the cause that is reported if a server does not check that permission. A call's basic
-/// permissions sort before all of these.
+/// The order in which a call's extra permissions are listed, after its basic permissions. An extra permission is needed
+/// only for an option or a part of the call, such as `prev_kv` or a nested transaction.
+///
+/// Each extra permission is represented here by the violation cause to report if a server does not check it.
 const OPTION_ORDER: [ViolationCause; 6] = [
     causes::PREV_KV,
     causes::PUT_LEASE,
@@ -142,9 +144,9 @@ const OPTION_ORDER: [ViolationCause; 6] = [
 
 /// Returns the permissions that `op` needs. `leased` lists the keys that are attached to leases.
 ///
-/// The call's basic permissions come first, and those for options such as `prev_kv` come after them. If a caller lacks
-/// several permissions, the first one determines the reported cause. The reason is that a server which skips the basic
-/// check also skips the check of an option, but not the other way round.
+/// The order matters: a violation is attributed to the first permission that the caller lacks. The call's basic
+/// permissions come before those for options such as `prev_kv`. A server that skips the basic check also skips the
+/// checks of the options, so the basic check is the one to blame.
 pub(super) fn of<'h>(op: &'h Op, leased: &[LeasedKey]) -> Vec<RequiredPermission<'h>> {
     let mut list = RequiredPermissionList {
         leased,

@@ -36,8 +36,8 @@ pub enum ToleratedServerBehaviour {
     RootRoleListsStoredGrants,
 }
 
-/// The definition of the rule sets. Each row holds a server behaviour, the rule sets that tolerate this behaviour, and
-/// a description of the behaviour for users.
+/// Defines the rule sets, etcd's and Gatehouse's, by which a history can be checked. Each row holds a server behaviour,
+/// the rule sets that tolerate it, and a description for users.
 const TABLE: [(ToleratedServerBehaviour, &[RuleSet], &str); 10] = [
     (
         ToleratedServerBehaviour::OldAuthRevision,

@@ -120,9 +120,10 @@ impl<'h> PossibleWrites<'h> {
 }
 
 impl PossibleWrite<'_> {
-    /// Returns the interval of the history in which the write may have happened. The interval ends with the call's
-    /// response only if the call succeeded, and otherwise never ends. For example, a member deletes the key of a failed
-    /// Lock or Campaign call in the background, after the call has returned.
+    /// Returns the interval of the history in which the write may have happened.
+    ///
+    /// If the call succeeded, the interval ends with its response. Otherwise the interval never ends, because the write
+    /// may come later. For example, a member deletes the key of a failed Lock call after the call has returned.
     pub(super) fn interval(&self) -> HistoryIndexRange {
         HistoryIndexRange {
             from: self.call.sent,
@@ -177,9 +178,9 @@ fn add_effects(op: &Op, reply: Option<&Reply>, effects: &mut Vec<KeyOrLeaseMutat
     }
 }
 
-/// Returns the writes that a lock or election call may have made to the key that represents its caller in the queue of
-/// waiters. A Lock or Campaign call can be rejected after it has written that key, so such a call may have written even
-/// if it was rejected.
+/// Returns the writes that a lock or election call may have made to its caller's key in the queue of waiters.
+///
+/// Even a rejected Lock or Campaign call may have written this key, because the rejection can come after the write.
 fn queue_effects(call: &Call<'_>) -> Vec<KeyOrLeaseMutation> {
     let (name, lease, value) = match call.op {
         Op::Lock { name, lease } | Op::Unlock { name, lease } | Op::Resign { name, lease, .. } => {

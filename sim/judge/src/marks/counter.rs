@@ -9,8 +9,8 @@ use crate::record::{
 use crate::text::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Minimum number of writes that one user must have in flight when the user loses a permission, for the coverage point
-/// [`CoveragePoint::RevokeWithEightWritesInFlight`] to count.
+/// Threshold of the coverage point [`CoveragePoint::RevokeWithEightWritesInFlight`]. A user must lose a permission
+/// while at least this many of the user's writes are in flight.
 const WRITES_IN_FLIGHT: usize = 8;
 
 /// A client call, together with the facts that the coverage counter needs about it. An example of such a fact is which
@@ -323,9 +323,9 @@ impl<'h> CoverageCounter<'h> {
         }
     }
 
-    /// Counts the coverage point that a `lease-expire` log entry reaches, if any. There are two such coverage points.
-    /// In the first, the expiry deleted keys. In the second, the expiry had no effect, because the lease was renewed
-    /// after the entry was proposed.
+    /// Counts a coverage point for a `lease-expire` log entry in either of these cases:
+    /// - The expiry deleted keys.
+    /// - The expiry had no effect, because the lease was renewed after the entry was proposed.
     fn on_lease_expiry(&mut self, note: &LeaseExpiryDetails, kv_revision: i64) {
         let renewed = self.leases.get(&note.lease);
         if renewed.is_some_and(|renewed| *renewed > note.renewed_index) {

@@ -1,7 +1,7 @@
 //! The coverage points and their names.
 
-/// A coverage point, which is a rare situation that tests should exercise. The simulator counts how often each of these
-/// situations occurs in a run. Test plans and reports call coverage points "marks", hence the name of this type.
+/// A rare situation that tests should exercise. The simulator counts how often each one occurs in a run. The
+/// simulator's plan files and reports call coverage points "marks".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CoveragePoint {
     /// A login was retried because its user was modified while the password was being verified.

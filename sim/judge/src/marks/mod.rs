@@ -23,11 +23,11 @@ use std::collections::BTreeMap;
 
 pub use crate::deprecated::marks_aliases::*;
 
-/// Counts that show which rare situations a simulation run reached, and how often.
+/// Counts how often a simulation run reached each rare situation, keyed by name. A name denotes one of two things:
+/// - a coverage point, which is a rare situation that tests should exercise;
+/// - a delay window, which is a place in the server's code where the simulator can inject a delay.
 ///
-/// Each key is the name of a coverage point or of a delay window. A coverage point is a rare situation that tests
-/// should exercise. A delay window is a place in the server's code where the simulator can add a delay. Names with a
-/// count of zero are included, so that a report can show them.
+/// Names with a count of zero are included, so that a report can show them.
 pub type CoverageCounts = BTreeMap<String, u64>;
 
 /// Counts how often `history` reaches each coverage point, that is, each rare situation that tests should exercise. The

@@ -408,8 +408,8 @@ impl AuthAccounts {
         }
     }
 
-    /// Records one auth change. It increments both the auth revision and the separate counter of auth changes. Returns
-    /// the new auth revision.
+    /// Increments the auth revision after an auth change, and returns the new value. Also increments the counter that
+    /// [`AuthAccounts::generation`] returns.
     fn advance(&mut self) -> u64 {
         self.generation += 1;
         self.revision += 1;

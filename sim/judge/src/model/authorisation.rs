@@ -46,12 +46,11 @@ impl ReferenceModel {
         }
     }
 
-    /// Whether `op` requires the caller's JWT to claim the current auth revision. If so, a JWT with an older auth
-    /// revision is rejected.
+    /// Whether `op` must be rejected if the caller's JWT claims an outdated auth revision.
+    /// - For a key-value call, a watch, and the Leader and Observe calls, this is always true.
+    /// - For a lease call, it is true only if the call affects attached keys and `user` is not an administrator.
     ///
-    /// Every key-value call requires this. A lease call requires it only if the call affects keys that are attached to
-    /// the lease and the user is not an administrator. `expanded` is `op` with an explicit access added for each of
-    /// those keys.
+    /// `expanded` is `op` with an explicit put or get added for each attached key that it affects.
     fn needs_current_revision(&self, user: &str, op: &Op, expanded: &Op) -> bool {
         match op {
             Op::LeaseGrant { .. }
@@ -79,12 +78,13 @@ fn needs_identity_only(op: &Op) -> bool {
     matches!(op, Op::MemberList { .. } | Op::Alarms {} | Op::Status {})
 }
 
-/// Returns the name of the built-in maintenance role that permits `op`, such as `gatehouse:backup` for Snapshot. A user
-/// with this role may execute `op` without being an administrator. Returns `None` if no such role permits `op`.
+/// Returns the name of the maintenance role that permits `op`, or `None` if there is none. Maintenance roles are
+/// built-in roles that Gatehouse has and etcd does not. Each lets a non-administrator make certain maintenance calls.
+/// For example, `gatehouse:backup` permits Snapshot.
 ///
-/// The model recognises these roles by name alone. An ordinary role cannot have such a name, for two reasons: every
-/// history begins with an empty cluster, and a cluster that does not support these roles yet must refuse to create
-/// them.
+/// The model recognises these roles by name alone, because no ordinary role can have such a name. Every history starts
+/// without roles, and even a cluster that does not support maintenance roles yet must refuse to create a role with one
+/// of their names.
 fn maintenance_role_for(op: &Op) -> Option<&'static str> {
     match op {
         Op::Compact { .. } => Some("gatehouse:compact"),

@@ -16,9 +16,10 @@ pub(super) struct Membership {
     /// Nodes that have an active NOSPACE alarm. A node in this set need not be a member of the cluster, because an
     /// alarm can be raised for any node.
     no_space: OrdSet<u64>,
-    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster. Such an alarm can never be disarmed.
-    /// The alarm belongs to the member id that the node had before it joined. The node gets a new id when it joins, and
-    /// later calls to disarm the alarm use that new id.
+    /// Nodes for which a NOSPACE alarm was raised before they joined the cluster.
+    ///
+    /// Such an alarm can never be disarmed. It is stored under the node's old member id, but the node gets a new id
+    /// when it joins. Later calls to disarm the alarm name the new id, and so do not match it.
     no_space_before_join: OrdSet<u64>,
 }
 

@@ -165,8 +165,8 @@ impl ReferenceModel {
     /// Issues a simple token for a login whose log entry is at `index`. `login` is the call number of the login, and
     /// `user` and `password` are the credentials that it presented.
     ///
-    /// Returns whether the password was correct at some log index from `since` to `index`. `since` is the lowest log
-    /// index at which the member may have verified the password.
+    /// The member may have verified the password at any log index from `since` to `index`. Returns whether the password
+    /// was correct at one of these indices.
     pub(crate) fn issue(
         &mut self,
         index: u64,
@@ -340,11 +340,11 @@ impl ReferenceModel {
             && self.is_of_current_epoch(login)
     }
 
-    /// Whether a token has survived all auth changes since it was issued. `login` is the call number of the login that
-    /// issued the token.
+    /// Whether no auth change has invalidated a token since it was issued. `login` is the call number of the login that
+    /// issued the token. Unlike `is_token_valid`, this method ignores whether the token has expired.
     ///
-    /// Three changes invalidate a token, and so end its "epoch": deleting its user, changing its user's password, and
-    /// disabling auth. The method does not check whether the token has expired.
+    /// Three auth changes invalidate a token: deleting its user, changing its user's password, and disabling auth. The
+    /// period between two such changes is called an epoch.
     fn is_of_current_epoch(&self, login: u64) -> bool {
         let held = self.token(login);
         if held.is_some_and(|token| token.is_certificate) {

@@ -18,24 +18,19 @@ pub(crate) struct IssuedToken {
     pub index: u64,
     /// The cluster's auth revision at the moment when the login that issued the token was applied.
     pub auth_revision: u64,
-    /// The periods in which this token is valid. Each period is called an epoch, and is identified by the auth revision
-    /// at which it started.
+    /// The epochs in which this token is valid. An epoch is a period in which a user's credentials stay the same. A new
+    /// one starts when the user is created, when the user's password changes, and when auth is disabled. Each epoch is
+    /// identified by the auth revision at which it started.
     ///
-    /// A user's credentials stay the same during an epoch. A new epoch starts when the user is created, when the user's
-    /// password changes, and when auth is disabled.
-    ///
-    /// The list can have several elements, because an epoch may end while the token's login is in flight. It holds
-    /// every epoch that overlaps the login, provided that the presented password was correct in that epoch. It does not
-    /// matter in which of them the member really issued the token.
+    /// A login that overlaps such a change may have been verified before or after it. The list therefore holds every
+    /// epoch during the login in which the presented password was correct.
     pub epochs: Vec<u64>,
     /// For a JWT, the auth revision that is stored in its claims. `None` for a simple token or a certificate.
     ///
-    /// The cluster does not store JWTs, so it cannot expire or evict them. A JWT can become invalid because of its own
-    /// claims, such as its expiry time. It also becomes invalid if its user is deleted, if the user's password changes,
-    /// or if auth is disabled.
-    ///
-    /// The `epochs` field is empty for a JWT in two cases: if the JWT was signed outside the cluster, and if the
-    /// checker has not yet replayed the login that issued it.
+    /// A JWT differs from a simple token in these ways:
+    /// - The cluster does not store it, and so cannot expire or evict it. It becomes invalid through its own claims,
+    ///   such as its expiry time, or when its user is deleted, its user's password changes or auth is disabled.
+    /// - Its `epochs` list is empty if it was signed outside the cluster, or if its login has not been replayed yet.
     pub claim: Option<u64>,
     /// Whether this credential is a client certificate. The model never invalidates a certificate, because only the
     /// certificate's issuer can do that.

@@ -15,11 +15,10 @@ pub(super) struct KeyspaceTxn<'a> {
     changed: bool,
 }
 
-/// The branches that one transaction and its nested transactions take.
+/// Records which branch a transaction takes, and which branches its nested transactions take.
 ///
-/// `succeeded` says whether the transaction takes its success branch or its failure branch. `inner` has one element for
-/// each operation in that branch. The element of a nested transaction describes the branches of that transaction. The
-/// element of any other operation is empty.
+/// `succeeded` is true for the success branch. `inner` has one element for each operation of the taken branch. An
+/// element is empty unless its operation is a nested transaction.
 #[derive(Default)]
 struct ExecutedTxnBranches {
     succeeded: bool,

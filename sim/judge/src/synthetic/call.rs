@@ -13,11 +13,9 @@ pub(super) enum CallProcessingStage {
     Sent,
     /// The call is a read. It is waiting until its member has applied the log up to `index`.
     Reading { index: u64 },
-    /// The member has accepted the caller's token or password.
-    ///
-    /// `stamp` records the auth state in which that check was made. For a write, it is the auth revision at which the
-    /// member looked up the token. For a login, it is the user's epoch, a number that changes whenever the user's
-    /// password changes.
+    /// The member has accepted the caller's token or password. `stamp` identifies the auth state at that check:
+    /// - For a write, it is the auth revision at which the member looked up the token.
+    /// - For a login, it is the user's epoch, a number that changes whenever the user's password changes.
     Authenticated { stamp: u64 },
     /// The member has proposed the call to raft, but the call's log entry is not committed yet. `stamp` is an auth
     /// revision that identifies the auth state in which the member checked the token or the password.

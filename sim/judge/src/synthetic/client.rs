@@ -7,8 +7,8 @@ use crate::random::Rng;
 use crate::record::{Op, Reply};
 use crate::text::Text;
 
-/// Number of recent tokens that clients share. A client that uses a shared token picks one of this many most recently
-/// issued tokens, because older tokens are unlikely to be valid.
+/// Number of tokens that the generated clients share. Only the most recently issued tokens are shared, because older
+/// ones are unlikely to be valid.
 const RECENT_TOKENS: usize = 6;
 
 struct FakeClient {

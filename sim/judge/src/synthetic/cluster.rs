@@ -199,11 +199,11 @@ impl<'a> FakeCluster<'a> {
         self.apply_until(member, self.index);
     }
 
-    /// Commits a log entry for the token that the call `login` issued. A random choice decides whether it is a refresh
-    /// entry or an expiry entry.
+    /// Commits either a `token-refresh` or a `token-expire` log entry, chosen at random. `login` is the call number of
+    /// the login that issued the token.
     ///
-    /// An expiry entry never expires the token too early. Either the token's lifetime is really over, or the entry
-    /// carries an outdated refresh count and therefore has no effect.
+    /// The token never expires too early. If its lifetime is not over yet, a `token-expire` entry is made to look as if
+    /// it had been proposed before the token's last refresh. Such an entry has no effect.
     pub(super) fn commit_token_entry(&mut self, login: u64) {
         let token = self.model.token(login).expect("the login issued a token");
         let (login_index, refreshes) = (token.index, token.refreshes);

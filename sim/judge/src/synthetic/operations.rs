@@ -202,9 +202,9 @@ impl SyntheticWorkload {
         }
     }
 
-    /// Chooses which part of the keyspace the next operation of `user` accesses. Returns a role name and a list of
-    /// keys. If the operation is a range read, it reads all keys that start with `/<role>/`. Any other operation uses
-    /// one of the keys in the list.
+    /// Chooses the keys that the next generated operation of `user` may access. Returns two values:
+    /// - a role name, for a range read, which reads all keys that start with `/<role>/`;
+    /// - a list of keys, from which any other operation picks one.
     fn partition(&self, user: Option<usize>, rng: &mut Rng) -> (&Text, &[Text]) {
         if !self.is_partitioned {
             return (&self.roles[0], &self.keys);

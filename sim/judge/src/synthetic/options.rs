@@ -100,12 +100,11 @@ impl HistoryGeneratorOptions {
         }
     }
 
-    /// Returns the options for the histories with which the linearization search is tested. These histories hold only
-    /// the clients' events. Their calls compete for a few users and keys.
+    /// Returns the generator options for testing the linearizability checker. The generated histories hold only the
+    /// clients' events, and their calls compete for a few users and keys.
     ///
-    /// The tests of the search use fixed seeds. Each seed was chosen because its history exercises particular inference
-    /// rules of the search. New seeds must be chosen if these options change, or if the generator consumes its random
-    /// numbers in a different order.
+    /// The tests use fixed seeds, each chosen because its history exercises particular inference rules of that checker.
+    /// Choose new seeds if you change these options, or the order in which the generator draws random numbers.
     pub(crate) fn client_only(
         clients: u64,
         calls: u64,

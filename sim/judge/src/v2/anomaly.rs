@@ -9,8 +9,9 @@ use std::collections::BTreeSet;
 
 /// A known cause of wrong responses from the v2 API.
 ///
-/// The order of the variants matters. To find the cause of a violation, the checker tries to rule out each variant in
-/// turn, from first to last. The anomalies that need the most conditions to occur are declared first.
+/// The order of the variants matters. To diagnose a violation, the checker first assumes all causes. It then drops each
+/// cause that it does not need, in declaration order. Causes that require the most conditions are declared first, so
+/// the diagnosis prefers the simpler causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum V2Anomaly {
     LostChange,
@@ -120,8 +121,8 @@ impl ToleratedAnomalies {
         }
     }
 
-    /// Looks for a tolerated anomaly that explains a member's wrong auth decision on `call`. `permits` is that
-    /// decision: true if the member permitted the call, and false if the member denied it.
+    /// Looks for a known anomaly, such as an outdated password, that explains why a member wrongly permitted or denied
+    /// `call`. Only the anomalies in this set are tried. `permits` is true if the member permitted the call.
     fn cause(&self, state: &V2State, call: &V2Call, permits: bool) -> Option<V2Anomaly> {
         let context = call.context.as_ref()?;
         let stale_views: Vec<&V2AuthState> = state.auth_history.stale_states(context).collect();

@@ -39,8 +39,10 @@ struct V2AuthStateBeforeChange {
     auth: Arc<V2AuthState>,
 }
 
-/// Equality compares only the number of the call that made the change. Comparing the auth states is unnecessary,
-/// because the same changes in the same order always produce the same auth states.
+/// Compares only `change`, the number of the call that made the change, and ignores `auth`.
+///
+/// This is enough because these values are only compared as elements of complete lists of changes. Two lists with the
+/// same call numbers describe the same changes in the same order. Their auth states are therefore equal too.
 impl PartialEq for V2AuthStateBeforeChange {
     fn eq(&self, other: &V2AuthStateBeforeChange) -> bool {
         self.change == other.change
@@ -98,11 +100,10 @@ impl V2AuthHistory {
             .map(|snapshot| &*snapshot.auth)
     }
 
-    /// Returns a copy of the auth state `now` in which the uncertain grants are decided one way. If `has_all` is true,
-    /// the copy has all uncertain grants. If it is false, the copy has none of them.
+    /// Returns a copy of the v2 auth state `now` with either all or none of the uncertain grants. A grant is uncertain
+    /// if a concurrent change to the same user or role may have overwritten it.
     ///
-    /// A grant is uncertain if a concurrent change to the same user or role may have overwritten it. Returns `None` if
-    /// there are no uncertain grants.
+    /// The copy has all of these grants if `has_all` is true. Returns `None` if no grant is uncertain.
     pub(super) fn with_uncertain_grants(
         &self,
         now: &V2AuthState,

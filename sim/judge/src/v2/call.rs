@@ -19,10 +19,10 @@ pub(super) struct V2Call {
 /// sent.
 #[derive(PartialEq)]
 pub(super) struct AuthChangesCompletedBeforeCall {
-    /// Call number of the call that was sent after these auth changes had completed.
+    /// Number of the call that this struct describes. The listed auth changes had completed before it was sent.
     pub(super) call: u64,
-    /// Call numbers of the completed auth changes that were acknowledged by the same member that serves `call`. That
-    /// member must already have applied these changes.
+    /// Call numbers of the auth changes that the member serving `call` must already have applied. That member had
+    /// itself acknowledged these changes before `call` was sent.
     pub(super) on_member: BTreeSet<u64>,
     /// Call numbers of the auth changes that had completed when `call` was sent, regardless of which member
     /// acknowledged them.

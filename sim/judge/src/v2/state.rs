@@ -64,8 +64,8 @@ impl V2State {
         Some(V2Response::Done)
     }
 
-    /// Remembers the auth state from before `call`, if the call changed the auth state. `before` is the state before
-    /// the call, and `self` is the state after it. The old auth state is added to `auth_history`.
+    /// Adds the auth state `before` to `auth_history`, if `call` changed the auth state. `self` must be the state after
+    /// the call.
     pub(super) fn record_auth_change(&mut self, before: &V2State, call: &V2Call) {
         if let Some(context) = &call.context
             && self.auth != before.auth

@@ -55,10 +55,10 @@ pub(crate) fn lost_role(
     losses.get(&(user.into(), role.into())).copied()
 }
 
-/// Computes what the users and roles would be at log index `index` if the server had a particular bug. With this bug, a
-/// user or role that is deleted and then recreated gets its old role assignments back.
+/// Replays the auth changes up to log index `index` with a simulated server bug: a user or role that is deleted and
+/// then recreated gets its old role assignments back.
 ///
-/// Returns those users and roles. Also returns the role assignments that were removed by deleting a user or a role.
+/// Returns the resulting users and roles, and the role assignments that the deletions removed.
 fn accounts_with_inheritance(
     pass: &RaftLogReplayState<'_>,
     index: u64,

@@ -165,8 +165,9 @@ pub(crate) fn no_permission(
 }
 
 /// Builds the part of a violation message which says that `user` had permission for a call. `grant` is the auth change
-/// that gave the permission, if there was one. If there was none and `user` is empty (an anonymous caller), the text
-/// says that the call needs no permission.
+/// that gave the permission, if any.
+///
+/// For an anonymous caller (an empty `user`) without a `grant`, the text says that the call needs no permission.
 pub(crate) fn has_permission(
     pass: &RaftLogReplayState<'_>,
     user: &str,

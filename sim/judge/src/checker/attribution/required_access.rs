@@ -79,12 +79,11 @@ pub(crate) fn lacking(accounts: &AuthAccounts, user: &str, op: &Op) -> Vec<Requi
     of(op).into_iter().filter(lacks).collect()
 }
 
-/// Whether a mistake at a key range boundary would explain why `op` was wrongly allowed. The function looks at the key
-/// ranges that `op` needs and that `user` has no permission for. Each of them must overlap or adjoin a range that the
-/// user was granted.
+/// Whether a mistake at the boundary of a key range could explain why `op` was wrongly allowed. This is the
+/// case if every range that `user` lacks for `op` overlaps or adjoins a range that the user was granted.
 ///
-/// Returns `false` if one of these ranges is in a nested transaction. The likely cause is then a bug in the handling of
-/// nested transactions.
+/// Returns `false` if a lacking range belongs to a nested transaction. The likelier cause is then a bug in the handling
+/// of nested transactions.
 pub(crate) fn is_missing_at_boundary(accounts: &AuthAccounts, user: &str, op: &Op) -> bool {
     let lacking = lacking(accounts, user, op);
     let at_boundary = |need: &RequiredKeyAccess| {

@@ -17,9 +17,10 @@ pub(crate) struct CallLogIndexBounds {
     /// the calls that had returned before this call was sent.
     pub(crate) low: u64,
     /// Lowest log index whose state the call may see if the member answers it without a ReadIndex. It is the smaller of
-    /// two values, both taken when the call was sent. The first is the member's applied index, which can be below `low`
-    /// if the member lags. The second is `low`, the highest acknowledged log index: a member that is ahead of it need
-    /// not show entries that no client has seen yet.
+    /// two values, both taken when the call was sent:
+    /// - The member's applied index. A lagging member cannot show anything newer.
+    /// - `low`, the highest log index that had been acknowledged to a client. Even a member that has applied later
+    ///   entries need not show them, because no client has seen them yet.
     pub(crate) local_low: u64,
     /// Lowest log index from which the member may answer this call without going back in time. This bound applies even
     /// to a serializable call. Two rules each give a lower bound, and this is the larger one:
@@ -54,8 +55,9 @@ pub(crate) struct LogIndexBoundsByCall {
     pub(crate) outdated_reads: BTreeMap<u64, StaleLinearizableRead>,
 }
 
-/// A call's position in the linearization order. A call that has a log entry is positioned at that entry, whose log
-/// index is `index`. A read has no log entry, and is positioned just after the entry at `index`.
+/// A call's position in the linearization order, derived from the raft log.
+/// - A call with a log entry is positioned at that entry, whose log index is `index`.
+/// - A read has no log entry. It is positioned just after `index`, the log index of the state that it read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LinearizationPoint {
     pub(crate) index: u64,
@@ -75,8 +77,7 @@ struct LogIndexHighWaterMarks {
     applied_by: BTreeMap<u64, u64>,
     /// For each member, the highest log index whose state the member has shown to a client in a response.
     served_by: BTreeMap<u64, u64>,
-    /// For each member, how far the cluster had progressed when the member started for the first time. The value is the
-    /// highest log index that had been acknowledged to any client at that moment.
+    /// For each member, the highest log index that had been acknowledged to any client when that member first started.
     joined_at: BTreeMap<u64, u64>,
 }
 

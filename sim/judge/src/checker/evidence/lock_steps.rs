@@ -80,11 +80,12 @@ impl IndexedHistory<'_> {
         sent.unwrap_or(call.invoked)
     }
 
-    /// Whether `call` only removes a client's own key from the queue of waiters of a lock or an election. A member
-    /// makes such a call after the client has stopped waiting, and the client's permissions are not checked for it.
+    /// Whether `call` only deletes its client's own key from the queue of waiters of a lock or an election. A member
+    /// makes such a call after the client has stopped waiting, and does not check the client's permissions for it.
     ///
-    /// The deletion must be conditional on the key's modification revision. That revision must have been written on
-    /// behalf of the same client.
+    /// The key counts as the client's own if both of these hold:
+    /// - The deletion is conditional on the key having a given modification revision.
+    /// - A call on behalf of the same client wrote the key at that revision.
     pub(crate) fn deletes_own_queue_key(&self, call: &ClientCall<'_>) -> bool {
         let Some((key, revision)) = call.cleanup_target() else {
             return false;

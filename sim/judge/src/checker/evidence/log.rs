@@ -119,8 +119,8 @@ impl<'h> AgreedLog<'h> {
 
     /// Returns the log entry that determined the outcome of the call numbered `call`.
     ///
-    /// A call can have several log entries. If one of them was accepted, that entry is returned. Otherwise the last
-    /// rejected entry is returned. An entry that only made a login start again is ignored.
+    /// A call that was proposed repeatedly has several log entries. The result is the accepted entry if there is one,
+    /// and otherwise the last rejected entry. An entry that only tells the member to retry a login does not count.
     pub(crate) fn deciding_entry(&self, call: u64) -> Option<&AgreedLogEntry<'h>> {
         let first = self.by_call.get(&call)?;
         let indices = match self.repeated.get(&call) {

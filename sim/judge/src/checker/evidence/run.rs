@@ -69,12 +69,10 @@ impl ClientCall<'_> {
         matches!(self.returned, Some((_, Outcome::Ok(_))))
     }
 
-    /// Whether the checker can compare the call's response with the state at the log index that the member reported for
-    /// the call.
+    /// Whether the call's response must match the state from which the member says it answered the call.
     ///
-    /// This is true for a success and for most errors. It is false for an invalid-token error, for example. For that
-    /// error, the checker ignores the reported index, and instead looks for any state during the call in which the
-    /// error is correct.
+    /// This is true for a success and for most errors. One exception is an invalid-token error, which only has to be
+    /// correct in some state during the call.
     pub(crate) fn reveals_state(&self) -> bool {
         match self.known_outcome() {
             Some((_, Outcome::Ok(_))) => true,

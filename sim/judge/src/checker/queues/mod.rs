@@ -32,9 +32,10 @@ pub(super) struct LockQueueChecker {
     /// index whose state the call may have seen. The response must be correct in at least one state that the call may
     /// have seen.
     by_last_index: BTreeMap<u64, Vec<u64>>,
-    /// Call numbers of the lock and election calls whose response the checker has not been able to explain yet. A
-    /// response is explained once the log replay reaches a state in which the response is correct. A call is listed
-    /// only while the replay is at a state that the call may have seen.
+    /// Numbers of the lock and election calls that still lack a state in which their response is correct.
+    ///
+    /// A call is added when the log replay reaches the first state that the call may have seen. It is removed once a
+    /// state matches its response, or after the last state that it may have seen.
     unexplained: Vec<u64>,
     /// Call numbers of the lock and election calls that failed with the error "session is expired". The map's key is
     /// the highest log index whose state the call may have seen.
@@ -154,11 +155,10 @@ impl LockQueueChecker {
         self.check_abandoned(pass, indices, findings);
     }
 
-    /// Reports a violation for each unsuccessful Lock or Campaign call that left its key in the queue of waiters for
-    /// too long.
+    /// Reports each unsuccessful Lock or Campaign call that left its key in the queue of waiters for too long.
     ///
-    /// Each such key must be deleted by a certain log index. The method checks the calls for which that index is in
-    /// `indices`. `pass.model` must hold the state that the cluster had at these indices.
+    /// Each such call has a deadline: the log index by which its key must be deleted. This method checks only the calls
+    /// whose deadline is in `indices`. `pass.model` must hold the cluster's state at these indices.
     fn check_abandoned(
         &self,
         pass: &RaftLogReplayState<'_>,
@@ -232,8 +232,8 @@ fn error_text(outcome: &Outcome) -> Option<&str> {
 
 /// Whether the key that this Lock or Campaign call wrote is still in the queue of waiters.
 ///
-/// Two calls write the same key if they have the same lock or election name and the same lease. If another call may
-/// have written the key, the function returns `false`.
+/// Returns `false` if the key in the queue may come from another call. This is possible because calls with the same
+/// lock or election name and the same lease write the same key.
 fn has_own_key(pass: &RaftLogReplayState<'_>, call: &ClientCall<'_>) -> bool {
     let Some(((name, lease), (end, _))) = acquire_target(call.op).zip(call.returned) else {
         return false;

@@ -274,16 +274,15 @@ impl<'e> LogReplayer<'_, 'e> {
 
 impl LogReplayer<'_, '_> {
     /// Whether the member was allowed to ignore the call's token and treat the caller as anonymous. A member does this
-    /// while auth is disabled.
+    /// only while auth is disabled.
     ///
-    /// A simple token may be ignored if auth was disabled at some log index from `issued` on. `issued` is the log index
-    /// of the login that issued the token.
+    /// A simple token may be ignored if auth was disabled at any time since `issued`, the log index of the token's
+    /// login.
     ///
-    /// A JWT identifies its user even while auth is disabled, so a member may ignore only a JWT that it cannot accept:
-    /// - The JWT is forged or has expired.
-    /// - The JWT was signed with a key that the member does not trust.
-    /// - The JWT claims an auth revision that the member may not have reached yet. The member may lag behind the login
-    ///   by any number of log entries.
+    /// A valid JWT identifies its user even while auth is disabled. A JWT may therefore be ignored only in these cases:
+    /// - It is forged or has expired.
+    /// - It was signed with a key that the member does not trust.
+    /// - It claims an auth revision that the member may not have reached yet, however far the member lags.
     fn may_ignore_token(&self, call: &ClientCall<'_>, login: u64, issued: u64) -> bool {
         let evidence = self.pass.evidence;
         if call.token.is_none() {

@@ -225,11 +225,11 @@ fn expired_by(states: &BTreeMap<u64, ReferenceModel>, entry: &EntryAppliedEvent)
     (0..CALLS_MAX).find(|login| ended(login).is_some())
 }
 
-/// Whether `history` contains a call that was rejected with an invalid-token error although its token was valid.
+/// Whether `history` contains a call that wrongly got an invalid-token error.
 ///
-/// Only calls that present the token from the login call `login` count, and only if they returned after log index
-/// `from` was applied. `states` holds the reference model's state at each log index, and decides whether the token was
-/// valid.
+/// Only one token is considered: the one that the call numbered `login` issued. Only calls that returned after log
+/// index `from` was applied are considered. `states` holds the reference model's state at each log index, and shows
+/// whether the token was valid.
 fn is_refused_while_valid(
     history: &History,
     calls: &BTreeMap<u64, (Option<u64>, Op)>,

@@ -142,7 +142,7 @@ impl TestHistoryBuilder {
         self.commit_stamped(request_id, revision)
     }
 
-    /// Commits the proposal `request_id` in a log entry whose header carries the auth revision `revision`.
+    /// Like `commit`, but the log entry's header carries the auth revision `revision` instead of the current one.
     pub(super) fn commit_stamped(&mut self, request_id: u64, revision: u64) -> FakeClusterResponse {
         self.commit_from(request_id, revision, true)
     }

@@ -187,9 +187,8 @@ impl WatchChecker {
 }
 
 impl WatchChecker {
-    /// Whether the member cancelled the watch with a "compacted" error and was right to do so. The error is right if
-    /// the next revision to deliver had been compacted. This can happen to a slow watch, or to a watch that starts at a
-    /// past revision.
+    /// Whether the member rightly cancelled the watch with a "compacted" error. The error is right if the next revision
+    /// to deliver had been compacted. This can happen to a slow watch, or to one that starts at a past revision.
     fn is_behind_compaction(
         &self,
         pass: &RaftLogReplayState<'_>,

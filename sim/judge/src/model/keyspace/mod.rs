@@ -76,9 +76,10 @@ impl Keyspace {
     /// Checks that the leases, keys and revisions that the call refers to are available.
     ///
     /// # Errors
-    /// Leases and keys are checked first, so an error about a lease or a missing key takes precedence. After that, the
-    /// result is [`Refusal::FutureRevision`] if a requested revision does not exist yet, or [`Refusal::Compacted`] if
-    /// it has been compacted.
+    /// Returns the first of these errors that applies:
+    /// 1. An error about a lease or a missing key.
+    /// 2. [`Refusal::FutureRevision`] if a requested revision does not exist yet, or [`Refusal::Compacted`] if it has
+    ///    been compacted.
     pub(crate) fn check(&self, op: &Op) -> Result<(), Refusal> {
         // A standalone put checks its lease first, whereas a put in a transaction checks its key first.
         self.leases.check(op)?;
@@ -107,8 +108,8 @@ impl Keyspace {
         })
     }
 
-    /// Calls the closure `check` on `op`. If `op` is a transaction, calls the closure instead on each operation in the
-    /// branch that the transaction would take. Stops at the first error.
+    /// Calls the closure `check` on each operation that `op` would execute, and stops at the first error. For a
+    /// transaction, these are the operations of the branch that it would take. Otherwise it is only `op` itself.
     fn check_each(
         &self,
         op: &Op,
