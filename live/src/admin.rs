@@ -48,8 +48,12 @@ impl AdminClient {
         })
     }
 
-    /// Returns the rule set of the server that the cluster runs. Gatehouse reports an etcd version, so it is recognised
-    /// by a field of its HashKV response that etcd lacks. Call [`AdminClient::read_auth_state`] first, which logs in.
+    /// Detects whether the cluster runs etcd or Gatehouse, and returns the checker's rule set for that server.
+    ///
+    /// The version does not tell the two apart, because Gatehouse reports an etcd version. This method looks at the
+    /// HashKV response instead, in which only Gatehouse sets the field `applied_index`.
+    ///
+    /// Call [`AdminClient::read_auth_state`] first, because that method logs in.
     pub(crate) async fn detect_rules(&self) -> Result<RuleSet, LiveError> {
         let what = "detecting the server (--rules skips this)";
         let request = pb::HashKvRequest::default();

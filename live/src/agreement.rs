@@ -72,8 +72,10 @@ impl AdminClient {
     }
 }
 
-/// Reads the state of one member with linearizable calls. Logs in at that member, because a diverged member may reject
-/// the tokens of the others.
+/// Reads the state of one member with linearizable calls.
+///
+/// The function first logs in as root at that same member. A member whose state has diverged may reject the tokens that
+/// other members issued.
 async fn read_state(
     channel: &Channel,
     password: &str,

@@ -43,7 +43,8 @@ pub(crate) enum ClusterUnderTestSpec {
 }
 
 impl ClusterUnderTestSpec {
-    /// Returns whether plans may treat the cluster as disposable, which is true only for a local one.
+    /// Returns whether the cluster is disposable or shared. A local cluster that this program starts is disposable. A
+    /// running cluster at `--endpoints` is shared.
     pub(crate) fn cluster_use(&self) -> SharedOrDisposableCluster {
         match self {
             ClusterUnderTestSpec::Endpoints(..) => SharedOrDisposableCluster::Shared,
@@ -115,7 +116,9 @@ impl TestCluster {
         })
     }
 
-    /// Returns whether a further plan can run. This is false once a cluster at `--endpoints` is down or has diverged.
+    /// Returns whether another test plan can run. A damaged local cluster is replaced, so the result is always true for
+    /// a local cluster. A cluster at `--endpoints` cannot be replaced, so the result is false once it is down or has
+    /// diverged.
     pub(crate) fn can_continue(&self) -> bool {
         !self.is_damaged || self.local().is_some()
     }
@@ -218,8 +221,10 @@ impl TestCluster {
     }
 }
 
-/// Starts a local cluster and waits until all members serve requests. Returns the cluster, its admin client, and the
-/// task that makes that client stop retrying when a member exits by itself.
+/// Starts a local cluster and waits until all members serve requests.
+///
+/// Returns the cluster, its admin client and a background task. The task watches the member processes. If one of them
+/// exits by itself, the task tells the admin client to stop retrying its requests.
 async fn start_local(
     config: &ServerConfig,
 ) -> Result<(Arc<LocalCluster>, Arc<AdminClient>, JoinSet<()>), LiveError> {

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-/// Number of calls that a shrunk plan should not exceed. If a finding's shrunk plan has more calls, the next plan that
-/// shows the finding is shrunk too.
+/// Target size of a shrunk test plan, in calls. If the shrunk plan for a failure is larger, the program tries again: it
+/// also shrinks the next plan that fails for the same cause.
 const SHRUNK_CALLS_GOAL: u64 = 8;
 
 /// Maximum number of plans that are shrunk for one finding.
@@ -108,9 +108,10 @@ pub(crate) struct Reproduction {
 }
 
 impl Reproduction {
-    /// Returns the number of calls in the shrunk plan, or `None` if the plan has not been shrunk. If the shrunk plan
-    /// never failed when its failure rate was measured, returns the maximum number, so that any other shrunk plan is
-    /// preferred.
+    /// Returns the number of calls in the shrunk plan, by which shrunk plans are ranked. Fewer calls are better.
+    ///
+    /// - Returns `None` if the plan has not been shrunk.
+    /// - Returns `u64::MAX` if the shrunk plan never failed when it was run again, so that it ranks last.
     fn calls(&self) -> Option<u64> {
         self.shrunk_plan.map(|figures| match figures.failures {
             0 => u64::MAX,
@@ -132,7 +133,8 @@ pub(crate) struct FindingRow {
     scenario: String,
     /// Seed of the first plan that failed for this cause.
     seed: u64,
-    /// Time from the start of the session until this cause was first seen, in milliseconds, without time for shrinking.
+    /// Testing time that passed before this cause of failure was first seen, in milliseconds. Time spent on shrinking
+    /// plans is not counted.
     found_after_ms: u128,
     #[serde(flatten)]
     reproduction: Reproduction,
@@ -166,9 +168,12 @@ impl FindingTable {
         row.count == 1
     }
 
-    /// Returns whether a plan that has just failed with the cause `signature` should be saved and shrunk. This is true
-    /// for the first plan with that cause. It is also true for the next few, until one has been shrunk to at most
-    /// [`SHRUNK_CALLS_GOAL`] calls.
+    /// Returns whether a test plan that has just failed should be saved and shrunk. `signature` identifies the cause of
+    /// the failure.
+    ///
+    /// - The first plan that fails for a cause always qualifies.
+    /// - A later plan qualifies if the best shrunk plan so far has more than [`SHRUNK_CALLS_GOAL`] calls. At most
+    ///   [`SHRUNK_PLANS_MAX`] plans qualify for one cause.
     pub(crate) fn needs_reproduction(&self, signature: &str) -> bool {
         self.0.get(signature).is_some_and(|row| {
             let is_large = row.reproduction.calls() > Some(SHRUNK_CALLS_GOAL);
@@ -176,8 +181,8 @@ impl FindingTable {
         })
     }
 
-    /// Stores the files and commands that reproduce the failure with this signature, unless a smaller plan is stored
-    /// for that failure already.
+    /// Stores the files and commands that reproduce a failure. `signature` identifies the cause of the failure. If a
+    /// shrunk plan is already stored for this cause, only a smaller shrunk plan replaces it.
     pub(crate) fn set_reproduction(&mut self, signature: &str, reproduction: Reproduction) {
         if let Some(row) = self.0.get_mut(signature)
             && (row.reproduction.calls())

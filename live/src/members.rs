@@ -247,7 +247,8 @@ impl AdminClient {
         self.request_via(&self.channels, what, message, call).await
     }
 
-    /// Sends a request as root, trying `channels` in turn until one responds. The request may take effect twice.
+    /// Sends a request as root over the given `channels`, trying them in turn until a member responds. Because of these
+    /// retries, the request may take effect twice.
     pub(crate) async fn request_via<M, R, F>(
         &self,
         channels: &[Channel],

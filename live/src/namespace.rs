@@ -16,9 +16,11 @@ pub(crate) struct PlanNamespace {
     key_prefix: String,
     /// Prefix of every user and role name.
     name_prefix: String,
-    /// Random number that is added to each of the plan's lease IDs. Its last hexadecimal digit is 0.
+    /// Random offset that is added to the test plan's lease IDs, so that they do not collide with other leases in the
+    /// cluster. It is a multiple of 16.
     lease_base: i64,
-    /// Whether an open-ended range is sent as such. Otherwise it is cut off at the end of the namespace.
+    /// Whether a key range without an upper bound is sent to the cluster without one. If false, the range is cut off
+    /// after the last key that has the test plan's prefix.
     has_open_ranges: bool,
 }
 
@@ -224,8 +226,10 @@ impl PlanNamespace {
         reply
     }
 
-    /// Converts a key in the cluster to the key that the plan uses, by removing the namespace's prefix. The key of a
-    /// lock or an election ends with a lease ID in hexadecimal, which is converted to the plan's lease ID.
+    /// Converts a key in the cluster to the key that the test plan uses, by removing the plan's key prefix.
+    ///
+    /// The key of a lock or an election needs a second conversion. It ends with the cluster's lease ID in hexadecimal,
+    /// and that ID is replaced with the plan's lease ID.
     fn strip_key_prefix(&self, key: &Text) -> Text {
         let key = key.strip_prefix(&self.key_prefix).unwrap_or(key);
         key.replace(&format!("/{:x}", self.lease_base >> 4), "/")
@@ -233,8 +237,8 @@ impl PlanNamespace {
     }
 }
 
-/// Returns a positive multiple of 16 with 58 random bits, so that a collision with another client's lease is
-/// negligible.
+/// Returns a random offset for a test plan's lease IDs. The offset is a positive multiple of 16. It has 58 random bits,
+/// so a collision with another client's lease ID is very unlikely.
 fn random_lease_base() -> i64 {
     ((random_u64() >> 6 << 4) | (1 << 62)).cast_signed()
 }

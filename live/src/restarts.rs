@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 /// as in `kill n2`.
 const KILL_PREFIX: &str = "kill n";
 
-/// Two counts that show whether a member may still be catching up after a restart. The first is the number of times
-/// that the member has been killed. The second is the value that the first count had when the member last served a
-/// linearizable call. If the counts differ, the member may still be catching up.
+/// Two counts of how often a member has been killed. `killed` is the current count. `caught_up` is the count at the
+/// time when the member last served a linearizable call. If the two differ, the member may still be catching up after a
+/// restart.
 #[derive(Clone, Copy, Default)]
 struct MemberKillCounts {
     killed: u32,
@@ -27,9 +27,10 @@ struct PendingCall {
     kills: MemberKillCounts,
 }
 
-/// Finds the reads that a member served from its local state, such as serializable gets, while it was still catching up
-/// after being killed. Sets the outcome of each such read to unknown, so that the checker ignores the possibly stale
-/// result.
+/// Sets the outcome of possibly stale local reads to unknown, so that the checker ignores their results.
+///
+/// A local read, such as a serializable get, is served from one member's own state. It counts as possibly stale if that
+/// member had been killed and was still catching up.
 pub(crate) fn discard_stale_local_reads(events: &mut [Event]) {
     let mut members: BTreeMap<u64, MemberKillCounts> = BTreeMap::new();
     let mut calls = BTreeMap::new();

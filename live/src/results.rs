@@ -60,8 +60,8 @@ pub(crate) struct AccumulatedPlanResults {
     format: OutputFormat,
     directory: PathBuf,
     progress: ProgressBar,
-    /// The time at which testing started, plus the time spent on shrinking since then. The time elapsed since this
-    /// instant therefore excludes shrinking.
+    /// The time at which testing started, moved forward by the time spent on shrinking failed plans. As a result,
+    /// `start.elapsed()` does not include the shrinking.
     start: Instant,
     plans: u64,
     calls: u64,

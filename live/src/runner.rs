@@ -156,9 +156,10 @@ impl PlanRunner {
         })
     }
 
-    /// Prepares the cluster for a test plan, and returns the cluster's state. Disables authentication,
-    /// unless the cluster has users other than root, and waits until every member is up to date. If that fails,
-    /// restores the original authentication setting.
+    /// Prepares the cluster for a test plan, and returns the cluster's state.
+    ///
+    /// The method disables authentication if root is the only user. It then waits until every member is up to date. If
+    /// a step fails, the original authentication setting is restored.
     async fn prepare(
         &self,
         plan: &Plan,

@@ -25,8 +25,10 @@ pub(crate) struct ClusterStateBeforePlan {
     pub(crate) revision: i64,
     /// Whether the user `root` exists.
     pub(crate) has_root: bool,
-    /// The peer URL of an existing member, or an empty string if the plan has no MemberAdd call. MemberAdd calls use
-    /// this URL. Because the URL is taken, even a permitted call fails, and the membership stays unchanged.
+    /// The peer URL that the test plan's MemberAdd calls use, or an empty string if the plan has no such call.
+    ///
+    /// The URL belongs to an existing member. A MemberAdd call therefore fails even if the caller is authorised, and
+    /// the cluster's membership stays unchanged.
     pub(crate) taken_peer_url: String,
 }
 

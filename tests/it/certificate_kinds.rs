@@ -418,7 +418,7 @@ fn short_rsa_key_is_rejected_and_the_error_states_its_size() {
     );
 }
 
-/// The test covers a byte order mark, CRLF line ends, and a private key in SEC1 format.
+/// The PEM files in this test have a byte order mark and CRLF line ends. The private key is in SEC1 format.
 #[test]
 fn pem_files_in_unusual_formats_are_accepted() {
     let pki = TestCertificateAuthority::new(P521, "sha256");

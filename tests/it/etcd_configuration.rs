@@ -198,7 +198,8 @@ fn member_starts_with_etcd_sample_configuration_file() {
     assert!(warnings[1].contains("--enable-pprof ("), "{warnings:?}");
 }
 
-/// Uses the flags that kubeadm writes into its static pod manifest, for etcd 3.5 and for etcd 3.6.
+/// The test takes its flags from the static pod manifest that kubeadm writes. It runs once with the flags for etcd 3.5,
+/// and once with those for etcd 3.6.
 #[test]
 fn member_starts_with_kubeadm_flags() {
     for checks in [

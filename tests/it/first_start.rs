@@ -62,8 +62,9 @@ fn new_member_reports_a_waiting_status_while_peers_are_unreachable() {
         .assert_stdout("OK\n");
 }
 
-/// A member loses its data directory and restarts while all its peers are down. Only a peer can tell the member that it
-/// has run in this cluster before. The member must therefore wait, and must exit as soon as a peer is back.
+/// A member loses its data directory and restarts while all its peers are down. On its own, the member cannot tell this
+/// from a first start, so it must wait for a peer. The peer then reports that the member has run before, and the member
+/// must exit.
 #[test]
 fn member_restarted_with_an_empty_data_directory_exits_after_reaching_a_peer() {
     let mut cluster = GatehouseCluster::start(3, &[]);
@@ -87,8 +88,8 @@ fn member_restarted_with_an_empty_data_directory_exits_after_reaching_a_peer() {
     first.run("get key").assert_stdout("key\nvalue\n");
 }
 
-/// An operator can end up with a journal that is older than the store by restoring the two files from different
-/// backups.
+/// A member's data directory holds a journal, `member.journal`, and a store, `member.redb`. The journal can be older
+/// than the store if an operator restores the two files from different backups.
 #[test]
 fn startup_error_names_both_files_when_journal_is_older_than_store() {
     let mut cluster = GatehouseCluster::start(1, &[]);

@@ -38,7 +38,8 @@ fn compaction_does_not_change_hashkv_results_for_the_remaining_revisions() {
     }
 }
 
-/// At cluster version 0.4, the hash includes overwritten values for revision 0 too.
+/// A HashKV request for revision 0 normally leaves overwritten values out of the hash. The test also checks the
+/// exception: a member that emulates Gatehouse 0.4 includes them for revision 0 too.
 #[test]
 fn hashkv_with_a_negative_revision_includes_overwritten_values() {
     let (one, _) = member_with_history(&[], "1");

@@ -179,13 +179,12 @@ fn member_killed_during_defragmentation_loses_no_data() {
         .assert_stdout(&format!("last\n{starts}\n"));
 }
 
-/// Calls the Alarm, Defragment and MoveLeader RPCs on a single-member cluster, and returns two results.
+/// Calls the Alarm, Defragment and MoveLeader RPCs on a single-member cluster. Returns two results:
 ///
-/// The first result has one element for each Alarm call: the member ids of the alarms in the response. The calls
-/// activate, list and deactivate alarms.
+/// 1. For each Alarm call, the member ids in its response. The calls activate, list and deactivate alarms.
+/// 2. Whether the Defragment response has a header, and whether the MoveLeader response has one.
 ///
-/// The second result says whether the Defragment response and the MoveLeader response have a header. The target of
-/// MoveLeader is the only member, which is already the leader.
+/// The MoveLeader call targets the only member, which is already the leader.
 async fn alarms_and_headers(address: &str) -> (Vec<Vec<u64>>, [bool; 2]) {
     use pb::alarm_request::AlarmAction::{Activate, Deactivate, Get};
     let client = GrpcTestClient::anonymous(address);

@@ -124,7 +124,8 @@ fn json_gateway_enforces_the_permissions_of_each_maintenance_role() {
     }
 }
 
-/// The `digest` field is a hash over the results of all applied log entries.
+/// Gatehouse adds the field `digest` to HashKV responses. It is a hash over the results of all applied log entries. A
+/// user who may call HashKV but is not an administrator gets 0 in that field.
 #[test]
 fn only_administrators_see_the_digest_field_of_hashkv_responses() {
     let cluster = start_with_roles();

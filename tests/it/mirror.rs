@@ -293,8 +293,8 @@ fn mirror_copies_all_keys_again_after_falling_behind_a_compaction() {
     }
 }
 
-/// If a key has a lease in the source cluster, the mirror attaches the same lease to the key's copy in the target
-/// cluster. Revoking the lease only in the target deletes the copy, and the mirror must then write the copy again.
+/// `gatehouse mirror` copies a leased key to the target cluster together with its lease. The test also revokes that
+/// lease in the target only, which deletes the copy. The mirror must then copy the key again.
 #[test]
 fn mirror_keeps_lease_alive_in_target_cluster_while_leased_keys_exist() {
     let clusters = [(); 2].map(|()| GatehouseCluster::start(1, &["--bcrypt-cost=4"]));

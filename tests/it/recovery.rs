@@ -109,8 +109,8 @@ fn force_new_cluster_flag_takes_effect_only_once_across_restarts() {
     assert_eq!(member_rows(&etcdctl), [started_row(survivor)]);
 }
 
-/// A user logs in and is then deleted while a learner is down. The learner is then restarted with
-/// `--force-new-cluster`. The user still exists in the new cluster, but the JWT from that login must be rejected.
+/// A learner is down while a user logs in and is deleted. The learner is then restarted with `--force-new-cluster`. It
+/// has missed the deletion, so the user exists in the new cluster. The user's JWT must still be rejected.
 #[test]
 fn force_new_cluster_flag_on_a_lagging_learner_keeps_a_revoked_jwt_invalid() {
     let mut cluster = GatehouseCluster::prepare(2, &["--bcrypt-cost=4", JWT]);

@@ -138,7 +138,7 @@ fn status_rpc_reports_high_fragmentation_only_after_a_compaction() {
     }
 }
 
-/// A file size limit (`ulimit -f`) simulates the full disk.
+/// The test simulates a full disk by limiting the member's file size with `ulimit -f`.
 #[test]
 fn member_exits_on_full_disk_and_keeps_acknowledged_writes() {
     let mut cluster = GatehouseCluster::prepare(1, &[]);

@@ -55,8 +55,8 @@ pub(crate) fn script(run: &FailedRun, headline: &str) -> Result<String, String> 
     Ok(lines.join("\n") + "\n")
 }
 
-/// Returns commands that print the keys, users and roles at each of `members`. They log in with the password that one
-/// of `calls` gave to root.
+/// Returns shell commands that print the keys, users and roles of each member in `members`. If one of `calls` creates
+/// the user `root`, the commands log in as root with the password from that call.
 fn state_listing(calls: &[RecordedCall<'_>], members: &BTreeSet<u64>) -> Vec<String> {
     let credentials = calls.iter().find_map(|call| match call.op {
         Op::UserAdd { user, password } if user == ROOT => Some(format!(

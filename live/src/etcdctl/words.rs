@@ -30,7 +30,8 @@ pub(super) fn as_arguments(words: &[EtcdctlArgument]) -> Option<String> {
     Some(quoted.collect::<Option<Vec<_>>>()?.join(" "))
 }
 
-/// Returns one shell word that expands to a line of input for `etcdctl txn` or `etcdctl watch --interactive`.
+/// Joins `words` into one input line for `etcdctl txn` or `etcdctl watch --interactive`. The line is quoted, so that
+/// the shell treats it as a single word.
 pub(super) fn as_input_line(words: &[EtcdctlArgument]) -> String {
     let quoted = words.iter().map(|word| match word {
         EtcdctlArgument::Fixed(text) => text.clone(),

@@ -170,8 +170,11 @@ impl Drop for MemberProcess {
     }
 }
 
-/// Returns whether the environment variable `name` is hidden from the server. etcd's variables could point the server
-/// to a real cluster or data directory, and `GATEHOUSE_USER` holds a password.
+/// Returns whether the environment variable `name` must not be passed on to a server process.
+///
+/// - `ETCD_*` variables could point the server to a real cluster or data directory. Only `ETCD_UNSUPPORTED_ARCH` is
+///   passed on.
+/// - `GATEHOUSE_USER` holds a password.
 fn is_withheld_variable(name: &str) -> bool {
     name == "GATEHOUSE_USER" || name.starts_with("ETCD_") && name != "ETCD_UNSUPPORTED_ARCH"
 }

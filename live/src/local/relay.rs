@@ -73,8 +73,8 @@ impl MemberRelay {
         }
     }
 
-    /// Forwards one connection until either side closes it. Closes it at once if the member is down, or if the caller
-    /// is not a member.
+    /// Forwards one connection from a peer to this relay's member, until either side closes it. The connection is
+    /// closed at once if the relay's member is down, or if it was opened by a process that is not a member.
     async fn forward(self, mut incoming: TcpStream, source_port: u16) -> Option<()> {
         let mut outgoing = TcpStream::connect(self.address).await.ok()?;
         let find_caller = Arc::clone(&self.find_caller);

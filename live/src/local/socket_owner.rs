@@ -32,7 +32,8 @@ pub(super) fn find_owner(
 
 /// Returns the inode number of the open socket that is connected from `source_port` to `target_port`.
 ///
-/// The table has thousands of rows for closed connections, so this stops at the first match and parses no other row.
+/// The kernel's socket table can have thousands of rows for closed connections. To save time, the function stops at the
+/// first match, and parses the other rows only as far as their ports.
 fn socket_inode(source_port: u16, target_port: u16) -> Option<String> {
     let (source, target) = (format!(":{source_port:04X}"), format!(":{target_port:04X}"));
     let table = BufReader::new(File::open(SOCKET_TABLE).ok()?);

@@ -13,12 +13,16 @@ use std::time::{Duration, Instant};
 /// Number of runs that measure how often the shrunk plan fails.
 const MEASURING_RUNS: u32 = 10;
 
-/// Number of consecutive runs in which a plan must still fail before the shrinker removes a fault from it. The number
-/// is high because a race that always happens with the fault often also happens without it, but less reliably.
+/// Number of consecutive runs in which a test plan must fail without one of its faults, before the shrinker removes
+/// that fault.
+///
+/// The number is high because a race may fail every time with the fault, but only sometimes without it. Removing the
+/// fault would then make the plan unreliable.
 const RUNS_WITHOUT_FAULT: u32 = 6;
 
-/// Maximum number of runs that the shrinker spends on one candidate plan, with one element per phase of the search.
-/// These phases apply only to an intermittent failure, which the shrinker could not reproduce twice in a row.
+/// Maximum number of runs per candidate plan while the shrinker works on an intermittent failure. Such a failure is
+/// shrunk in three phases, and each element is the limit for one phase. A failure is intermittent if the shrinker could
+/// not reproduce it twice in a row.
 const ATTEMPTS_PER_PHASE: [u32; 3] = [2, 5, 12];
 
 /// A run of a plan that reproduced the failure that the shrinker is looking for.
@@ -47,8 +51,8 @@ pub(crate) struct ShrunkPlan {
     pub(crate) runs: u32,
     /// Number of runs, out of `runs`, in which `plan` reproduced the original failure.
     pub(crate) failures: u32,
-    /// A failed run in which the calls of `plan` were sent as `etcdctl` would send them: one at a time, each after its
-    /// own login. `None` if the finding does not appear that way.
+    /// A run that shows the same failure when the calls of `plan` are sent in the manner of `etcdctl`. That means one
+    /// call at a time, each after its own login. It is `None` if the failure does not occur in that manner.
     pub(crate) etcdctl_run: Option<FailedRun>,
 }
 
@@ -120,8 +124,9 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         self.start.elapsed() >= self.budget || self.tester.is_interrupted()
     }
 
-    /// Removes and simplifies parts of the current plan, and keeps each change after which the plan still fails as
-    /// often as `acceptance` requires. Stops when no further change can be kept, or when the time is up.
+    /// Shrinks the current test plan by removing and simplifying its parts, one change at a time. A change is kept if
+    /// the plan still fails as often as `acceptance` requires. Stops when no further change can be kept, or when the
+    /// time is up.
     async fn reduce(&mut self, acceptance: ShrunkPlanAcceptanceRule) -> Result<(), LiveError> {
         loop {
             let before = self.plan.clone();
@@ -157,9 +162,9 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         }
     }
 
-    /// Tries to replace the current plan by a plan without concurrency, in which one client repeats calls of the failed
-    /// run. Keeps the first such plan that fails as often as `acceptance` requires. Returns whether the plan was
-    /// replaced.
+    /// Tries to replace the current test plan with a sequential one, in which a single client repeats calls from the
+    /// failed run. Several sequential plans are tried. The first one that fails as often as `acceptance` requires
+    /// becomes the current plan. Returns whether the plan was replaced.
     async fn adopt_sequential_variant(
         &mut self,
         acceptance: ShrunkPlanAcceptanceRule,
@@ -184,8 +189,10 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         Ok(false)
     }
 
-    /// Runs the candidate plans that `variants` derives from the current plan. A candidate that fails as often as
-    /// `acceptance` requires becomes the current plan, and the remaining candidates are then derived from it.
+    /// Shrinks the current test plan with the function `variants`, which derives candidate plans from a plan.
+    ///
+    /// The candidates are run in turn. If one fails as often as `acceptance` requires, it becomes the current plan. The
+    /// method then continues with the candidates of that new plan.
     async fn adopt_each(
         &mut self,
         variants: impl Fn(&Plan) -> Vec<Plan>,
@@ -205,8 +212,8 @@ impl<T: PlanTester> ShrinkSearch<'_, T> {
         Ok(())
     }
 
-    /// Runs `variant`, unless it is invalid or has been tried. If it fails as `acceptance` requires, makes it the
-    /// current plan and returns `true`.
+    /// Tests the candidate plan `variant`. If the candidate fails as often as `acceptance` requires, it becomes the
+    /// current plan and the method returns `true`. A candidate that is invalid or has already been tried is not run.
     async fn adopt(
         &mut self,
         mut variant: Plan,

@@ -90,12 +90,17 @@ pub(crate) fn recorded_calls(history: &History) -> Vec<RecordedCall<'_>> {
     calls.into_values().collect()
 }
 
-/// Returns candidate plans without concurrency, the smallest and simplest first. In each, one client repeats some calls
-/// of `history`, which is a failed run of `plan`. `blamed` holds the numbers of the calls that show the failure.
+/// Returns sequential candidate plans for the shrinker, the smallest and simplest first. In each candidate, one client
+/// repeats some calls of `history`, which is a failed run of `plan`.
 ///
-/// Three sets of calls are tried: the `blamed` calls, those calls plus the earlier writes, and those calls plus all
-/// earlier calls. Each set is sent in three ways: to a single member, to the original members while one of them lags,
-/// and to the original members without a fault.
+/// `blamed` holds the numbers of the calls that show the failure. Three sets of calls are tried:
+///
+/// - the `blamed` calls alone;
+/// - the `blamed` calls and all earlier writes;
+/// - the `blamed` calls and all earlier calls.
+///
+/// Each set is first sent to a single member. It is then sent to the original members, with and without a lagging
+/// member.
 pub(super) fn sequential_variants(plan: &Plan, history: &History, blamed: &[u64]) -> Vec<Plan> {
     let calls = recorded_calls(history);
     let last = blamed.iter().copied().max().unwrap_or(u64::MAX);
@@ -149,9 +154,11 @@ pub(super) fn as_etcdctl_would_run(plan: &Plan, history: &History) -> Plan {
     with_single_client(plan, steps)
 }
 
-/// Adjusts `plan` so that it can be saved and loaded as a plan file. `members` is the size of the cluster on which it
-/// ran. Loading rejects a member number above the plan's number of machines. It also rejects a login as a user whom no
-/// step creates, unless the login step expects an error.
+/// Adjusts `plan` so that it is valid as a plan file. `members` is the size of the cluster on which it ran. The loader
+/// of plan files has two rules that the plan might break:
+///
+/// - A member number must not exceed the plan's number of machines. This function adds spare machines.
+/// - A login as a user whom no step creates must expect an error. This function adds that expectation.
 pub(crate) fn make_loadable(plan: &mut Plan, members: u64) {
     // Raising `cluster.members` instead would aim the plan's membership calls at a real member.
     let missing = members
@@ -171,7 +178,10 @@ pub(crate) fn make_loadable(plan: &mut Plan, members: u64) {
     }
 }
 
-/// Returns a step that repeats `call` at the same member. Each login gets its own session, named after its call number.
+/// Converts a recorded call to a plan step that sends the same request to the same member.
+///
+/// A step refers to an auth token by a session name. This function uses the name `login-N`, where N is the call number
+/// of the login that issued the token.
 fn step_of(call: &RecordedCall<'_>) -> PlanStep {
     let mut step = PlanStep::plain(call.op.clone());
     if let Op::Proclaim { elected, .. } | Op::Resign { elected, .. } = &mut step.op {
@@ -225,10 +235,10 @@ pub(super) fn is_on_one_member(plan: &Plan) -> bool {
 }
 
 /// Inserts a login as root before the first call of the single-client plan `plan`. Returns `None` if the first call is
-/// a login already, or if the set-up does not create root.
+/// a login already, or if the plan's set-up steps do not create root.
 ///
-/// The login proves to the checker that the member has applied the set-up. Without that proof, a wrongly allowed call
-/// is not a violation, because the member might have answered it from the state before the set-up.
+/// The login proves to the checker that the member has applied the set-up steps. Without that proof, the member might
+/// have answered a call from its earlier state. The checker could then not report a wrongly allowed call.
 fn after_root_login(mut plan: Plan) -> Option<Plan> {
     let login = plan.setup.iter().find_map(|step| match step.op.clone() {
         Op::UserAdd { user, password } if user == ROOT => Some(Op::Login { user, password }),

@@ -5,8 +5,10 @@ use gatehouse_clients::plan::Plan;
 use gatehouse_judge::record::Op;
 use std::collections::BTreeSet;
 
-/// Returns variants of `plan` with shorter set-ups, the shortest first. Every variant creates only root and the users
-/// who log in. The variants differ in whether they keep the roles of those users, and the keys and leases.
+/// Returns variants of `plan` with fewer set-up steps, the shortest variant first.
+///
+/// Every variant creates only root and the users who log in. The variants differ in two choices: whether the roles of
+/// those users are kept, and whether the initial keys and leases are kept.
 pub(super) fn shorter_setups(plan: &Plan) -> Vec<Plan> {
     let steps = plan.clients.iter().flat_map(|client| &client.steps);
     let logins = steps.filter_map(|step| match &step.op {

@@ -11,8 +11,12 @@ use std::time::Duration;
 
 const BUDGET: Duration = Duration::from_secs(600);
 
-/// A fake cluster with a bug. A plan triggers the bug if it adds and later deletes the role `bug`, and `is_exposed`
-/// returns true for the plan. One in every `period` runs that trigger the bug fails.
+/// A fake cluster with a bug, for testing the shrinker. A test plan triggers the bug if both conditions hold:
+///
+/// - The plan adds the role `bug` and later deletes it.
+/// - `is_exposed` returns true for the plan.
+///
+/// If `period` is N, every Nth run that triggers the bug fails.
 struct FakeCluster {
     is_exposed: fn(&Plan) -> bool,
     period: u32,

@@ -29,12 +29,12 @@ pub fn verdict_of(history: &History) -> Verdict {
 
 /// Checks a run, and measures how long a revoked permission or token remained usable.
 ///
-/// The method depends on the history. If the history contains only client events, it is checked by a
-/// [search](crate::search) for a linearization. If the history also contains events that the members recorded, the
-/// clients' calls are checked against those events. The search then has two smaller tasks. It explains the violations
-/// that were found, and it double-checks a sample of the histories that pass.
+/// The method depends on the kind of history:
 ///
-/// A history whose header names a rule set comes from a real cluster, and is checked by [`live::check`].
+/// - A history from a real cluster names a rule set in its header. It is checked by [`live::check`].
+/// - A history with only client events is checked by a [search](crate::search) for a linearization.
+/// - A history that also has the members' own events is checked by comparing the clients' calls with those events. The
+///   search is then used only to explain violations, and to double-check a sample of the histories that pass.
 pub fn assess(history: &History) -> Judgement {
     assess_with(history, examine_v3)
 }
@@ -49,9 +49,11 @@ fn assess_with(history: &History, examine: fn(&History) -> Judgement) -> Judgeme
     }
 }
 
-/// Checks `history` with the function `examine`. If a member was restarted with `--force-new-cluster`, the events
-/// before and after that restart are checked as two separate histories. The new cluster must also have every entry that
-/// the member had applied, and must accept no earlier token (property P25).
+/// Checks a history that may contain a restart with `--force-new-cluster`.
+///
+/// The function `examine` checks the events before that restart, or all events if there is no such restart. The events
+/// after the restart are checked as a separate history. They must also satisfy property P25 (forced recovery): the new
+/// cluster keeps every entry that the restarted member had applied, and accepts no token from before the restart.
 fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let Some(recovery) = ForceNewClusterRecovery::find(history) else {
         return with_v2(history, examine);
@@ -76,9 +78,8 @@ fn with_recovery(history: &History, examine: fn(&History) -> Judgement) -> Judge
     }
 }
 
-/// Splits `history` into the calls of etcd's v2 API and all other events, and checks the two parts separately. The
-/// function `examine` checks the other events. If `examine` finds a violation, that violation is reported, even if the
-/// v2 calls have a violation too.
+/// Checks a history that may contain calls to etcd's v2 API. The v2 calls are checked on their own, and the function
+/// `examine` checks all other events. If both checks find a violation, the one from `examine` is reported.
 fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     let Some(split) = v2::split(history) else {
         return examine(history);
@@ -98,8 +99,9 @@ fn with_v2(history: &History, examine: fn(&History) -> Judgement) -> Judgement {
     }
 }
 
-/// Combines the checker's `judgement` with any failure that the run itself recorded at the end of `history`, such as
-/// `Stuck`. The recorded failure replaces the checker's verdict, unless the checker found a violation.
+/// Returns the final judgement of a run. The last event of `history` may record a failure that was detected during the
+/// run, such as a stuck cluster. That failure replaces the checker's verdict in `judgement`, unless the checker found a
+/// violation.
 fn with_run_failure(history: &History, judgement: Judgement) -> Judgement {
     match history.end() {
         Some(Err(failure)) if judgement.verdict.kind != VerdictKind::Violation => Judgement {

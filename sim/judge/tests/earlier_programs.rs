@@ -55,8 +55,9 @@ fn wrongly_denied_put() -> History {
     }
 }
 
-/// Returns the request of an `Invoke` event. The `match` has no wildcard arm on purpose: this test must stop compiling
-/// if the enum `What` of release 0.3.0 gains a variant.
+/// Returns the request of an `Invoke` event. `What` is the name that release 0.3.0 used for the kind of an event. A new
+/// variant of `What` would break programs written for that release. The `match` has no wildcard arm, so that a new
+/// variant breaks this test too.
 fn call_of(what: &What) -> Option<&Op> {
     match what {
         What::Invoke { op, .. } => Some(op),

@@ -58,8 +58,8 @@ pub(crate) struct DifferingResponses<'a> {
 }
 
 impl DifferingResponses<'_> {
-    /// Whether the etcd under test is too old to have a certain change in behaviour. `releases` lists the first release
-    /// with that change in each minor series, for example `3.5.28/3.6.9`.
+    /// Whether the etcd under test is older than the releases that introduced some change in behaviour. `releases`
+    /// names one release for each minor series, for example `3.5.28/3.6.9`.
     fn is_before(&self, releases: &str) -> bool {
         let releases: Option<Vec<EtcdVersion>> =
             releases.split('/').map(EtcdVersion::parse).collect();

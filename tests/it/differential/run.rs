@@ -32,9 +32,8 @@ pub(super) struct UndocumentedResponseDifference {
     /// Names of the documented differences (rows of `docs/differences.md`) that applied to this call. They explain only
     /// part of the difference between the two responses.
     pub(super) rows: Vec<&'static str>,
-    /// Error from the failed attempt to bring etcd and Gatehouse back to the same state. The test makes that attempt
-    /// only if a documented difference explains the differing responses. The string is empty if the test gave up
-    /// because it found no such explanation.
+    /// Error from the failed attempt to bring etcd and Gatehouse back to the same state. The string is empty if the
+    /// test gave up for another reason: no row of `docs/differences.md` explained the differing responses.
     pub(super) resync_error: String,
 }
 

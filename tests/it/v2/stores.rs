@@ -37,7 +37,7 @@ fn v2_data_survives_restart_with_v2_api_disabled() {
     assert_eq!(get(&cluster, "a"), 200);
 }
 
-/// As in etcd, the quota applies only to the v3 store.
+/// As in etcd, the storage quota (`--quota-backend-bytes`) limits only the keys of the v3 API.
 #[test]
 fn quota_does_not_apply_to_v2_keys() {
     let cluster = GatehouseCluster::start(1, &["--enable-v2", "--quota-backend-bytes=200000"]);

@@ -22,11 +22,10 @@ pub(super) fn split_keys(events: &mut [JepsenEvent<'_>]) {
     }
 }
 
-/// Returns whether the event's `:value` can be read as a `[key value]` pair.
+/// Returns whether the event's `:value` can be read as a `[key value]` pair. There are two special cases:
 ///
-/// A compare-and-set already has a pair as its value, so with a key the value must look like `[key [old new]]`. A
-/// `:fail` or `:info` event often has no usable value, so the function also returns `true` if such an event has no
-/// pair.
+/// - The value of a compare-and-set is itself a pair. Its `:value` must therefore look like `[key [old new]]`.
+/// - A `:fail` or `:info` event often has no usable value. The result is `true` if such an event has no pair.
 fn is_keyed(event: &JepsenEvent<'_>) -> bool {
     let may_lack_value = matches!(event.stage, JepsenEventType::Fail | JepsenEventType::Info);
     match event.value.as_ref().and_then(pair) {

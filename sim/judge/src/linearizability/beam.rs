@@ -226,9 +226,9 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(())
     }
 
-    /// Handles the case in which the call that is returning now may already have taken effect in the candidate order
-    /// `from`. In this case nothing needs to be appended, and a copy of `from` is added to `finished`. `slot`
-    /// identifies the call among those in progress.
+    /// Adds a copy of the candidate order `from` to `finished`, if the returning call does not need to be appended to
+    /// that order. This is the case if the call may already have taken effect in `from`. `slot` identifies the call
+    /// among those in progress.
     fn finish_without_placing(
         &mut self,
         from: &CandidateOrder<M::State>,
@@ -266,9 +266,11 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         }
     }
 
-    /// Returns the candidate order that results from appending a call with a known outcome to `from`. `slot` identifies
-    /// the call among those in progress. Returns `None` if the call is invalid there, or if it would overwrite the
-    /// effect of the previous call before any read has seen that effect.
+    /// Appends a call with a known outcome to the candidate order `from`, and returns the new order. `slot` identifies
+    /// the call among those in progress.
+    ///
+    /// Returns `None` if the call is invalid there. Also returns `None` if the call would overwrite the effect of the
+    /// previous call, and no read has seen that effect.
     fn place_answered(
         &mut self,
         from: &CandidateOrder<M::State>,
@@ -282,11 +284,12 @@ impl<'p, 'h, M: Model> BeamSearch<'p, 'h, M> {
         Some(after)
     }
 
-    /// Returns the candidate order that results from appending a call with an unknown outcome to `from`. Identical
-    /// calls of this kind form a group, and `group` is the index of one group. The method appends the first call of
-    /// that group that is not yet in `from`.
+    /// Appends a call with an unknown outcome to the candidate order `from`, and returns the new order.
     ///
-    /// Returns `None` if no such call has been sent yet, or if the call is invalid or cannot help to explain any
+    /// Identical calls with an unknown outcome form a group. The method takes the group with the index `group`, and
+    /// appends the first of its calls that is not yet in `from`.
+    ///
+    /// Returns `None` if no such call has been sent yet, or if the call is invalid or cannot help to explain a
     /// response.
     fn place_optional(
         &mut self,

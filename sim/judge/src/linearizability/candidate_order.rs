@@ -7,17 +7,20 @@ use std::ops::{BitAnd, BitOr, Sub};
 use std::rc::Rc;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Penalty that a candidate order gets in the beam search's ranking for each blind write of unknown outcome that it
-/// includes. Each such write can be used only once, and an unused one can explain a later response in any state. The
-/// penalty is therefore higher than [`CONDITIONAL_COST`].
+/// Penalty in the beam search's ranking for a candidate order that includes a blind write with an unknown outcome. A
+/// blind write does not depend on the previous state.
+///
+/// An order can include each such write only once. While the write is unused, it can explain a later response in any
+/// state. Using it therefore costs more than [`CONDITIONAL_COST`].
 const WRITE_COST: usize = 3;
 
-/// Penalty that a candidate order gets in the beam search's ranking for each conditional call of unknown outcome that
-/// it includes. A call is conditional if its effect depends on the state, like a compare-and-set.
+/// Penalty in the beam search's ranking for a candidate order that includes a conditional call with an unknown outcome.
+/// The penalty is added once per call. A call is conditional if its effect depends on the state, like a
+/// compare-and-set.
 const CONDITIONAL_COST: usize = 2;
 
-/// Number of counters in the list `CandidateOrder::used` that count as one unit of the search budget, that is, as one
-/// search step or one stored state. A candidate order with a long list thus uses more of the budget.
+/// Number of elements of `CandidateOrder::used` that are charged to the search budget as one search step or one stored
+/// state. Large candidate orders thus use up more of the budget than small ones.
 const COUNTERS_PER_UNIT: usize = 32;
 
 /// Number of comparisons that count as one step of the search budget. Each comparison tests whether one candidate order
@@ -35,12 +38,13 @@ pub(super) struct CandidateOrder<S> {
     pub(super) required: InProgressCallBitSet,
     /// The calls in progress that may still be appended to the order. Reads are never in this set.
     ///
-    /// A blind write (a write that does not depend on the previous state) can be optional: it is in this set, but not
-    /// in `required`. Such a write may already have taken effect just before another blind write, which overwrote it
-    /// before any read saw it.
+    /// Most of these calls are also in `required`, the set of calls that must be appended. The exception is a blind
+    /// write (a write that ignores the previous state) that may have been overwritten unseen by another blind write.
+    /// Such a write is in this set only.
     pub(super) available: InProgressCallBitSet,
-    /// Whether the order ends with a blind write or a call with an unknown outcome, with no read after it. Appending a
-    /// blind write is then pointless, because it would erase the effect of that last call.
+    /// Whether the last call in the order is a blind write, or a call with an unknown outcome, that no read has
+    /// observed. A blind write ignores the previous state. Appending one now is pointless, because it would erase the
+    /// effect of the unobserved call.
     pub(super) is_last_call_unobserved: bool,
     /// For each group of identical calls with an unknown outcome, the number of its calls that are in the order.
     used: Rc<[usize]>,
@@ -98,8 +102,12 @@ impl<S> CandidateOrder<S> {
 
     /// Returns whether this candidate order makes `other` redundant. Both must lead to the same state of the object.
     ///
-    /// Two conditions must hold. Every call that must still be appended to `self` must also be appended to `other`.
-    /// Every call that may still be appended to `other` may also be appended to `self`.
+    /// `other` is redundant if all these conditions hold:
+    ///
+    /// - Every call that is still required in `self` is also required in `other`.
+    /// - Every call that is still available in `other` is also available in `self`.
+    /// - From each group of identical calls with an unknown outcome, `self` has used no more calls than `other`.
+    /// - The penalty of `self` is not higher than that of `other`.
     fn dominates(&self, other: &Self) -> bool {
         let mut counters = self.used.iter().zip(other.used.iter());
         self.cost <= other.cost
@@ -121,9 +129,11 @@ pub(super) struct CandidateOrderSet<S> {
     /// The calls in progress that both read and change the state, such as a compare-and-set. One candidate order can
     /// make another redundant only if both still have to append the same calls from this set.
     updates: InProgressCallBitSet,
-    /// The candidate orders, grouped so that only orders in the same group need to be compared for redundancy. The
-    /// map's key holds the hash of an order's state, and the read-modify-write calls (see `updates`) that must still be
-    /// appended to the order.
+    /// The candidate orders, in groups. An order can be made redundant only by an order in the same group. The key of a
+    /// group has two parts:
+    ///
+    /// - the hash of the object's state after the order;
+    /// - the read-modify-write calls (see `updates`) that must still be appended to the order.
     buckets: BTreeMap<(u128, InProgressCallBitSet), Vec<CandidateOrder<S>>>,
     size: usize,
 }

@@ -52,9 +52,8 @@ pub trait Model {
         false
     }
 
-    /// Returns whether a read can return the given response, either in the given state or in a later state. Only later
-    /// states that can be reached without a blind write count. A blind write overwrites the whole state (see
-    /// `is_write`).
+    /// Returns whether a read can still return the given response, now or after further calls. Blind writes (see
+    /// `is_write`) do not count as further calls, because they replace the whole state.
     ///
     /// If the method returns `false`, the search backtracks immediately. For example, an append never changes the start
     /// of a string. If the state is `ab`, no sequence of appends lets a read return `xy`.

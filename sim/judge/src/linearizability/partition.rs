@@ -18,9 +18,9 @@ pub(super) struct HistoryPartition<'h, M: Model> {
     /// may leave them out. Each element is an index into `calls`. The list is in the order in which the calls were
     /// sent.
     pub(super) optional: Vec<usize>,
-    /// Send time of the earliest blind write that has an unknown outcome, given as the index of the next event in
-    /// `events`. It is `usize::MAX` if there is no such write. A blind write is a write whose result does not depend on
-    /// the previous state.
+    /// Position in `events` at which the first blind write with an unknown outcome was sent, or `usize::MAX` if there
+    /// is no such write. The write has no event of its own, so this is the index of the event that follows it. A blind
+    /// write is a write whose result does not depend on the previous state.
     pub(super) first_optional_write: usize,
     /// The calls that have an unknown outcome and whose effect depends on the previous state. An append is an example
     /// of such a call. Each element is an index into `calls`.
@@ -38,8 +38,11 @@ pub(super) struct CallInHistoryPartition<'h, M: Model> {
     pub(super) is_read: bool,
     /// Whether the call is a blind write. The state after a blind write does not depend on the state before it.
     pub(super) is_write: bool,
-    /// Index of the call's invocation in the partition's `events` list. A call with an unknown outcome has no events in
-    /// that list, so for such a call this is the index of the first event after the call was sent.
+    /// Position at which the call was sent, as an index into the partition's `events` list.
+    ///
+    /// - If the outcome is known, this is the index of the call's invocation event.
+    /// - If the outcome is unknown, the call has no events. This is then the index of the first event after the call
+    ///   was sent.
     pub(super) sent: usize,
     /// Position of this call in the bit set with which the search tracks the calls that it has linearized. The position
     /// equals the call's index in the partition's `optional` list. The field is used only if the call's outcome is

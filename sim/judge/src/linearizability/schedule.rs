@@ -86,8 +86,9 @@ struct UndecidedPartition<'p, 'h, M: Model> {
 }
 
 impl<M: Model> UndecidedPartition<'_, '_, M> {
-    /// Runs one round of the search: continues the beam search, and then restarts the depth-first search. Each of the
-    /// two may use the budget `round`. The steps that they take are subtracted from `steps_left`.
+    /// Runs one round of the search for a linearization of this partition. A round continues the beam search, and then
+    /// restarts the depth-first search. `round` is the budget for each of these two searches. The steps that they take
+    /// are subtracted from `steps_left`.
     fn run(
         &mut self,
         model: &M,

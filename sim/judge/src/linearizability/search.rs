@@ -41,10 +41,10 @@ pub(super) enum HistoryPartitionSearchResult {
     OverBudget,
 }
 
-/// Maximum number of visits that the search remembers for one state.
+/// Maximum number of earlier visits that the search remembers for one state.
 ///
-/// For each visit, the search stores which calls with an unknown outcome were in the linearization. It compares later
-/// visits with these sets of calls, in order to skip redundant ones. Comparing with more sets is not worth the time.
+/// A visit is stored as the set of calls with an unknown outcome that were in the linearization. The search skips a new
+/// visit if a stored one makes it redundant. Comparing with more visits than this is not worth the time.
 const SETS_MAX: usize = 16;
 
 /// Number of 64-bit words that use about as much memory as one stored state. The search stores bit sets with its
@@ -201,8 +201,8 @@ impl<'p, 'h, M: Model> HistoryPartitionSearch<'p, 'h, M> {
     /// Returns the next call to try from the stack frame `frame`, together with the state after that call. Returns
     /// `None` if no call is left to try.
     ///
-    /// `before` is the previous stack frame. It is given only if exactly one call lies between the two frames and that
-    /// call has an unknown outcome.
+    /// Pass the previous stack frame as `before` if the search got from there to `frame` by appending a single call
+    /// with an unknown outcome. Otherwise pass `None`.
     fn next_move(
         &mut self,
         frame: &mut BacktrackFrame<M::State>,

@@ -418,8 +418,7 @@ pub enum HealthProbe {
 }
 
 impl HealthProbe {
-    /// The string that marks a healthy member. If a member reports that it is healthy, the `names` field of the health
-    /// check's response holds this string.
+    /// The string that the history stores in the `names` field of a health check's response if the member is healthy.
     pub const HEALTHY: &str = "healthy";
 }
 

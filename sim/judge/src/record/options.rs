@@ -45,9 +45,10 @@ pub struct GetOptions {
 }
 
 impl GetOptions {
-    /// Builds the [`names`](super::Reply::names) field for the response to a range read. For such a read, the history
-    /// uses this field to store two things. The first is the lease of each returned key. The second is the string
-    /// `more`, which is appended if the read's limit cut the result short.
+    /// Builds the [`names`](super::Reply::names) field of the recorded response to a range read. The field holds:
+    ///
+    /// - the lease of each returned key, such as `lease 7`;
+    /// - then the string `more`, if the read's limit cut the result short.
     ///
     /// If the read is at a past `revision`, the leases are omitted, because the checker's model does not remember past
     /// leases.

@@ -313,9 +313,9 @@ fn mark_expirable_tokens(calls: &mut [ObservedCall<'_>], rules: SimpleTokenSetti
 }
 
 impl ObservedCall<'_> {
-    /// Returns whether the linearization search leaves this call out because it is a local read. A member answers a
-    /// local read, such as a serializable one, from its own state, which may be stale. Returns false for a local read
-    /// that has been added to the search.
+    /// Returns whether the call is a local read that the linearization search leaves out. A local read, such as a
+    /// serializable get, is answered from one member's own state and may be stale. The search leaves out all local
+    /// reads except those for which `is_read_in_search` is set.
     pub(super) fn is_local(&self) -> bool {
         self.op.is_local() && !self.is_read_in_search
     }

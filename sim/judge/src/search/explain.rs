@@ -187,11 +187,13 @@ struct LongestPartialLinearization {
     next: usize,
 }
 
-/// Finds the longest valid order of calls that the search can reach in the whole history. `shown` holds the indices of
-/// the calls that the explanation lists.
+/// Finds the longest valid order of calls that the search can reach in the whole history, for use in the explanation of
+/// a violation. `shown` holds the indices of the calls that the explanation lists.
 ///
-/// Returns `None` if that order contains every call in `shown`. Also returns `None` if the responses contradict each
-/// other directly, because no search is run in that case.
+/// Returns `None` in two cases:
+///
+/// - The order contains every call in `shown`.
+/// - The responses contradict each other directly, so no search is run.
 fn longest_prefix(
     calls: &[ObservedCall<'_>],
     shown: &BTreeSet<usize>,

@@ -16,14 +16,14 @@ use std::collections::BTreeMap;
 /// and the search runs again. Once this limit is reached, all remaining serializable reads are added together.
 const READS_ADDED_SINGLY_MAX: usize = 8;
 
-/// Checks the serializable reads against `order`, a linearization of the other calls. Returns the index of the first
-/// read whose response `order` does not explain. Returns `None` if `order` explains all reads, or if this function
-/// finds another linearization that explains them.
+/// Checks the serializable reads against `order`, a linearization of the other calls. Returns `None` if some
+/// linearization explains all the reads. If none is found, returns the index of the first read that `order` does not
+/// explain.
 ///
-/// Another linearization may succeed because concurrent calls can be ordered either way, and a read can reveal which of
-/// them came first. This function therefore adds an unexplained read to the search and runs the search again. The added
-/// read may take effect at any point before it returns. However, it must come after the calls that its member had
-/// already answered.
+/// A read can contradict `order` and still be correct, because `order` may have put two concurrent calls the wrong way
+/// round. The function therefore adds an unexplained read to the search, and searches again. The added read must come
+/// after the calls that its member had already answered. Apart from that, it may take effect at any point before it
+/// returns.
 pub(super) fn find_unexplained_read(
     calls: &mut [ObservedCall<'_>],
     order: &[usize],
@@ -48,10 +48,9 @@ pub(super) fn find_unexplained_read(
     Some(first)
 }
 
-/// Says how up to date a member must have been when it answered one call.
-///
-/// The first element is the index of the call's return event in the history. The second element is the number of calls,
-/// counted from the start of the linearization, that the member must have applied by then.
+/// Lower bound on a member's progress, derived from one call that the member answered. A pair `(event, count)` means:
+/// by the history event with the index `event`, the member had applied the first `count` calls of the linearization.
+/// `event` is the return event of the answered call.
 type AnsweredCallPosition = (usize, usize);
 
 /// Returns the index of the first serializable read that does not fit the linearization `order`, or `None` if all reads

@@ -18,8 +18,8 @@ use crate::linearizability::Budget;
 use crate::record::{Op, SimpleTokenSettings};
 use std::collections::BTreeSet;
 
-/// Divisor that limits the cost of one trial search. A trial may use at most the minimiser's step budget divided by
-/// this number, so the budget lasts for at least this many trials.
+/// Minimum number of trial searches for which the minimiser's step budget must last. One trial may therefore use at
+/// most the budget divided by this number.
 const TRIALS_PER_BUDGET: u64 = 20;
 
 /// Maximum number of steps in one trial search while a counterexample is minimised. If a few responses contradict each
@@ -239,14 +239,13 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         }
     }
 
-    /// Tries to remove each call from the counterexample `set`, one call at a time. A call is removed if the other
-    /// calls are still not linearizable without it. Returns the smaller set, and whether every call in that set was
-    /// shown to be necessary.
+    /// Shrinks the counterexample `set` by removing one call at a time. A call is removed if the rest is still not
+    /// linearizable. Returns the smaller set, and whether each of its calls was shown to be necessary.
     ///
     /// One pass over the calls is enough, because a necessary call stays necessary when other calls are removed.
     ///
-    /// Each trial searches the whole history, not just the calls of one user or role. The calls of one user or role can
-    /// be linearizable even if the whole history is not.
+    /// Each trial searches the whole history. A search over the calls of one user or role would not prove that a call
+    /// is necessary, because those calls can be linearizable while the whole history is not.
     fn remove_single_calls(&mut self, mut set: BTreeSet<usize>) -> (BTreeSet<usize>, bool) {
         let mut is_minimal = true;
         for id in set.clone() {
@@ -284,8 +283,8 @@ impl<'c, 's, 'h> CounterexampleMinimiser<'c, 's, 'h> {
         self.calls.iter().position(is_issuer)
     }
 
-    /// Shrinks the counterexample `set` by removing the calls that returned last. Returns the shortest list of
-    /// earliest-returning calls that is still not linearizable.
+    /// Shrinks the counterexample `set` by removing the calls that returned last. With the calls sorted by return time,
+    /// the result is the shortest prefix that is still not linearizable.
     fn shortest_failing_prefix(&mut self, set: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut ends: Vec<usize> = set.iter().map(|id| self.calls[*id].ended).collect();
         ends.sort_unstable();

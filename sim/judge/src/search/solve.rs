@@ -10,8 +10,8 @@ use super::slice::CallsOnOneUserOrRole;
 use super::state::LinearizationSearchScope;
 use crate::linearizability::Budget;
 
-/// Step limit of the first full-length linearization search of the whole history. If that search reaches the limit, it
-/// is restarted with its candidate calls in a different order.
+/// Step limit for the first attempt of the main linearization search, which covers the whole history. If the attempt
+/// reaches this limit, the search restarts and tries its candidate calls in a different order.
 const FIRST_ATTEMPT_STEPS: u64 = 2_000_000;
 /// Smallest step limit that the linearization search gets when it is restarted. Some restarts get a higher limit, which
 /// is this number multiplied by a power of two.

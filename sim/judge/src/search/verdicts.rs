@@ -33,9 +33,8 @@ const VIOLATION_CALLS_MAX: usize = 3_000;
 /// skipped for longer histories.
 const PASSED_CALLS_MAX: usize = 400;
 
-/// Sampling interval for double-checking `Ok` verdicts. Of the histories that pass, one in this many is checked a
-/// second time, by the linearization search. The histories are selected by their seed. This rate gives thousands of
-/// second checks in a night of fuzzing, at negligible cost.
+/// Sampling interval for double-checking `Ok` verdicts with the linearization search. With an interval of N, every Nth
+/// seed is double-checked. This gives thousands of second checks in a night of fuzzing, at negligible cost.
 const PASSED_SAMPLE_INTERVAL: u64 = 64;
 
 /// Returns whether the history holds only what the clients observed. That is the case if it has no event in which a

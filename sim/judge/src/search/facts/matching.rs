@@ -66,17 +66,16 @@ impl KeyObservations<'_> {
     }
 }
 
-/// Number of revisions that the search looks ahead from the current revision. Within this distance, the search checks
-/// that the writes of unanswered calls can account for the revisions that no known call created.
+/// Number of future revisions for which the search checks that some call can have created them. If no response shows
+/// which call created a revision, the write of an unanswered call must account for it.
 const LOOKAHEAD_REVISIONS: i64 = 300;
 
 impl InferredKeyFacts<'_> {
-    /// Returns whether the writes of unanswered calls can explain the revisions that come after the keyspace state
+    /// Returns whether unanswered calls can account for the rest of the history, starting from the keyspace state
     /// `keys`.
     ///
-    /// The check matches two sets. The first holds the writes that later reads reveal but that no answered call made.
-    /// The second holds the revisions that no known call created. Each of these writes needs its own revision from the
-    /// second set, and each of these revisions needs a write.
+    /// Later reads reveal writes that no answered call made. Likewise, some later revisions were created by no known
+    /// call. The check succeeds if these writes and these revisions can be paired one to one.
     pub(in crate::search) fn can_match(&self, keys: &Keyspace) -> bool {
         if self.has_multi_key_writes {
             return true;
@@ -217,11 +216,11 @@ impl InferredKeyFacts<'_> {
         next
     }
 
-    /// Returns whether the writes of unanswered calls can explain every unattributed revision after `from`. A revision
-    /// is unattributed if the call that created it is unknown. `intervals` says how many of these writes can lie in
-    /// each range of revisions.
+    /// Returns whether each unattributed revision after `from` can have been created by an unanswered call. A revision
+    /// is unattributed if no response shows which call created it.
     ///
-    /// The check stops at the last revision for which the creating call is known.
+    /// `intervals` says how many writes of unanswered calls can lie in each range of revisions. The check stops at the
+    /// last attributed revision, or after [`LOOKAHEAD_REVISIONS`] revisions.
     fn all_revisions_get_writes(&self, from: i64, intervals: &[RevisionInterval]) -> bool {
         let last = self.writes.last().copied().unwrap_or(from);
         let last = last.min(from.saturating_add(LOOKAHEAD_REVISIONS));

@@ -66,9 +66,10 @@ impl LinearizationSearch<'_, '_, '_, '_> {
     /// Returns the calls of unknown outcome that the search can append to the linearization in `state`. Each tuple
     /// holds the call's index, whether the call changes the state, and the state after the call.
     ///
-    /// The list is sorted so that the most promising call is last. A candidate is most promising if it explains the
-    /// response of the most urgent call, which is the required call with the earliest deadline. The other candidates
-    /// are ranked by how soon a later response depends on them.
+    /// The most promising call is last in the list. Calls are ranked by two criteria, in this order:
+    ///
+    /// 1. whether the call explains the response of the required call that has the earliest deadline;
+    /// 2. how soon a later response depends on the call.
     pub(super) fn next_optional(&mut self, state: &SearchState) -> Vec<(usize, bool, SearchState)> {
         let mut found = Vec::new();
         let deadline = self.deadline();

@@ -52,8 +52,8 @@ const SLICE_STEPS_MAX: u64 = 20_000;
 const RECHECKED_SLICES: usize = 6;
 
 /// Number of history events that a limited lookahead covers. A lookahead is a nested search that checks whether the
-/// remaining calls of one user or role can still be linearized. The events are counted from the first return event of a
-/// call that is not yet in the linearization.
+/// remaining calls of one user or role can still be linearized. Counting starts where the first of the calls that are
+/// not yet linearized returns.
 const LOOKAHEAD_EVENTS: usize = 400;
 
 /// Maximum number of earlier visits that the search remembers for one state.
@@ -113,16 +113,15 @@ pub(super) struct LinearizationSearch<'p, 'g, 'c, 'h> {
     /// a pair. Its first element is the auth revision that the call returned. Its second element is the number of auth
     /// changes that must still be linearized before the call.
     pending_auth_changes: BTreeMap<usize, (u64, u64)>,
-    /// For each AuthStatus call, the number of extra auth changes that may be linearized before it. A change is extra
-    /// unless it is already known to precede the call. With more extra changes, the auth revision would exceed the
-    /// value that the call returned.
+    /// For each AuthStatus call, the maximum number of extra auth changes that may be linearized before it. With more,
+    /// the auth revision would exceed the value that the call returned. An extra change is one that is not already
+    /// known to precede the call.
     ///
     /// Only a search over the calls of one user or role uses this map.
     extra_changes_allowed: BTreeMap<usize, u64>,
     extra_changes_made: u64,
-    /// For each call in the partial linearization, whether the call is an extra auth change. An auth change is extra if
-    /// the search could not know in advance that the call would increment the auth revision. `extra_changes_made` is
-    /// the number of flags that are true.
+    /// For each call in the partial linearization, whether it is an extra auth change. Such a call may increment the
+    /// auth revision, but is not certain to. `extra_changes_made` counts the elements that are true.
     is_extra_change: Vec<bool>,
     /// One search input for each slice of the history. A slice is the subset of the calls that concern one user or one
     /// role. Whenever the search linearizes a call that affects a slice, it checks that the rest of that slice can
@@ -331,9 +330,9 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
 
     /// Backtracks over several stack frames at once, to leave a dead end quickly.
     ///
-    /// The top frame is popped if the remaining calls of some user or role cannot be linearized from the frame's state.
-    /// This happens even if the frame still has untried candidates, and it is repeated for the next frame. Only the
-    /// users and roles that most recently led to a dead end are checked.
+    /// A frame is a dead end if the remaining calls of one user or role cannot be linearized from its state. The method
+    /// pops all such frames from the top of the stack, even if they have untried candidates. It checks only the users
+    /// and roles that most recently caused a dead end.
     fn jump_back(&mut self, frames: &mut Vec<SearchStackFrame>) {
         while let Some(frame) = frames.last() {
             self.backtrack_to(frame.length);
@@ -503,8 +502,8 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     /// Returns whether the call `id`, which changes nothing in the current state, could change a later state. For
     /// example, granting a role again has no effect now, but has one after the role has been revoked.
     ///
-    /// For most calls the result is false. The response of a key-value call already shows what the call changed. Most
-    /// other calls fail if they have nothing to change.
+    /// The result is false for most calls. A key-value call has the effect that its response shows, wherever it is
+    /// placed. Most other calls fail if they have nothing to change, so they cannot succeed without an effect.
     fn may_matter_later(&self, id: usize) -> bool {
         let op = self.problem.call(id).op;
         let depends = matches!(
@@ -599,11 +598,11 @@ impl<'p, 'g, 'c, 'h> LinearizationSearch<'p, 'g, 'c, 'h> {
     }
 
     /// Returns whether the call `id` can be appended to the linearization without making the auth revision too high.
-    /// The auth revision is too high if it exceeds the value returned by an AuthStatus call that is not yet in the
-    /// linearization.
+    /// The revision must not exceed the value returned by any AuthStatus call that has yet to be linearized.
     ///
-    /// Always returns true if the call cannot increment the auth revision. Also always returns true if the call is
-    /// known to increment it, because the search has counted that increment in advance.
+    /// The result is always true in two cases:
+    /// - The call cannot increment the auth revision.
+    /// - The call is certain to increment it. The search has counted such increments in advance.
     fn fits_before_auth_status_calls(&self, id: usize) -> bool {
         if !self.would_be_extra_change(id) {
             return true;

@@ -102,9 +102,9 @@ impl LinearizationSearch<'_, '_, '_, '_> {
         }
     }
 
-    /// Returns whether the call `id` would be an extra auth change. An extra change may increment the auth revision,
-    /// but the search cannot know in advance that it will. The counts in `pending_auth_changes` do not include extra
-    /// changes.
+    /// Returns whether the call `id` is an extra auth change: a call that may increment the auth revision, but is not
+    /// certain to. The search counts the certain increments in advance, in `pending_auth_changes`. Those counts do not
+    /// include extra changes.
     pub(super) fn would_be_extra_change(&self, id: usize) -> bool {
         may_bump_auth_revision(self.problem.call(id).op)
             && (self.optional.was_created_with(id) || !self.must_bump_auth_revision(id))

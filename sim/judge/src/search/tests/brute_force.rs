@@ -16,9 +16,10 @@ struct BruteForceCall<'h> {
 
 /// State of the model after the brute-force checker has executed some of the calls.
 ///
-/// `issued` has one entry for each token, keyed by the call number of the login that issued it. The entry holds two
-/// counters as they were at that login: the number of auth changes, and the number of times that auth had been
-/// disabled.
+/// `issued` maps the call number of each login to two counters, as they were when the login issued its token:
+///
+/// - the number of auth changes;
+/// - the number of times that auth had been disabled.
 #[derive(Clone)]
 struct BruteForceState {
     model: ReferenceModel,

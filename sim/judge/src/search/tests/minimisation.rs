@@ -60,8 +60,9 @@ fn counterexample_is_not_linearizable_and_is_minimal() {
     );
 }
 
-/// The violation is found by a search over only the calls that concern one role. That search does not track the
-/// caller's permissions. The state that the explanation shows must therefore come from a search over all calls.
+/// The test empties the permission list in a RoleGet response. A search over the calls of that one role finds the
+/// violation, but this search does not track the caller. The explanation shows the caller and the role's permissions,
+/// so it must take its state from a second search over all calls.
 #[test]
 fn explanation_of_a_wrong_role_get_response_shows_the_actual_permissions() {
     let mut explained = 0;
@@ -106,9 +107,9 @@ fn clear_last_permissions(history: &mut History) -> bool {
     false
 }
 
-/// In this history, a read returns a value that no call wrote. To prove that, the counterexample must include the
-/// response of every call that tried to write the value. This applies even to a rejection that reveals nothing else
-/// about the state, such as "no leader".
+/// In this history, a put is rejected with "no leader", but a read returns the put's value. The counterexample must
+/// include the rejection, although that error normally says nothing about the state. Without the rejection, the put
+/// could have written the value.
 #[test]
 fn counterexample_includes_the_rejected_put_if_a_read_returned_the_rejected_value() {
     let parse_history = |text: &str| -> History {
