@@ -14,54 +14,63 @@
 /// bug. A property is a rule that the checker tests, such as P6; `scenarios/README.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bug {
-    /// Applying a login issues a token even if the user's password was changed after the login verified it. The bug
-    /// skips the check of the user's credential epoch, a number that increases with a password change and similar
-    /// events. Detected by property P6 (token invalidation).
+    /// Variant a of the planted bug `authn-changepw-toctou`: A login issues a token even if the password was changed
+    /// after the login verified it. The state machine skips the check of the user's count of credential changes.
+    /// Detected by property P6 (token invalidation).
     AuthnChangepwToctouA,
-    /// A login verifies the password against the member's possibly stale state, without first waiting for a ReadIndex.
-    /// It can therefore reject a correct password. Detected by property P5 (login).
+    /// Variant b of the planted bug `authn-changepw-toctou`: A login verifies the password against the member's
+    /// possibly stale state, without first waiting for a ReadIndex. It can therefore reject a correct password.
+    /// Detected by property P5 (login).
     AuthnChangepwToctouB,
-    /// A login reads the user's credential epoch too late: after it has verified the password instead of before. The
-    /// epoch is a number that increases with each password change, so the login misses a change made during the
-    /// verification. Detected by property P6 (token invalidation).
+    /// Variant c of the planted bug `authn-changepw-toctou`: A login misses a password change that happens while it
+    /// verifies the password. It reads the user's count of credential changes after the verification instead of before.
+    /// Detected by property P6 (token invalidation).
     AuthnChangepwToctouC,
     /// Before a lagging member looks up a token, it must wait until it has applied the login that issued the token.
     /// With this bug, it waits only for the preceding log entry, and rejects the token (etcd #18437). Detected by
     /// property P7 (valid tokens).
     TokenActivationLag,
-    /// A password change does not revoke the user's tokens. Detected by property P6 (token invalidation).
+    /// Variant a of the planted bug `credential-change-keeps-tokens`: A password change does not revoke the user's
+    /// tokens. Detected by property P6 (token invalidation).
     CredentialChangeKeepsTokensA,
-    /// Deleting a user does not revoke the user's tokens. If a new user with the same name is created, the old tokens
-    /// are valid for that user. Detected by property P6 (token invalidation).
+    /// Variant b of the planted bug `credential-change-keeps-tokens`: Deleting a user does not revoke the user's
+    /// tokens. If a new user with the same name is created, the old tokens are valid for that user. Detected by
+    /// property P6 (token invalidation).
     CredentialChangeKeepsTokensB,
-    /// Disabling auth does not revoke tokens, so they are valid again once auth is re-enabled. Detected by property P6
-    /// (token invalidation).
+    /// Variant a of the planted bug `disable-keeps-tokens`: Disabling auth does not revoke tokens, so they are valid
+    /// again once auth is re-enabled. Detected by property P6 (token invalidation).
     DisableKeepsTokensA,
-    /// A login issues a token while auth is disabled. Detected by property P5 (login).
+    /// Variant b of the planted bug `disable-keeps-tokens`: A login issues a token while auth is disabled. Detected by
+    /// property P5 (login).
     DisableKeepsTokensB,
     /// A member forgets all simple tokens when it restarts. Detected by properties P7 (valid tokens) and P9 (member
     /// agreement).
     TokenTableVolatile,
-    /// The member that receives a write authorises it against its local state, and the permission is not checked again
-    /// when the log entry is applied. Detected by properties P2 (revocation) and P1 (decision in log order).
+    /// Variant a of the planted bug `stale-member-check`: The member that receives a write authorises it against its
+    /// local state, and the permission is not checked again when the log entry is applied. Detected by properties P2
+    /// (revocation) and P1 (decision in log order).
     StaleMemberCheckA,
-    /// A follower does not notice that auth has been enabled, because it keeps using the setting that it read at
-    /// startup. Detected by properties P2 (revocation) and P1 (decision in log order).
-    StaleMemberCheckB,
-    /// A linearizable read is authorised against the member's local state before the ReadIndex wait instead of after
-    /// it. Detected by properties P2 (revocation) and P3 (granted access).
-    StaleMemberCheckC,
-    /// A write is authorised against up-to-date state before it is proposed, but not again when its log entry is
-    /// applied. Detected by properties P1 (decision in log order) and P2 (revocation).
-    CheckAtApiLayerA,
-    /// An admin call is authorised against up-to-date state before it is proposed, but not again when its log entry is
-    /// applied. Detected by properties P1 (decision in log order) and P2 (revocation).
-    CheckAtApiLayerB,
-    /// The state machine trusts the user name in a log entry and does not check that the caller's credential is still
-    /// valid. Detected by property P6 (token invalidation).
-    AuthRevisionIgnoredA,
-    /// A key-value call is executed even if its JWT contains an outdated auth revision. Detected by property P1
+    /// Variant b of the planted bug `stale-member-check`: A follower does not notice that auth has been enabled,
+    /// because it keeps using the setting that it read at startup. Detected by properties P2 (revocation) and P1
     /// (decision in log order).
+    StaleMemberCheckB,
+    /// Variant c of the planted bug `stale-member-check`: A linearizable read is authorised against the member's local
+    /// state before the ReadIndex wait instead of after it. Detected by properties P2 (revocation) and P3 (granted
+    /// access).
+    StaleMemberCheckC,
+    /// Variant a of the planted bug `check-at-api-layer`: A write is authorised against up-to-date state before it is
+    /// proposed, but not again when its log entry is applied. Detected by properties P1 (decision in log order) and P2
+    /// (revocation).
+    CheckAtApiLayerA,
+    /// Variant b of the planted bug `check-at-api-layer`: An admin call is authorised against up-to-date state before
+    /// it is proposed, but not again when its log entry is applied. Detected by properties P1 (decision in log order)
+    /// and P2 (revocation).
+    CheckAtApiLayerB,
+    /// Variant a of the planted bug `auth-revision-ignored`: The state machine trusts the user name in a log entry and
+    /// does not check that the caller's credential is still valid. Detected by property P6 (token invalidation).
+    AuthRevisionIgnoredA,
+    /// Variant b of the planted bug `auth-revision-ignored`: A key-value call is executed even if its JWT contains an
+    /// outdated auth revision. Detected by property P1 (decision in log order).
     AuthRevisionIgnoredB,
     /// An expired JWT is still accepted, as it would be by a token cache that never checks the clock (nomad #14922).
     /// Detected by property P17 (liveness and expiry).
@@ -69,37 +78,40 @@ pub enum Bug {
     /// A lagging member that has not yet seen auth being enabled ignores a caller's JWT. The call is later authorised
     /// as anonymous, although auth is enabled by then. Detected by property P8 (caller identity).
     ClaimIgnoredWhileOff,
-    /// A member that reloads its JWT keys adds the new ones but keeps the removed ones. Detected by properties P6
-    /// (token invalidation) and P13 (watch permissions).
+    /// Variant a of the planted bug `key-rotation`: A member that reloads its JWT keys adds the new ones but keeps the
+    /// removed ones. Detected by properties P6 (token invalidation) and P13 (watch permissions).
     KeyRotationA,
-    /// A member trusts only the first key of a file with several JWT keys. Detected by property P7 (valid tokens).
+    /// Variant b of the planted bug `key-rotation`: A member trusts only the first key of a file with several JWT keys.
+    /// Detected by property P7 (valid tokens).
     KeyRotationB,
-    /// A member that reloads its JWT keys goes on signing with its earlier private key. Detected by property P7 (valid
-    /// tokens).
+    /// Variant c of the planted bug `key-rotation`: A member that reloads its JWT keys goes on signing with its earlier
+    /// private key. Detected by property P7 (valid tokens).
     KeyRotationC,
-    /// A member that reads a half-written key file stops trusting its JWT keys. Detected by property P7 (valid tokens).
+    /// Variant d of the planted bug `key-rotation`: A member that reads a half-written key file stops trusting its JWT
+    /// keys. Detected by property P7 (valid tokens).
     KeyRotationD,
-    /// A watch that was opened with a JWT stays open although the JWT's signing key is no longer trusted. Detected by
-    /// property P13 (watch permissions).
+    /// Variant e of the planted bug `key-rotation`: A watch that was opened with a JWT stays open although the JWT's
+    /// signing key is no longer trusted. Detected by property P13 (watch permissions).
     KeyRotationE,
-    /// A token that an identity provider issued for another audience is accepted. Detected by property P6 (token
-    /// invalidation).
+    /// Variant a of the planted bug `provider-token`: A token that an identity provider issued for another audience is
+    /// accepted. Detected by property P6 (token invalidation).
     ProviderTokenA,
-    /// A member accepts a token from an external identity provider even if the token names the user `root`. Such a
-    /// token must be rejected. Detected by property P6 (token invalidation).
+    /// Variant b of the planted bug `provider-token`: A member accepts a token from an external identity provider even
+    /// if the token names the user `root`. Such a token must be rejected. Detected by property P6 (token invalidation).
     ProviderTokenB,
-    /// A token from an identity provider still authenticates after its user was deleted. Detected by properties P6
-    /// (token invalidation) and P1 (decision in log order).
+    /// Variant c of the planted bug `provider-token`: A token from an identity provider still authenticates after its
+    /// user was deleted. Detected by properties P6 (token invalidation) and P1 (decision in log order).
     ProviderTokenC,
     /// A key-value request is rejected if an auth change is applied after the request's token was checked but before
     /// the request is applied. As in etcd, this happens even if the change concerns another user. Detected by property
     /// P18 (unrelated auth changes).
     StaleStampRefused,
-    /// A serializable range request is authorised against one version of the state, but reads its data from a later
-    /// version. Detected by property P4 (serializable reads).
+    /// Variant a of the planted bug `serializable-no-recheck`: A serializable range request is authorised against one
+    /// version of the state, but reads its data from a later version. Detected by property P4 (serializable reads).
     SerializableNoRecheckA,
-    /// A serializable read-only transaction is authorised against one version of the state, but reads its data from a
-    /// later version. Detected by property P4 (serializable reads).
+    /// Variant b of the planted bug `serializable-no-recheck`: A serializable read-only transaction is authorised
+    /// against one version of the state, but reads its data from a later version. Detected by property P4 (serializable
+    /// reads).
     SerializableNoRecheckB,
     /// Deleting a role leaves its permissions in the permission cache of the users who had the role. Detected by
     /// properties P1 (decision in log order) and P2 (revocation).
@@ -107,37 +119,41 @@ pub enum Bug {
     /// Deleting a role leaves it granted to its users, so they also hold any later role with the same name. Detected by
     /// property P15 (name reuse).
     RoleDeleteKeepsMembership,
-    /// The permissions of a nested transaction are not checked. Detected by properties P12 (confidentiality) and P1
-    /// (decision in log order).
+    /// Variant a of the planted bug `nested-txn-unchecked`: The permissions of a nested transaction are not checked.
+    /// Detected by properties P12 (confidentiality) and P1 (decision in log order).
     NestedTxnUncheckedA,
-    /// Only the success branch of a nested transaction is checked for permissions. Detected by properties P12
-    /// (confidentiality) and P1 (decision in log order).
+    /// Variant b of the planted bug `nested-txn-unchecked`: Only the success branch of a nested transaction is checked
+    /// for permissions. Detected by properties P12 (confidentiality) and P1 (decision in log order).
     NestedTxnUncheckedB,
-    /// The permission check skips the compare conditions of a nested transaction. Detected by property P12
-    /// (confidentiality).
+    /// Variant c of the planted bug `nested-txn-unchecked`: The permission check skips the compare conditions of a
+    /// nested transaction. Detected by property P12 (confidentiality).
     NestedTxnUncheckedC,
-    /// A permission for a key range also grants access to the range's exclusive end key. Detected by property P14 (key
-    /// ranges).
+    /// Variant a of the planted bug `range-merge-edges`: A permission for a key range also grants access to the range's
+    /// exclusive end key. Detected by property P14 (key ranges).
     RangeMergeEdgesA,
-    /// A request for a key range is allowed if both ends of the range are permitted, even if keys in between are not.
-    /// Detected by property P14 (key ranges).
+    /// Variant b of the planted bug `range-merge-edges`: A request for a key range is allowed if both ends of the range
+    /// are permitted, even if keys in between are not. Detected by property P14 (key ranges).
     RangeMergeEdgesB,
-    /// A permission for a single key is ignored if the key lies inside a key range that is already granted, or directly
-    /// next to such a range. Detected by property P14 (key ranges).
+    /// Variant c of the planted bug `range-merge-edges`: A permission for a single key is ignored if the key lies
+    /// inside a key range that is already granted, or directly next to such a range. Detected by property P14 (key
+    /// ranges).
     RangeMergeEdgesC,
-    /// A permission for an open-ended key range grants nothing. Detected by property P14 (key ranges).
+    /// Variant d of the planted bug `range-merge-edges`: A permission for an open-ended key range grants nothing.
+    /// Detected by property P14 (key ranges).
     RangeMergeEdgesD,
     /// While auth is enabled, the user `root` can be deleted or lose its role. Detected by property P16
     /// (administration).
     RootUnprotected,
-    /// The leader proposes the expiry of an idle token. With this bug, the token is removed even if a member has
-    /// reported a new use since the proposal. Detected by property P7 (valid tokens).
+    /// Variant a of the planted bug `token-lifetime`: The leader proposes the expiry of an idle token. With this bug,
+    /// the token is removed even if a member has reported a new use since the proposal. Detected by property P7 (valid
+    /// tokens).
     TokenLifetimeA,
-    /// Idle auth tokens never expire, because the leader never proposes their expiry. Detected by property P17
-    /// (liveness and expiry).
+    /// Variant b of the planted bug `token-lifetime`: Idle auth tokens never expire, because the leader never proposes
+    /// their expiry. Detected by property P17 (liveness and expiry).
     TokenLifetimeB,
-    /// A login that exceeds the user's token limit evicts the user's most recently used token instead of the least
-    /// recently used one. Detected by properties P6 (token invalidation) and P7 (valid tokens).
+    /// Variant c of the planted bug `token-lifetime`: A login that exceeds the user's token limit evicts the user's
+    /// most recently used token instead of the least recently used one. Detected by properties P6 (token invalidation)
+    /// and P7 (valid tokens).
     TokenLifetimeC,
     /// A member sends responses before the data that they acknowledge is durable. Detected after a power cut by
     /// property P11 (durability and delivery). If another log entry has taken the place of a lost one, P9 (member
@@ -150,10 +166,11 @@ pub enum Bug {
     /// When a member stores auth changes, it does not store the new applied index with them. After a crash, it
     /// therefore applies those changes a second time. Detected by property P9 (member agreement).
     AuthIndexNotAtomic,
-    /// Installing a snapshot keeps the permission cache of the previous state. Detected by property P10 (derived data).
+    /// Variant a of the planted bug `perm-cache-stale-after-snapshot`: Installing a snapshot keeps the permission cache
+    /// of the previous state. Detected by property P10 (derived data).
     PermCacheStaleAfterSnapshotA,
-    /// Installing a snapshot leaves the permission cache empty, so the member denies every user except admins. Detected
-    /// by property P10 (derived data).
+    /// Variant b of the planted bug `perm-cache-stale-after-snapshot`: Installing a snapshot leaves the permission
+    /// cache empty, so the member denies every user except admins. Detected by property P10 (derived data).
     PermCacheStaleAfterSnapshotB,
     /// At startup, a member does not load the stored flag that says whether auth is enabled. It assumes that auth is
     /// disabled, unless replaying the log happens to enable it. Detected by properties P10 (derived data), P2
@@ -171,11 +188,11 @@ pub enum Bug {
     /// LeaseTimeToLive returns the keys attached to a lease even if the caller may not read them. Detected by property
     /// P12 (confidentiality).
     LeaseKeysLeak,
-    /// A put that attaches a lease returns the key's previous value even if the caller has no read permission. Detected
-    /// by property P12 (confidentiality).
+    /// Variant a of the planted bug `prev-kv-unguarded`: A put that attaches a lease returns the key's previous value
+    /// even if the caller has no read permission. Detected by property P12 (confidentiality).
     PrevKvUnguardedA,
-    /// For a range deletion with `prev_kv`, only the read permission for the first key of the range is checked.
-    /// Detected by property P14 (key ranges).
+    /// Variant b of the planted bug `prev-kv-unguarded`: For a range deletion with `prev_kv`, only the read permission
+    /// for the first key of the range is checked. Detected by property P14 (key ranges).
     PrevKvUnguardedB,
     /// Members disagree about a lease expiry. The member that proposed it applies it as an internal operation, while
     /// the other members reject it as a request from an anonymous caller. Detected by property P9 (member agreement).
@@ -186,12 +203,13 @@ pub enum Bug {
     /// For a watch on a key range without an end, only the permission for the first key is checked. Detected by
     /// property P14 (key ranges). If the permission was revoked, P13 (watch permissions) also detects it.
     WatchRangeRewritten,
-    /// A member stores the caller's identity in one variable that all calls share. A serializable read is therefore
-    /// authorised with the identity of whichever caller arrived last. Detected by property P4 (serializable reads).
+    /// Variant a of the planted bug `shared-identity-slot`: A member stores the caller's identity in one variable that
+    /// all calls share. A serializable read is therefore authorised with the identity of whichever caller arrived last.
+    /// Detected by property P4 (serializable reads).
     SharedIdentitySlotA,
-    /// A member stores the caller's identity in one variable that all calls share, and never clears the variable. An
-    /// anonymous write therefore runs as the user who made the previous write. Detected by property P8 (caller
-    /// identity).
+    /// Variant b of the planted bug `shared-identity-slot`: A member stores the caller's identity in one variable that
+    /// all calls share, and never clears the variable. An anonymous write therefore runs as the user who made the
+    /// previous write. Detected by property P8 (caller identity).
     SharedIdentitySlotB,
     /// A read authenticates its caller in a loop until the caller's auth revision has caught up with the member's. An
     /// anonymous caller always has auth revision 0, so the loop never ends. Detected by property P17 (liveness and
@@ -212,43 +230,48 @@ pub enum Bug {
     /// A membership change is applied to raft's configuration although the state machine has rejected it. Detected by
     /// property P10 (derived data).
     RefusedChangeReachesRaft,
-    /// Any caller may make the admin calls that have no log entry: MoveLeader, Defragment and Downgrade. etcd had this
-    /// bug before 3.5.28 (CVE-2026-33413). Detected by property P16 (administration). If the caller is anonymous, P2
-    /// (revocation) also detects it.
+    /// Variant a of the planted bug `maintenance-unguarded`: Any caller may make the admin calls that have no log
+    /// entry: MoveLeader, Defragment and Downgrade. etcd had this bug before 3.5.28 (CVE-2026-33413). Detected by
+    /// property P16 (administration). If the caller is anonymous, P2 (revocation) also detects it.
     MaintenanceUnguardedA,
-    /// The state machine lets any caller compact, raise or clear an alarm, and change the membership. etcd had this bug
-    /// for compaction and alarms. Detected by property P16 (administration). If the caller is anonymous, P2
-    /// (revocation) also detects it.
+    /// Variant b of the planted bug `maintenance-unguarded`: The state machine lets any caller compact, raise or clear
+    /// an alarm, and change the membership. etcd had this bug for compaction and alarms. Detected by property P16
+    /// (administration). If the caller is anonymous, P2 (revocation) also detects it.
     MaintenanceUnguardedB,
-    /// The role `root` is required even for calls that should be open to every authenticated user. etcd made this
-    /// mistake when it first added permission checks to its maintenance calls (etcd #21549). Detected by property P16
-    /// (administration).
+    /// Variant c of the planted bug `maintenance-unguarded`: The role `root` is required even for calls that should be
+    /// open to every authenticated user. etcd made this mistake when it first added permission checks to its
+    /// maintenance calls (etcd #21549). Detected by property P16 (administration).
     MaintenanceUnguardedC,
-    /// A user who holds one of the built-in maintenance roles, such as `gatehouse:backup`, may also make the calls that
-    /// only the other maintenance roles allow. Detected by property P16 (administration).
+    /// Variant a of the planted bug `maintenance-role`: Gatehouse has maintenance roles, such as `gatehouse:backup`,
+    /// that each allow certain calls without `root`. With this bug, each role also allows the calls of the others.
+    /// Detected by property P16 (administration).
     MaintenanceRoleA,
-    /// A user who holds a built-in maintenance role, such as `gatehouse:backup`, may manage users, roles and members
-    /// like an administrator. Detected by property P16 (administration).
+    /// Variant b of the planted bug `maintenance-role`: A Gatehouse role that should allow only maintenance calls, such
+    /// as `gatehouse:backup`, also lets its holder manage users, roles and members. Detected by property P16
+    /// (administration).
     MaintenanceRoleB,
-    /// Revoking a built-in maintenance role, such as `gatehouse:backup`, from a user does not update the permission
-    /// cache. Detected by properties P2 (revocation) and P10 (derived data).
+    /// Variant c of the planted bug `maintenance-role`: Revoking a Gatehouse role that allows maintenance calls, such
+    /// as `gatehouse:backup`, does not update the permission cache. Detected by properties P2 (revocation) and P10
+    /// (derived data).
     MaintenanceRoleC,
-    /// A member authorises Defragment and MoveLeader against its local state, without waiting for a ReadIndex, if the
-    /// caller holds the built-in role for these calls. It can therefore miss that the role has been revoked. Detected
-    /// by property P2 (revocation).
+    /// Variant d of the planted bug `maintenance-role`: A member authorises Defragment and MoveLeader against its local
+    /// state, without waiting for a ReadIndex. It can therefore miss a revocation. The bug affects only callers with
+    /// `gatehouse:maintain`, a Gatehouse role that allows these calls without `root`. Detected by property P2
+    /// (revocation).
     MaintenanceRoleD,
-    /// The built-in maintenance roles, such as `gatehouse:backup`, stop allowing their calls after a member restarts or
-    /// installs a snapshot. Detected by properties P3 (granted access), P9 (member agreement) and P10 (derived data).
+    /// Variant e of the planted bug `maintenance-role`: Gatehouse's roles for maintenance calls, such as
+    /// `gatehouse:backup`, stop working after a member restarts or installs a snapshot. Detected by properties P3
+    /// (granted access), P9 (member agreement) and P10 (derived data).
     MaintenanceRoleE,
-    /// Automatic compaction compacts to the newest revision instead of the oldest one that must be kept. Detected by
-    /// property P17 (liveness and expiry).
+    /// Variant a of the planted bug `auto-compaction`: Automatic compaction compacts to the newest revision instead of
+    /// the oldest one that must be kept. Detected by property P17 (liveness and expiry).
     AutoCompactionA,
-    /// Automatic compaction does not happen: the leader keeps revisions that are older than the configured retention.
-    /// Detected by property P17 (liveness and expiry).
+    /// Variant b of the planted bug `auto-compaction`: Automatic compaction does not happen: the leader keeps revisions
+    /// that are older than the configured retention. Detected by property P17 (liveness and expiry).
     AutoCompactionB,
-    /// A member deadlocks when it has to apply many logins to catch up (etcd #7492). Applying a login waits for free
-    /// space in a queue. Only the token expiry timer empties that queue, but the timer waits until the login has been
-    /// applied. Detected by property P17 (liveness and expiry).
+    /// A member deadlocks when it applies many logins to catch up (etcd #7492). The login waits for space in a full
+    /// queue. The token expiry timer, which empties that queue, waits for the login. Detected by property P17 (liveness
+    /// and expiry).
     TokenKeeperLockCycle,
     /// A client that waits for a lock acquires it as soon as the key directly ahead of it in the lock's queue is
     /// deleted. This happens even if other keys are still ahead of it. Detected by property P19 (locks and elections).
@@ -285,23 +308,24 @@ pub enum Bug {
     /// A compaction to revision R also removes the key versions that were overwritten at R + 1, which reads at R still
     /// need. Detected by the linearizability check or property P4 (serializable reads).
     CompactionTooFar,
-    /// A put with `ignore_lease` detaches the key from its lease. Detected by the linearizability check, property P1
-    /// (decision in log order) or P4 (serializable reads).
+    /// Variant a of the planted bug `request-options`: A put with `ignore_lease` detaches the key from its lease.
+    /// Detected by the linearizability check, property P1 (decision in log order) or P4 (serializable reads).
     RequestOptionsA,
-    /// For a transaction's compare condition on a key range, only the permission for the first key of the range is
-    /// checked. Detected by property P12 (confidentiality) or P14 (key ranges).
+    /// Variant b of the planted bug `request-options`: For a transaction's compare condition on a key range, only the
+    /// permission for the first key of the range is checked. Detected by property P12 (confidentiality) or P14 (key
+    /// ranges).
     RequestOptionsB,
-    /// A watch with `prev_kv` receives delete events without the previous key-value pair. Detected by property P11
-    /// (durability and delivery).
+    /// Variant c of the planted bug `request-options`: A watch with `prev_kv` receives delete events without the
+    /// previous key-value pair. Detected by property P11 (durability and delivery).
     RequestOptionsC,
-    /// A watch progress notification reports the next revision instead of the current one. Detected by property P11
-    /// (durability and delivery).
+    /// Variant d of the planted bug `request-options`: A watch progress notification reports the next revision instead
+    /// of the current one. Detected by property P11 (durability and delivery).
     RequestOptionsD,
-    /// A restarting member serves from its store before it has replayed its log. Detected by property P4 (serializable
-    /// reads).
+    /// Variant a of the planted bug `serves-while-starting`: A restarting member serves from its store before it has
+    /// replayed its log. Detected by property P4 (serializable reads).
     ServesWhileStartingA,
-    /// A member that starts without data answers requests from its empty state, before it has caught up with the
-    /// cluster. Detected by property P4 (serializable reads).
+    /// Variant b of the planted bug `serves-while-starting`: A member that starts without data answers requests from
+    /// its empty state, before it has caught up with the cluster. Detected by property P4 (serializable reads).
     ServesWhileStartingB,
     /// A watch receives progress notifications with a revision below its start revision. Detected by property P11
     /// (durability and delivery).
@@ -321,13 +345,12 @@ pub enum Bug {
     /// A write transaction that reads at a compacted revision is not rejected (etcd #18667). Detected by property P1
     /// (decision in log order).
     CompactedReadInTxn,
-    /// A watch stays open when its member installs a snapshot that contains auth changes. This is wrong if the log
-    /// entries that the snapshot replaces revoked the watch's permission and then granted it again. Detected by
-    /// property P13 (watch permissions).
+    /// A watch stays open when its member installs a snapshot with auth changes. The snapshot can hide that the watch's
+    /// permission was revoked and then granted again, which should end the watch. Detected by property P13 (watch
+    /// permissions).
     WatchSurvivesSnapshot,
-    /// When a client stops waiting for a lock, the member deletes the client's key with the client's credential. If
-    /// the client has lost its permission, or its token expires before the deletion is applied, the key stays. Detected
-    /// by property P19 (locks and elections).
+    /// A cancelled Lock call can leave its key behind. The member deletes the key with the client's credential, which
+    /// fails if the permission was revoked or the token has expired. Detected by property P19 (locks and elections).
     LockCleanupGivesUp,
     /// Peer connections time out after one second, regardless of the election timeout and even while data is arriving.
     /// Detected by property P22 (progress when slow).
@@ -380,12 +403,13 @@ pub enum Bug {
     /// after a crash, so entries that the member had already applied are lost. Detected by property P25 (forced
     /// recovery).
     RecoveryDropsLogTail,
-    /// `--force-new-cluster` keeps all auth tokens instead of revoking them. A token is then valid again if the former
-    /// cluster revoked it in a log entry that this member never received. Detected by property P25 (forced recovery).
-    RecoveryKeepsTokensA,
-    /// `--force-new-cluster` raises the auth revision by only one. The new cluster then reaches auth revisions that the
-    /// former cluster has already used, and accepts the former cluster's JWTs with those revisions. Detected by
+    /// Variant a of the planted bug `recovery-keeps-tokens`: `--force-new-cluster` keeps all auth tokens instead of
+    /// revoking them. If this member missed the revocation of a token, that token becomes valid again. Detected by
     /// property P25 (forced recovery).
+    RecoveryKeepsTokensA,
+    /// Variant b of the planted bug `recovery-keeps-tokens`: `--force-new-cluster` raises the auth revision by only
+    /// one. The new cluster then reuses auth revisions of the former cluster, so JWTs from the former cluster become
+    /// valid. Detected by property P25 (forced recovery).
     RecoveryKeepsTokensB,
 }
 

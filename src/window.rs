@@ -22,7 +22,7 @@ pub enum ServerDelayPoint {
 }
 
 impl ServerDelayPoint {
-    /// All delay windows, in the order in which coverage reports list them.
+    /// All delay points, in the order in which the simulator's coverage reports list them.
     pub const ALL: [ServerDelayPoint; 6] = [
         ServerDelayPoint::PasswordCheckedToProposed,
         ServerDelayPoint::TokenResolvedToProposed,
@@ -32,7 +32,7 @@ impl ServerDelayPoint {
         ServerDelayPoint::SnapshotPartToNext,
     ];
 
-    /// Returns the name of this delay window, as used in plans and reports.
+    /// Returns the name of this delay point, as used in the simulator's plan files and reports.
     pub fn name(self) -> &'static str {
         match self {
             ServerDelayPoint::PasswordCheckedToProposed => "password-checked-to-proposed",
@@ -64,17 +64,16 @@ mod simulated {
     use std::cell::RefCell;
     use std::time::Duration;
 
-    /// Callback that decides how long a member waits at a delay window (a point in the server where a delay can be
-    /// added). Its arguments are the delay window and the member's id. It is called on the simulation's thread each
-    /// time a member reaches a delay window.
+    /// Callback that returns how long a member waits at a [`ServerDelayPoint`]. Its arguments are that point and the
+    /// member's id. It is called on the simulation's thread each time a member reaches such a point.
     pub type WindowDelayFn = Box<dyn FnMut(ServerDelayPoint, u64) -> Duration>;
 
     thread_local! {
         static WINDOW_DELAY: RefCell<Option<WindowDelayFn>> = const { RefCell::new(None) };
     }
 
-    /// Sets the callback that decides how long a member waits at a delay window (a point in the server where a delay
-    /// can be added). The callback applies to the simulation on the current thread. `None` disables all delays.
+    /// Sets the callback that returns how long a member waits at each [`ServerDelayPoint`]. The callback applies to the
+    /// simulation on the current thread. `None` disables all delays.
     pub fn set_delay_fn(decide: Option<WindowDelayFn>) {
         WINDOW_DELAY.set(decide);
     }

@@ -161,11 +161,11 @@ impl TrackedRaftMessageStream {
         }))
     }
 
-    /// Returns a handle for the newest raft message stream from member `from` to member `to`. The receiving member
-    /// calls this function to identify the stream on which messages have arrived.
+    /// Returns a handle for the newest raft message stream from member `from` to member `to`. The receiver calls this
+    /// when the first messages arrive on a stream.
     ///
-    /// The newest stream is always the correct one. A sender opens only one stream at a time, and it sends messages on
-    /// a stream only after the receiver has responded on that stream.
+    /// Those messages always come from the newest stream. The sender opens one stream at a time, and sends nothing on
+    /// it until the receiver has responded.
     pub(crate) fn newest(from: u64, to: u64, connection: u8) -> TrackedRaftMessageStream {
         TrackedRaftMessageStream(
             with_tracker(|tracker| tracker.latest_streams.get(&(from, to, connection)).copied())

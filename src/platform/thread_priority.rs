@@ -25,10 +25,11 @@ mod linux {
     /// also want to use. It still gets all of a CPU that is otherwise idle.
     const NICENESS: i32 = 10;
 
-    /// Length of the time slice that a worker thread requests from the Linux scheduler, in nanoseconds. The value is
-    /// the longest slice that Linux grants. A long slice benefits the other threads: since Linux 6.12, a thread with a
-    /// shorter slice preempts the worker as soon as it wakes up, instead of waiting for the worker's slice to end.
-    /// Older kernels ignore the value.
+    /// Time slice that a worker thread requests from the Linux scheduler, in nanoseconds. It is the longest that Linux
+    /// grants.
+    ///
+    /// Since Linux 6.12, a thread that wakes up immediately preempts a thread with a longer slice. The server's other
+    /// threads therefore need not wait for a worker. Older kernels ignore the value.
     const TIME_SLICE_NANOS: u64 = 100_000_000;
 
     pub(super) fn lower_priority() -> io::Result<()> {

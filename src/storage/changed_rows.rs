@@ -45,7 +45,7 @@ impl RowChangeTracker {
         rows
     }
 
-    /// Returns the recorder for one new write transaction.
+    /// Returns a collector for the keys of the rows that one new write transaction changes.
     pub(super) fn begin_transaction(&self) -> ChangedRowKeyCollector {
         ChangedRowKeyCollector {
             target: self.target().upgrade(),

@@ -50,12 +50,11 @@ enum CommitCounterReadResult {
 }
 
 impl CommitCounter {
-    /// Opens the commit counter, which counts the store's durable database transactions in the separate file
-    /// `register`. Checks that the `loaded` store contains every transaction that the counter records as durable, and
-    /// then updates the counter.
+    /// Opens the commit counter, which counts the store's durable transactions in the separate file `register`. Checks
+    /// that the `loaded` store has all counted transactions, and then updates the count.
     ///
-    /// Call this only after the writes that were made while opening the store are durable. If the store was newly
-    /// created, call this before the store file is renamed to its final name.
+    /// Opening the store writes to it, and those writes must be durable before this call. A new store file must get its
+    /// final name only after this call.
     ///
     /// # Errors
     /// Returns [`StorageError::LostCommits`], [`StorageError::LostStore`], [`StorageError::Uncounted`],

@@ -86,16 +86,16 @@ pub(crate) struct LoadedStore {
     pub(super) kv_bytes: u64,
 }
 
-/// The sequence numbers of a store's latest committed and latest synced database transactions. They are used for two
-/// decisions when the store is opened: whether a write-ahead log (journal) belongs to this store, and which records of
-/// that journal must be replayed.
+/// The sequence numbers of two database transactions of a store: the latest that committed, and the latest that synced
+/// the store. Startup uses them to check that the write-ahead log (journal) belongs to the store, and to select the
+/// records to replay.
 #[derive(Clone, Copy)]
 pub(super) struct StoreCommitProgress {
     pub(super) store_id: u64,
     /// Sequence number of the store's latest database transaction, or 0 for a new store.
     pub(super) commit: u64,
-    /// Sequence number of the database transaction at which the store was last synced to disk. Every such sync starts a
-    /// new run of records in the write-ahead log. That run is called a generation, and this number identifies it.
+    /// Sequence number of the database transaction that last synced the store to disk. The write-ahead log restarts at
+    /// each such sync, so this number also identifies the log's current records (its generation).
     pub(super) generation: u64,
     /// Lower bound on the sequence number of the last transaction in the write-ahead log (journal). A journal that ends
     /// before this transaction is an outdated copy. The value is 0 if the store does not record this number.
@@ -106,20 +106,20 @@ pub(super) struct StoreCommitProgress {
 }
 
 impl StoreCommitProgress {
-    /// Returns whether the store has up-to-date information about its two side files: the write-ahead log (journal) and
-    /// the file of large values. That information says what each file must at least contain.
+    /// Returns whether the store records what its write-ahead log (journal) and its file of large values must contain.
+    /// Startup needs this to detect an outdated copy of either file.
     ///
-    /// Returns `false` if the store was last synced by an older server version, because older versions do not update
-    /// `journaled`.
+    /// Returns `false` if an older server version last synced the store, because older versions do not record this.
     fn tracks_side_files(self) -> bool {
         self.journaled >= self.generation.max(1)
     }
 
-    /// Returns whether a write-ahead log (journal) can belong to this store.
+    /// Returns whether a write-ahead log (journal) can belong to this store. Two conditions must hold:
     ///
-    /// `newest` is the sequence number of the latest transaction in the journal. `has_generation` says whether the
-    /// journal contains a record or marker of the store's current generation. A generation is the run of journal
-    /// records that begins when the store is synced.
+    /// - `has_generation` is true: the journal has a record or marker that belongs to the store's latest sync.
+    /// - `newest`, the number of the journal's latest transaction, is at least the number that the store expects.
+    ///
+    /// A store that an older server version last synced records no such number, and accepts any journal.
     pub(super) fn accepts_journal(self, has_generation: bool, newest: u64) -> bool {
         !self.tracks_side_files() || has_generation && newest >= self.journaled
     }
@@ -256,10 +256,12 @@ fn check_indices(loaded: &LoadedStore) -> Result<(), StorageError> {
 
 /// Rejects a store that has an unsupported format or belongs to another cluster or member.
 ///
-/// The expected cluster id and member id are computed from the command-line flags, in the same way as for a new
-/// cluster. An operator may update those flags after members have been added or moved. The computed ids then no longer
-/// match the stored ids. In that case, the store is still accepted if the member recorded in it has the configured name
-/// or one of the configured peer URLs. A store that was restored without flags that name a member is accepted too.
+/// The expected ids of the cluster and the member are computed from the command-line flags. They stop matching the
+/// stored ids if an operator updates the flags after a membership change. A store with other ids is therefore still
+/// accepted in these cases:
+///
+/// - The store's member has the configured name, or one of the configured peer URLs.
+/// - The store was restored from a backup, and the restore did not name a member.
 fn check_identity(
     store: &ReadTransaction,
     meta: &MetaTable,
@@ -411,8 +413,8 @@ impl ReadableTransaction for WriteTransaction {
     }
 }
 
-/// Reads the replicated state from `store`, but leaves out the versions of the keys. The state's metadata is not read
-/// from the store either: the result contains the given `meta`.
+/// Reads the replicated state from `store`, without the key versions. The state's metadata is taken from `meta`, not
+/// from the store.
 pub(super) fn load_without_versions(
     store: &impl ReadableTransaction,
     meta: StateMeta,
@@ -445,8 +447,8 @@ pub(super) fn load_without_versions(
     Ok(image)
 }
 
-/// Reads the replicated state in the same way as [`stored_image`], except for the state's metadata. The metadata is not
-/// read from the store: the result contains the given `meta`.
+/// Reads the replicated state like [`stored_image`], but takes the state's metadata from `meta` instead of from the
+/// store.
 pub(super) fn load_image(
     store: &impl ReadableTransaction,
     meta: StateMeta,

@@ -58,11 +58,10 @@ impl RaftLogSizeTracker {
         }
     }
 
-    /// Returns the index at which to truncate the raft log so that at most `bytes` bytes of entries remain. The entry
-    /// at that index is the first one to keep.
+    /// Returns the index of the first raft log entry to keep, so that at most `bytes` bytes of entries remain.
     ///
-    /// Returns 0 if the log is already small enough. Also returns 0 if none of the recorded size samples gives a
-    /// suitable index.
+    /// Returns 0 if the log is already small enough. The tracker knows the log's size only at sampled indexes, so it
+    /// also returns 0 if no sampled index removes enough.
     pub(crate) fn first_within(&self, bytes: u64) -> u64 {
         if self.bytes() <= bytes {
             return 0;

@@ -68,8 +68,8 @@ pub use crate::deprecated::storage::*;
 /// Handle to a member's open store. Clones refer to the same store.
 #[derive(Clone)]
 pub(crate) struct Storage {
-    /// Guard that syncs the blob file, which holds the large values, when the guard is dropped. The guard is the first
-    /// field of the struct, so that it is dropped before the database.
+    /// Guard that syncs the blob file (the file of large values) on drop. It must be dropped before the database, so it
+    /// is the first field.
     _close_guard: Arc<BlobFileSyncGuard>,
     /// The open database file. Defragmentation replaces it.
     store_file: Arc<Mutex<Arc<StoreFile>>>,

@@ -157,11 +157,11 @@ impl<F: Fn(&[u8]) -> bool> KvChangeBatch<F> {
         }
     }
 
-    /// Adds the key change at revision `at` to the batch, if its key passes the batch's key filter. The closure
-    /// `record` loads the change. It receives the filter, and returns `None` if the filter rejects the key.
+    /// Adds the key change at revision `at` to the batch, unless the batch's key filter rejects it. The closure
+    /// `record` applies that filter and loads the change.
     ///
-    /// Returns `false` if the caller should stop, because the batch is full and `at` is the first change of a new
-    /// revision. Nothing is added in that case.
+    /// Returns `false`, and adds nothing, if the batch is complete. A full batch is complete only when `at` starts a
+    /// new revision, so that no revision is split.
     fn try_add(
         &mut self,
         at: KvRevision,

@@ -33,14 +33,14 @@ impl Storage {
         transaction.commit()
     }
 
-    /// Converts the store so that it belongs to the new cluster `cluster_id`, for `--force-new-cluster`. Stores the
-    /// contents of the write buffer and the state machine's metadata `meta`, which together give the new cluster its
-    /// first state. `former` is the store as it was loaded before the conversion. Returns the store as loaded
-    /// afterwards.
+    /// Converts the store for `--force-new-cluster`, so that it belongs to the new cluster `cluster_id`. `former` is
+    /// the store as loaded before the conversion. Returns the store as loaded afterwards.
     ///
-    /// All changes are made in one synced transaction. After a crash, the store therefore belongs entirely to either
-    /// the former cluster or the new one. The transaction also empties the raft log, because replaying that log would
-    /// not produce the new state. Members that join later receive a snapshot instead.
+    /// One synced transaction makes all changes, so a crash leaves either the former cluster or the new one:
+    ///
+    /// - It stores the new cluster's first state: the contents of the write buffer, and the metadata `meta`.
+    /// - It empties the raft log, because replaying that log would not produce this state. Members that join later
+    ///   receive a snapshot.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

@@ -71,11 +71,9 @@ pub(super) const STORE_ID_KEY: &str = "store_id";
 /// the store has number 1, and each later transaction has the next number. Despite the row's name, this is not raft's
 /// commit index.
 pub(super) const COMMIT_KEY: &str = "commit";
-/// Key of the `meta` row that holds the journal's current generation number (8 bytes).
-///
-/// The write-ahead log (journal) restarts each time a transaction syncs the store to disk. The records written between
-/// two such syncs are called a generation. The generation number is the number of the transaction that made the latest
-/// sync.
+/// Key of the `meta` row that holds the number of the transaction that last synced the store to disk (8 bytes). The
+/// write-ahead log (journal) restarts at each such sync, so this number also identifies the journal's current records
+/// (its generation).
 pub(super) const GENERATION_KEY: &str = "generation";
 /// Key of the `meta` row that is used to detect an outdated write-ahead log (journal). The row holds the number of a
 /// transaction that is known to be in the journal (8 bytes). If the journal ends before that transaction, the journal
@@ -84,11 +82,11 @@ pub(super) const GENERATION_KEY: &str = "generation";
 /// Older Gatehouse versions do not update this row. If such a version was the last to sync the store, the row is either
 /// absent or holds a lower number than the `GENERATION_KEY` row.
 pub(super) const JOURNALED_KEY: &str = "journaled";
-/// Key of the `meta` row that holds a reference to the witness blob. The witness blob is the last blob that was written
-/// before the store was synced. If the blob file lacks that blob, the file is an outdated copy.
+/// Key of the `meta` row that is used to detect an outdated copy of the blob file. The row refers to the last blob that
+/// was written before the store was synced (the witness blob). An outdated copy lacks that blob.
 ///
-/// The row is absent or empty until the first blob has been written. Older Gatehouse versions do not update the row, so
-/// it is ignored if such a version was the last to sync the store.
+/// The row is absent or empty until the first blob is written. It is ignored if the store was last synced by an older
+/// Gatehouse version, which does not update it.
 pub(super) const BLOBS_KEY: &str = "blobs";
 /// Key of the `meta` row that records whether the member was last started with `--force-new-cluster`. The row holds 1
 /// if it was, and 0 if not (8 bytes). It is absent until the flag is first used.

@@ -19,9 +19,9 @@ pub(super) struct SizeTrackingBackend<B> {
 #[derive(Debug, Default)]
 pub(super) struct TrackedFileSize {
     pub(super) length: AtomicU64,
-    /// File offset of the end of the highest page that has been read or written since the store was opened. The file
-    /// holds no data beyond this offset, because opening a store reads every page that is in use. The file can be much
-    /// longer, because redb doubles its length whenever it is full.
+    /// Offset in the database file at which the data ends. It is the end of the highest page that has been read or
+    /// written. No page in use is missed, because opening a store reads all of them. The file can be much longer,
+    /// because redb doubles its length whenever it is full.
     pub(super) high_water_mark: AtomicU64,
 }
 

@@ -15,15 +15,14 @@ const NEW_FILE_BYTES_MAX: u64 = 16 << 20;
 /// Number of bytes read at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// Empties a database file if its creation was interrupted. Such a file is recognised by its contents: it is not empty,
-/// the place of the magic number holds only zeros, and everything after the header page is zero too.
+/// Empties a database file if its creation was interrupted. In such a file, the magic number and everything after the
+/// header page are still zero.
 ///
-/// redb writes the magic number last, after it has synced everything else (redb 4.6, `page_manager.rs`). A database
-/// with these contents has therefore never committed, and no write in it was acknowledged.
+/// Emptying it loses nothing. redb writes the magic number last when it creates a database (redb 4.6,
+/// `page_manager.rs`), so the database has never committed.
 ///
-/// A file with any other contents is left unchanged for redb to validate. It may belong to another program, or it may
-/// be a database that has lost its first sector. Emptying such a database would lose votes and acknowledged log
-/// entries.
+/// Any other file is left for redb to validate. It may belong to another program. It may also be a database that has
+/// lost its first sector but still holds votes and acknowledged log entries.
 pub(super) fn discard(backend: &impl StorageBackend) -> io::Result<()> {
     let len = backend.len()?;
     let unfinished = len > 0

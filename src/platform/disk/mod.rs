@@ -197,8 +197,10 @@ impl Disk {
         }
     }
 
-    /// Returns the [`CommitCounterFileHandle`], the small file next to the database that counts the store's database
-    /// commits. Open the database before calling this, because the lock on the database file keeps other processes out.
+    /// Returns a handle to the small file that counts the store's database commits.
+    ///
+    /// Open the database first. This file has no lock of its own, and relies on the database's lock to keep other
+    /// processes out.
     pub fn register(&self) -> CommitCounterFileHandle {
         CommitCounterFileHandle(match &self.0 {
             RealOrSimulatedDisk::File(path) => register::RealOrSimulatedCommitCounterFile::File(

@@ -306,9 +306,8 @@ impl SimDisk {
             .fold(0, hash)
     }
 
-    /// Records that the member is starting and opening its database. Returns two values. The first is the number of
-    /// power cuts so far, which a file handle stores in order to detect a later power cut. The second is the file
-    /// number of the database file.
+    /// Records that the member starts and opens its database. Returns the number of power cuts so far and the id of the
+    /// database file. A file handle keeps that number to detect a later power cut.
     pub(super) fn boot(&self) -> (u64, SimFileId) {
         let mut state = self.state();
         state.opened_epoch = Some(state.epoch);
@@ -373,8 +372,7 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Returns the number of power cuts that had happened when the database was last opened. The simulated disk calls
-    /// this number the epoch.
+    /// Returns the disk's count of power cuts (its epoch) from when the database was last opened.
     pub(super) fn opened_epoch(&self) -> u64 {
         let state = self.state();
         state.opened_epoch.unwrap_or(state.epoch)
@@ -458,9 +456,9 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Starts a disk operation, and counts it towards a scheduled power cut, if there is one. `epoch` is the number of
-    /// power cuts that had happened when the file handle was opened. The operation fails if the power has been cut
-    /// again since then.
+    /// Starts a disk operation. If a power cut is scheduled after a number of operations, this one counts too.
+    ///
+    /// `epoch` is the disk's count of power cuts from when the file was opened. Fails if that count has changed.
     fn begin_operation(&self, epoch: u64) -> io::Result<MutexGuard<'_, SimDiskState>> {
         let mut state = self.lock_for_epoch(epoch)?;
         match &mut state.cut_countdown {
@@ -569,8 +567,8 @@ impl SimDiskState {
         }
     }
 
-    /// Makes all pending syncs and renames with a sequence number below `until` durable. Some of them may be durable
-    /// already, because another task that waits for the same syncs may have called this function first.
+    /// Makes all pending syncs and renames with a sequence number below `until` durable. Skips those that are durable
+    /// already, which happens if several tasks wait for the same syncs.
     fn make_durable(&mut self, until: u64) {
         while self.first_pending_sequence < until {
             let sealed = self.pending_changes.pop_front().expect(
@@ -592,9 +590,9 @@ impl SimDiskState {
         }
     }
 
-    /// Simulates the effect of a crash on the file that counts the store's database commits. A write to that file can
-    /// be lost only while its sync is in progress. If the run also injects bit rot, no write is lost, because a member
-    /// needs the latest count to detect commits that the bit rot has destroyed.
+    /// Simulates a crash for the file that counts the store's database commits. Normally, a write whose sync is in
+    /// progress can be lost. In a run with bit rot, no write is lost: the member needs the latest count to notice that
+    /// the bit rot has destroyed commits.
     fn crash_register(&mut self) {
         if self.expects_corruption {
             self.register.finish_all_syncs();

@@ -30,12 +30,10 @@ impl SimDisk {
         state.changed.notify_waiters();
     }
 
-    /// Announces that bit rot will be injected later. Call this before a power cut if [`SimDisk::rot`] will be called
-    /// after that power cut.
+    /// Announces that [`SimDisk::rot`] will corrupt the disk after a coming power cut. Call this before that power cut.
     ///
-    /// After this call, a power cut never loses a write to the file that counts the store's database commits. A member
-    /// compares that count with its store to detect commits that bit rot has destroyed. If the latest count were lost
-    /// too, no member could detect the damage.
+    /// Power cuts then lose no write to the file that counts the store's database commits. A member needs the latest
+    /// count to notice that the corruption has destroyed commits.
     pub fn expect_rot(&self) {
         self.state().expects_corruption = true;
     }

@@ -24,20 +24,20 @@ impl SimFile {
         }
     }
 
-    /// Opens the write-ahead log (journal). All operations on the returned handle fail if the power has been cut since
-    /// the database was last opened.
+    /// Opens the write-ahead log (journal). The handle belongs to the member's current run, so it stops working once
+    /// the power is cut.
     pub(super) fn journal(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, JOURNAL)
     }
 
-    /// Opens the blob file, which holds large values. All operations on the returned handle fail if the power has been
-    /// cut since the database was last opened.
+    /// Opens the blob file, which holds large values. The handle belongs to the member's current run, so it stops
+    /// working once the power is cut.
     pub(super) fn blobs(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, BLOBS)
     }
 
-    /// Creates and opens a temporary file that has no name. All operations on the returned handle fail if the power has
-    /// been cut since the database was last opened.
+    /// Creates and opens a temporary file that has no name. The handle belongs to the member's current run, so it stops
+    /// working once the power is cut.
     pub(super) fn unnamed(disk: &SimDisk) -> SimFile {
         SimFile::open_in_current_boot(disk, disk.create())
     }

@@ -4,10 +4,10 @@ use std::time::Duration;
 use tonic::Status;
 
 /// Extra time that [`with_deadline`] waits after its deadline, so that the channel's own timeout fires first. The
-/// channel's error is preferable, because only the channel knows whether the request was sent.
+/// channel's error is more useful, because it says whether the request was sent.
 ///
-/// Without this margin, either timeout could fire first, because the two deadlines never match exactly. The channel
-/// reads its deadline from the `grpc-timeout` header, whose value is cut to eight digits.
+/// The channel reads its deadline from the `grpc-timeout` header, which keeps only eight digits. The two deadlines thus
+/// differ slightly, and without a margin either could expire first.
 const SLACK: Duration = Duration::from_millis(20);
 
 /// Status message for a call whose deadline expired on the server.

@@ -11,11 +11,11 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-/// Factor by which the HTTP/2 ping timeout is multiplied on a connection that has an idle timeout. On such a
-/// connection, the idle timeout normally detects a failure, and the ping timeout is only a fallback.
+/// Multiplier for the HTTP/2 ping timeout on a connection that has an idle timeout. It makes the ping timeout a mere
+/// fallback, so that the idle timeout normally detects a failure.
 ///
-/// The fallback is needed because the idle timeout is checked only during reads. h2 stops reading while it is unable to
-/// write its acknowledgement of a ping from the other side.
+/// The idle timeout alone is not enough, because it is checked only during reads. h2 stops reading while it cannot
+/// write the acknowledgement of a ping.
 const PING_TIMEOUT_FACTOR: u32 = 100;
 
 /// A stream whose reads fail once no byte has arrived for a given time.
@@ -33,9 +33,11 @@ struct IdleTimeoutState {
 }
 
 impl<S> IdleTimeoutStream<S> {
-    /// Wraps `stream`. If `counts_progress` is true, the wrapper enforces an idle timeout: reads fail once no byte has
-    /// arrived for `keepalive.interval + keepalive.timeout`. Returns the wrapped stream, and the keepalive settings
-    /// that HTTP/2 should use for its pings on that stream.
+    /// Wraps `stream`. Returns the wrapper, and the settings that HTTP/2 should use for its pings.
+    ///
+    /// If `keepalive` is set and `counts_progress` is true, reads fail once no byte has arrived for
+    /// `keepalive.interval + keepalive.timeout`. The pings then get a longer timeout. Otherwise the wrapper has no
+    /// effect.
     pub(super) fn new(
         stream: S,
         keepalive: Option<Keepalive>,

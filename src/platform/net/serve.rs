@@ -27,8 +27,8 @@ use tokio::sync::{mpsc, watch};
 /// hyper's default of 200 is too low for a client that runs many watches over one connection. The limit cannot be
 /// arbitrarily high, because each open call uses memory even before the client has authenticated.
 ///
-/// The same value also limits how many calls a client may cancel at once. By default, h2 treats more than 20
-/// cancellations as an attack, and closes the connection with all its other calls.
+/// This constant is also used for a second limit: how many calls a client may cancel at once. h2's default is 20, above
+/// which it closes the whole connection.
 pub const MAX_CONCURRENT_STREAMS: u32 = 1_000;
 
 /// Time that open calls get to finish when the server shuts down, before their connections are closed.
@@ -276,10 +276,10 @@ enum ServerConnectionError {
 /// Default of [`ServeOptions::window_bytes`].
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// Ratio between the HTTP/2 flow-control window of a whole connection and the flow-control window of a single call.
+/// Size of a connection's HTTP/2 flow-control window, as a multiple of the window of one call.
 ///
-/// The size of the connection's window also determines how many small messages h2 lets a client queue. With the default
-/// settings, a client can queue about 8,000 messages, which allows it to renew thousands of leases at once.
+/// h2 also uses the connection's window to limit how many small messages a client can queue. The default settings allow
+/// about 8,000, enough to renew thousands of leases at once.
 const WINDOWS_PER_CONNECTION: u32 = 4;
 
 async fn serve_connection(
@@ -343,9 +343,10 @@ fn http2_builder(
     builder
 }
 
-/// Runs a connection until it ends. The server controls the shutdown through the shared flag `drain`. When `drain`
-/// becomes `true`, the connection shuts down gracefully: open calls continue, but no new requests are accepted. When
-/// the server drops the writing half of `drain`, the connection is closed immediately.
+/// Runs a connection until it ends. The server can end it through the shared flag `drain`:
+///
+/// - If `drain` becomes `true`, open calls continue, but no new requests are accepted.
+/// - If the sender of `drain` is dropped, the connection is closed immediately.
 async fn until_drained<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: impl FnOnce(Pin<&mut C>),

@@ -18,8 +18,8 @@ pub(super) struct BlobAllocator {
     free: usize,
     /// Contiguous range of free bytes in the blob file. New blobs are allocated from the start of this range.
     free_range: Range<u64>,
-    /// Number of blocks that were free when the allocator last searched the blob file and found no gap that was large
-    /// enough. The allocator searches again only after the number of free blocks has grown beyond this value.
+    /// Number of free blocks at the time of the last failed search for a gap in the blob file. The allocator does not
+    /// search again until more blocks than this are free.
     skipped: usize,
     /// Whether the allocator does not know yet which blocks of the file are in use. This is the case while the store is
     /// being opened.
@@ -50,10 +50,10 @@ impl BlobAllocator {
         offset
     }
 
-    /// Decides whether new blobs should fill free gaps in the blob file instead of being appended to the file.
+    /// Switches from appending new blobs to filling the gaps in the blob file, if both conditions hold:
     ///
-    /// The allocator switches to filling gaps when two conditions hold. First, at least a quarter of the file is free.
-    /// Second, the free space has grown by more than an eighth since the last search that found no usable gap.
+    /// - At least a quarter of the file is free.
+    /// - The free space has grown by more than an eighth since the last failed search for a gap.
     pub(super) fn maybe_reuse_gaps(&mut self) {
         let is_at_end = self.free_range.end == u64::MAX;
         let is_worth_it = self.free > self.skipped + self.skipped / 8;

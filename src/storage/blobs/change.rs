@@ -108,11 +108,11 @@ impl BlobChangeSet {
         self.freed.push(blob);
     }
 
-    /// Makes the most recently written blob the new witness blob, and returns it. Returns `None` if no blob has been
+    /// Chooses the most recently written blob as the witness blob, and returns it. Returns `None` if no blob has been
     /// written since the store was last synced.
     ///
-    /// The store saves a reference to the witness blob when it is synced. If startup cannot read that blob, the blob
-    /// file is an outdated copy.
+    /// The witness blob reveals an outdated copy of the blob file. The store saves a reference to it at each sync, and
+    /// startup checks that the file contains it.
     pub(in crate::storage) fn new_witness(&mut self) -> Option<BlobRef> {
         let state = self.blobs.state();
         let (last, old) = (self.last.or(state.last), state.witness);

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 /// memory. The entries have been stored but not yet applied, so raft holds the same data in memory anyway.
 const TRACKED_BYTES_MAX: usize = 16 << 20;
 
-/// Tracks where the data of unapplied log entries is stored in the blob file. Entries are looked up by the memory
-/// address of their data. When an entry is applied, its values can then point into the entry's blob instead of being
-/// written again.
+/// A map from the in-memory data of unapplied log entries to the location of that data in the blob file.
+///
+/// The value of a put is a slice of its log entry, so its memory address identifies the entry. When the put is applied,
+/// the stored value can thus point into the entry's blob instead of being written again.
 #[derive(Debug, Default)]
 pub(super) struct LogEntryBlobOffsets {
     /// The tracked log entries. The map key is the memory address of an entry's data. Each map value holds a clone of
@@ -56,11 +57,10 @@ impl LogEntryBlobOffsets {
         fits.then_some(source.offset + within as u64)
     }
 
-    /// Stops tracking the log entries up to and including index `applied`. They are no longer needed, because the
-    /// writes that they produced are in the store.
+    /// Stops tracking the log entries up to and including index `applied`, because their writes are in the store.
     ///
-    /// If the total size of all tracked entries exceeds `TRACKED_BYTES_MAX`, this function forgets all entries, even
-    /// the unapplied ones, to limit the memory in use.
+    /// If the tracked entries take more than `TRACKED_BYTES_MAX` bytes, stops tracking the unapplied ones too, to limit
+    /// memory use.
     pub(super) fn release_applied(&mut self, applied: u64) {
         let too_many = self.bytes > TRACKED_BYTES_MAX;
         self.entries

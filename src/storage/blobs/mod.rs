@@ -31,11 +31,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 /// build, so that the short values of simulated clients also exercise the blob file.
 pub(super) const BLOB_BYTES_MIN: usize = if cfg!(simulated) { 3 } else { 1 << 10 };
 
-/// Minimum size in bytes at which the write-ahead log (journal) stores references to log entries instead of their data.
-/// It is compared with the total size of all large entries in one journal record.
+/// Size in bytes from which the write-ahead log (journal) stores references to log entries instead of their data. The
+/// threshold applies to the total size of the large entries in one journal record.
 ///
-/// At or above this size, the entries' data is written only to the blob file, and the record holds references to it.
-/// This costs an extra sync of the blob file, but for so much data that is cheaper than writing the data to both files.
+/// With references, the data is written only to the blob file. That costs an extra sync, but from this size on it is
+/// cheaper than writing the data to both files.
 pub(super) const BY_REFERENCE_BYTES_MIN: usize = if cfg!(simulated) { 200 } else { 64 << 10 };
 
 /// Number of bytes written to the blob file after which the store should be synced. The count restarts at each sync of
@@ -94,12 +94,12 @@ struct BlobFileState {
     readers: Arc<()>,
     /// Blobs whose rows have been removed since the store was last synced. Their space cannot be reused yet.
     freed: Vec<BlobRef>,
-    /// Unused blobs that older readers may still be reading. Their space is reused once those readers have been
-    /// dropped.
+    /// Queue of removed blobs whose space cannot be reused until older readers have been dropped.
     ///
-    /// Each sync of the store adds one element at the back of the queue. The `Vec` holds the blobs whose removal that
-    /// sync made durable. The `Weak` tracks the readers that were created between the previous sync and that sync: its
-    /// strong count says how many of them still exist.
+    /// Each sync of the store appends one pair:
+    ///
+    /// - The `Weak` counts the live readers that were created between the previous sync and this one.
+    /// - The `Vec` holds the blobs whose removal this sync made durable.
     retired: VecDeque<(Weak<()>, Vec<BlobRef>)>,
 }
 

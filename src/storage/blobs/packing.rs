@@ -68,12 +68,13 @@ impl BlobDefragmenter {
         Ok(Some(join(moved, rest)))
     }
 
-    /// Replaces the witness blob (explained below) if it lies in the part of the blob file that is to be cut off.
-    /// Writes a small blob into a free gap, so that the next sync of the store chooses a new witness blob. The small
-    /// blob holds the transaction number `number`, so its contents differ from those of any older copy of the file.
+    /// Replaces the witness blob if it is in the way of truncating the blob file.
     ///
-    /// The witness blob is the last blob that was written before the store was synced. If startup cannot read that
-    /// blob, the blob file is an outdated copy.
+    /// The witness blob is the last blob written before a sync of the store. Startup reads it to detect an outdated
+    /// copy of the blob file.
+    ///
+    /// The replacement is a small blob in a free gap, and becomes the witness at the next sync. It holds the
+    /// transaction number `number`, so no older copy of the file has the same bytes.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error.

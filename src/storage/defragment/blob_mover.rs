@@ -147,8 +147,8 @@ impl<K: BlobReferencingTableKey> RemainingRowScanRange<K> {
         Ok(RemainingRowScanRange { start, last })
     }
 
-    /// Examines the next batch of rows of `table`, and moves their large values out of the part of the blob file that
-    /// is to be cut off. Returns the number of examined rows, and the size of the moved values in bytes.
+    /// Examines the next batch of rows of `table`, and moves their large values from the end of the blob file into
+    /// gaps. Returns the number of examined rows and the number of moved bytes.
     fn move_next(
         &mut self,
         storage: &Storage,

@@ -137,12 +137,13 @@ impl StoreCopy {
     /// Copies the remaining changed rows and syncs the new file. Returns the finished copy and the number of copied
     /// rows.
     ///
-    /// Only the store's single writer (the event loop) may call this, and it must write nothing more until it has
-    /// called [`Storage::switch_to`]. The old and the new file then end with the same transaction. The write-ahead log
-    /// (journal) is therefore valid for either file after a crash.
+    /// The caller must follow these rules:
     ///
-    /// Call [`Storage::sync_blobs`] first. This method makes the latest rows durable in the new file, so the large
-    /// values that they refer to must already be durable.
+    /// - Only the store's single writer (the event loop) may call this.
+    /// - Call [`Storage::sync_blobs`] first. The copied rows become durable here, so the large values that they refer
+    ///   to must be durable already.
+    /// - Write nothing between this call and [`Storage::switch_to`]. Both files then end with the same transaction, so
+    ///   the write-ahead log is valid for either after a crash.
     ///
     /// # Errors
     /// Fails in the same cases as [`StoreCopy::step`].
@@ -176,8 +177,8 @@ impl StoreCopy {
     }
 }
 
-/// Runs `work`, and converts a panic inside redb into an error. The running store is not marked as corrupt, because the
-/// panic may have come from the defragmentation's new file.
+/// Runs `work`, and converts a panic inside redb into an error. Unlike the store's own guard, it does not mark the
+/// running store as unusable, because the panic may come from the defragmentation's new file.
 fn guard<T>(work: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
     StoreHealth::default().guard(work)
 }

@@ -22,14 +22,13 @@ pub(super) const MARK_BYTES: usize = 32;
 /// that one torn write cannot damage two markers.
 const BLOCK: usize = if cfg!(simulated) { 512 } else { 4 << 10 };
 
-/// Minimum offset of a `JournalSyncMarker` in the journal file. After a marker has been written, the journal restarts
-/// and writes its next record at offset 0. That record is normally shorter than this minimum, so it does not overwrite
-/// the marker.
+/// Minimum offset of a `JournalSyncMarker` in the journal file. The first record after a marker is written at offset 0.
+/// This minimum leaves enough room that a record of normal size does not overwrite the marker.
 const OFFSET_MIN: u64 = if cfg!(simulated) { 3 << 10 } else { 512 << 10 };
 
-/// A marker that is written to the journal (the write-ahead log) before each sync of the store. It holds the store's id
-/// and the number of the transaction that is about to be synced. At startup, the member uses these to check that the
-/// journal belongs to the store.
+/// A marker that ties the write-ahead log (journal) to its store. One is written to the journal before each sync of the
+/// store. It holds the store's id and the number of the transaction that makes the sync. Startup compares both with the
+/// store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct JournalSyncMarker {
     pub(super) store_id: u64,
@@ -81,12 +80,15 @@ pub(super) fn find(bytes: &[u8]) -> Vec<JournalSyncMarker> {
     marks.collect()
 }
 
-/// Returns whether the journal is newer than the store, which means that the store file is an outdated copy.
+/// Returns whether the write-ahead log (journal) is newer than the store, which means that the store file is an
+/// outdated copy.
 ///
-/// A marker is written to the journal before each sync of the store. `marks` holds these markers. The journal is newer
-/// if two conditions hold. First, a marker belongs to a sync that the store lacks. Second, the journal has a record
-/// from after that sync. The marker alone is not enough, because the power may have failed after the marker was written
-/// but before the store was synced.
+/// `marks` holds the journal's markers, one of which is written before each sync of the store. The journal is newer if
+/// both conditions hold:
+///
+/// - A marker announces a sync that the store lacks.
+/// - The journal has a record from after that sync. This proves that the sync completed, and was not prevented by a
+///   power cut.
 pub(super) fn is_newer_than_store(
     marks: &[JournalSyncMarker],
     store: StoreCommitProgress,
@@ -100,8 +102,8 @@ pub(super) fn is_newer_than_store(
         && later.any(|mark| record_at(seed(mark.store_id, mark.generation), bytes, 0).is_some())
 }
 
-/// Describes how the journal fails to match the store. Returns a phrase such as "is older than". The caller inserts the
-/// phrase into an error message of the form "the journal is older than the store".
+/// Describes how the write-ahead log (journal) fails to match the store. Returns the middle of the error message "the
+/// journal ... the store", such as "is older than".
 pub(super) fn describe_mismatch(
     bytes: &[u8],
     marks: &[JournalSyncMarker],

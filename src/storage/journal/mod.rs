@@ -35,8 +35,8 @@ use std::io;
 /// spends replaying the journal, and the memory that the store uses for unsynced changes.
 const BYTES_BETWEEN_STORE_SYNCS_SOFT_MAX: u64 = 3 << 20;
 
-/// Limit on the bytes that the journal collected between two syncs of the store in Gatehouse releases before 0.5. It is
-/// higher than today's limit, and journal files of that size must remain readable.
+/// Size limit of the write-ahead log (journal) in Gatehouse releases before 0.5, in bytes. Today's limit is lower, but
+/// the larger journal files of those releases must remain readable.
 const EARLIER_BYTES_BETWEEN_STORE_SYNCS: u64 = 16 << 20;
 
 /// Maximum number of records that the journal collects between two syncs of the store. When the journal reaches this
@@ -48,14 +48,14 @@ const RECORDS_BETWEEN_STORE_SYNCS_MAX: u64 = if cfg!(simulated) { 8 } else { 1 <
 /// need not update file system metadata.
 const GROWTH_BYTES: usize = if cfg!(simulated) { 4 << 10 } else { 1 << 20 };
 
-/// Limit on the search for valid journal records that follow a damaged record. During this search at startup, the
-/// member computes checksums over at most this many bytes.
+/// Maximum number of bytes that startup checksums while it searches the write-ahead log (journal) for valid records
+/// after a damaged one.
 ///
-/// The journal contains values written by clients, and such a value could imitate the headers of many long records.
-/// Without this limit, checking all of them could keep the member from starting.
+/// A client's value could imitate the headers of many long records. Checking all of them could keep the member from
+/// starting.
 ///
-/// Stopping the search early is safe. A separate file counts the durable transactions, so the member still notices if
-/// records are missing.
+/// Stopping early is safe. A separate file counts the durable transactions, so the member still notices missing
+/// records.
 const SEARCHED_BYTES_MAX: usize = 1 << 30;
 
 /// Maximum size in bytes of a journal file. No valid journal is larger. Startup rejects a larger file, because it has
@@ -77,12 +77,12 @@ pub(super) struct Journal {
     /// Sequence number of the store transaction in the journal's newest record. If the journal has no record yet, this
     /// is the number of the transaction that last synced the store.
     newest: u64,
-    /// Offset of the latest sync marker in the journal file. Such a marker is written before each sync of the store
-    /// (see `mark.rs`). Right after a sync, the journal has no valid records. The marker is then the only evidence that
-    /// the journal belongs to the store.
+    /// Offset of the latest sync marker in the journal file. A sync marker holds the store's id, and is written before
+    /// each sync of the store. The sync invalidates all records, so only the marker then shows which store the journal
+    /// belongs to.
     marked_at: Option<u64>,
-    /// Whether the journal was still unused at startup. An unused journal has no records, and at most the sync marker
-    /// from the creation of the store.
+    /// Whether the write-ahead log (journal) was still unused at startup. An unused journal has no records. It holds at
+    /// most the marker that was written when the store was created.
     is_blank: bool,
     /// Length of the journal file in bytes.
     len: u64,
@@ -274,8 +274,8 @@ impl Journal {
         false
     }
 
-    /// Returns whether the journal was still unused at startup. An unused journal has no records, and at most the sync
-    /// marker from the creation of the store.
+    /// Returns whether the write-ahead log (journal) was still unused at startup. An unused journal has no records. It
+    /// holds at most the marker that was written when the store was created.
     pub(super) fn is_blank(&self) -> bool {
         self.is_blank
     }

@@ -10,11 +10,11 @@ use imbl::OrdMap;
 use raft::eraftpb::{Entry, HardState};
 use std::sync::Arc;
 
-/// Maximum number of log entries in the write buffer. The same limit applies separately to the number of buffered
-/// writes from applied entries.
+/// Maximum number of log entries in the write buffer. The buffered writes of applied entries have a separate limit of
+/// the same size.
 ///
-/// The raft log (`node::log`) has its own cache of recent entries, which is larger than this limit. Every buffered
-/// entry is therefore also in that cache, and the log never has to read from the write buffer.
+/// The limit is below the size of the raft log's cache of recent entries (`node::log`). Every buffered entry is thus in
+/// that cache, and the log never has to read the write buffer.
 const BUFFERED_MAX: usize = 512;
 /// Maximum total size in bytes of the buffered entries, keys and values.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;

@@ -6,11 +6,10 @@ use crate::storage::StorageError;
 use redb::{CursorError, Table};
 use std::ops::Bound;
 
-/// Inserts `rows` into `table`, with a fast path for rows that are sorted by key.
+/// Inserts `rows` into `table`. If a row overwrites another, calls `replaced` with the old row.
 ///
-/// As long as each key is greater than all keys in the table, the rows are appended through a redb cursor, which fills
-/// each page completely. Other rows are inserted one by one. If such an insert overwrites a row, `replaced` is called
-/// with the old row.
+/// Sorted rows are faster: they are appended through a redb cursor, which fills each page completely. From the first
+/// key that is not the greatest in the table, the remaining rows are inserted one by one.
 pub(in crate::storage) fn put_in_order<'k, K: PrintableTableKey, R: AsRef<[u8]>>(
     table: &mut Table<'_, K, &'static [u8]>,
     rows: impl IntoIterator<Item = (K::SelfType<'k>, R)>,

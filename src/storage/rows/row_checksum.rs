@@ -104,8 +104,8 @@ fn checksum<K: PrintableTableKey>(
 /// Copies `table` from the transaction `from` to the transaction `to`, and verifies the checksum of each row. Does
 /// nothing if the table does not exist.
 ///
-/// Each row's checksum depends on the name of a table, and `checksum_table` is that table. It is normally the same as
-/// `table`. For a temporary table of an incoming snapshot, it is the table that the temporary one will replace.
+/// A row's checksum includes a table name, which is taken from `checksum_table`. That is normally `table` itself. A
+/// temporary table of an incoming snapshot uses the name of the table that it will replace.
 ///
 /// # Errors
 /// Returns [`StorageError::Corrupt`] if a checksum does not match, or if the copy has a different number of rows than

@@ -216,9 +216,8 @@ impl TransactionTables<'_> {
         Ok(image)
     }
 
-    /// Replaces the store's replicated state with a received snapshot, whose rows are staged in temporary tables.
-    /// Unlike [`TransactionTables::install`], it does not read the whole new state back. It returns only the state machine's
-    /// new metadata.
+    /// Replaces the store's replicated state with a received snapshot, whose rows are in temporary tables. Returns only
+    /// the state machine's new metadata, whereas [`TransactionTables::install`] reads the whole new state back.
     ///
     /// # Errors
     /// Fails in the same cases as [`TransactionTables::install`].

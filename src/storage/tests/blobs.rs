@@ -244,9 +244,8 @@ fn defragmentation_shrinks_the_blob_file() {
     kept(&storage);
 }
 
-/// When a large put is applied, its value is not written again. The stored value points into the blob that holds the
-/// log entry. In this test, defragmentation moves that blob before the entry is applied, so the value must point to the
-/// blob's new location.
+/// The value of a large put is stored only once: it points into the put's log entry in the blob file. Here,
+/// defragmentation moves the entry before it is applied. The value must then point to the entry's new location.
 #[test]
 fn large_put_survives_a_defragmentation_between_append_and_apply() {
     let files = InMemoryMemberFiles::default();

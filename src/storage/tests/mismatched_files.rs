@@ -118,9 +118,9 @@ fn blob_file_older_than_the_store_is_rejected() {
     drop(files.open());
 }
 
-/// The journal file contains a marker that shows which store the journal belongs to. This test writes a first record
-/// that is long enough to reach the marker's offset, and then damages the record as a torn write would. Startup needs
-/// the marker to accept the journal, so the journal must move the marker before it writes such a record.
+/// Startup accepts a journal (write-ahead log) only if it can tell which store the journal belongs to. A marker in the
+/// journal file says so. This test tears a record that is long enough to overwrite the marker. The store opens only if
+/// the journal has moved the marker before writing that record.
 #[test]
 fn store_opens_when_a_long_record_at_the_start_of_the_journal_is_torn() {
     let files = InMemoryMemberFiles::default();

@@ -28,8 +28,8 @@ impl PowerCutTestState {
 
     /// Generates a batch of log entries that follow index `last`.
     ///
-    /// Some batches are deliberately large. The journal file (the write-ahead log) contains a marker that shows which
-    /// store it belongs to, and the journal record of a large batch reaches the offset of that marker.
+    /// Some batches are large enough to reach the marker in the write-ahead log that identifies the store. They test
+    /// that the marker survives a power cut during such a write.
     fn entries(&mut self, last: u64) -> Vec<Entry> {
         let count = match self.below(8) {
             0 => 200,

@@ -14,16 +14,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Appends `entries` and `hard_state` to the write-ahead log (journal), without starting a store transaction. They
-    /// are also kept in the in-memory write buffer until the next transaction stores them. [`Storage::entries`] does
-    /// not return the entries before then.
+    /// Appends `entries` and `hard_state` to the write-ahead log (journal), without starting a store transaction.
+    /// Returns the transaction number of the new journal record.
     ///
-    /// As after a [`CommitDurability::Journaled`] transaction, the caller must await `Disk::barrier` before it treats the
-    /// data as durable. On the simulated disk, a sync completes only during that call.
+    /// If the journal or the in-memory write buffer is full, writes nothing and returns `None`. The caller must then
+    /// use a store transaction.
     ///
-    /// Returns the transaction number that was assigned to the new journal record. If the journal or the write buffer
-    /// is full, writes nothing and returns `None`. The caller must then write the entries in a store transaction
-    /// instead.
+    /// The entries wait in the write buffer until the next transaction stores them. Until then, [`Storage::entries`]
+    /// does not return them. They are durable once the caller has awaited `Disk::barrier`, which completes the sync on
+    /// a simulated disk.
     ///
     /// # Errors
     /// Returns [`StorageError::Failed`] on a disk error. Whether the entries are in the journal is then unknown.
@@ -114,9 +113,9 @@ impl Storage {
         self.begin(CommitDurability::Deferred)?.commit().map(drop)
     }
 
-    /// Implements a planted bug, which is a deliberate bug that the simulator can switch on. It syncs the current
-    /// applied index to disk, but omits the writes that the applied entries produced. Those writes stay in the
-    /// in-memory write buffer. The revision on disk remains the one that the previous transaction stored.
+    /// Syncs the applied index to disk without the writes of the applied entries. This is a deliberate bug that the
+    /// simulator can switch on. The writes stay in the in-memory write buffer, and the revision on disk does not
+    /// advance.
     pub(crate) fn planted_sync_without_writes(&self) -> Result<u64, StorageError> {
         let mut buffer = self.shared.write_buffer();
         let (writes, state) = (std::mem::take(&mut buffer.writes), buffer.state);

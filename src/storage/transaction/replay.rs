@@ -9,15 +9,13 @@ use raft::eraftpb::Entry;
 use std::sync::atomic::Ordering;
 
 impl Storage {
-    /// Applies the journal's `records` to the store in one transaction, and syncs the store.
+    /// Applies the `records` of the write-ahead log (journal) to the store in one transaction, and syncs the store.
     ///
-    /// The transaction is committed even if `records` is empty. Its sync restarts the journal with a new checksum seed.
-    /// If the store file is later replaced by a copy from before this startup, the journal does not match that copy,
-    /// and the member detects the replacement.
+    /// The store is synced even if `records` is empty. The sync changes the journal's checksum seed, so an earlier copy
+    /// of the store file no longer matches the journal and is detected.
     ///
-    /// `has_witness` is true if the store has a valid reference to its witness blob. That is the last blob written
-    /// before a sync of the store, and startup reads it to detect an outdated blob file. If `has_witness` is false, the
-    /// stored reference is cleared.
+    /// `has_witness` says whether the store has a valid reference to the blob that startup reads to detect an outdated
+    /// blob file. If it is false, the reference is cleared.
     ///
     /// # Errors
     /// Returns [`StorageError::Corrupt`] if there is a gap between the store's raft log and the entries in the records.

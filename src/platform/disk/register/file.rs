@@ -103,8 +103,8 @@ fn sync_in_background(shared: Arc<CommitCounterFileInner>) {
 }
 
 impl CommitCounterFileInner {
-    /// Syncs the most recent write to the commit counter's file, and then sleeps for `pause`. If a new counter value
-    /// has been queued in the meantime, writes that value and starts over. Returns once no value is queued.
+    /// Syncs the commit counter's file until no counter value is left to write. Each round syncs the latest write,
+    /// sleeps for `pause`, and then writes the queued value, if there is one.
     fn sync(&self, pause: Duration) {
         loop {
             let file = self.state().file.clone();

@@ -13,11 +13,12 @@ use super::slot::CommitRegisterSlot;
 use file::CommitCounterFile;
 use std::io;
 
-/// Handle to the small file next to the store that holds the commit counter. The counter records how many commits the
-/// store must have, so that a member can detect a store that has lost commits.
+/// Handle to the commit counter file: a small file that records how many database transactions the store has made
+/// durable. A member whose store has fewer transactions knows that it has lost data.
 ///
-/// The file keeps two copies of the counter, which are called slots. They are written alternately, so that a crash can
-/// damage at most one of them. The handle is valid until the member stops or crashes.
+/// The file holds two copies of the count. Writes alternate between them, so a crash can damage at most one.
+///
+/// The handle is valid until the member stops or crashes.
 #[derive(Debug)]
 pub struct CommitCounterFileHandle(pub(super) RealOrSimulatedCommitCounterFile);
 

@@ -37,9 +37,8 @@ const AUTHORITY_HEADER_INDEX: usize = 1;
 /// Bit in the first byte of an HPACK string that says that the string is Huffman-coded.
 const HUFFMAN_FLAG: u8 = 0x80;
 
-/// The URL schemes that the rewriter replaces: `http://` becomes `http-@`, and `https://` becomes `https-@`. Each
-/// element holds three values: the length in bits, the Huffman code of the scheme, and the Huffman code of its
-/// replacement. Both codes have the same length.
+/// The Huffman-coded replacements of URL schemes: `http://` becomes `http-@`, and `https://` becomes `https-@`. Each
+/// element is `(length in bits, code of the scheme, code of the replacement)`. Both codes have that length.
 #[expect(
     clippy::unusual_byte_groupings,
     reason = "each group is the Huffman code of one character"

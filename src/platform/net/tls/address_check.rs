@@ -20,9 +20,11 @@ pub(super) struct PeerAddressNotInCertificate {
 }
 
 impl PeerAddressNotInCertificate {
-    /// Checks a peer's IP `address` against its `certificate`, without using DNS. Returns `None` if the certificate
-    /// lists the address, or if it lists no addresses and no host names at all. Otherwise returns `Some`, which
-    /// describes the mismatch.
+    /// Checks a peer's IP `address` against its `certificate`, without using DNS. Returns the mismatch, or `None` if
+    /// the address is acceptable. It is acceptable in two cases:
+    ///
+    /// - The certificate lists the address.
+    /// - The certificate lists neither addresses nor host names.
     pub(super) fn find(certificate: &[u8], address: IpAddr) -> Option<PeerAddressNotInCertificate> {
         let address = address.to_canonical();
         let fields = CertificateFields::parse(certificate);

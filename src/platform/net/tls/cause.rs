@@ -85,7 +85,7 @@ pub(super) fn explain_io(error: &io::Error) -> Option<String> {
     error.get_ref()?.downcast_ref().map(explain)
 }
 
-/// Explains a TLS error.
+/// Returns a readable description of a TLS error, for logs and error messages.
 pub(super) fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(error) => explain_certificate(error),

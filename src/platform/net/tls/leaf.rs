@@ -82,8 +82,9 @@ impl<'a> LeafCertificate<'a> {
         })
     }
 
-    /// Wraps the signature `algorithm` for verifying this certificate's chain. If the certificate was modified so that
-    /// webpki accepts it, the wrapper checks the issuer's signature against the original, unmodified bytes.
+    /// Wraps the signature `algorithm`, so that it can verify the issuer's signature on this certificate. webpki may be
+    /// given a modified copy of the certificate, which the issuer never signed. The wrapper verifies the original bytes
+    /// in its place.
     pub(super) fn wrap(
         &self,
         algorithm: &'static dyn SignatureVerificationAlgorithm,

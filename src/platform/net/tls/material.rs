@@ -50,9 +50,9 @@ impl TlsFiles {
     /// Checks this side's own certificate, to find problems before a peer or client rejects it. Returns one message for
     /// each problem.
     ///
-    /// The check assumes that the other side uses the same CA file and `policy`, and connects to each of `hosts`.
-    /// `role` says whether the certificate is used as a server or a client certificate. If no CA file is configured,
-    /// the issuer is not checked.
+    /// `role` says whether the certificate is used by a server or a client. It must be valid for each of `hosts`. The
+    /// check assumes that the other side uses the same CA file and `policy`. Without a CA file, the issuer is not
+    /// checked.
     #[doc(hidden)]
     pub fn self_check(
         &self,

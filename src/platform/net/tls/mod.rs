@@ -96,7 +96,8 @@ pub struct ServerTls {
 }
 
 impl ServerTls {
-    /// Loads the configuration from `files`.
+    /// Loads the server's TLS configuration from `files`. Unlike [`ServerTls::load_checked`], it takes no certificate
+    /// revocation list.
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
@@ -147,8 +148,8 @@ impl ServerTls {
         })
     }
 
-    /// Performs the server handshake within `timeout`, and logs a failure. `peer` is the client's address, if it has an
-    /// IP address.
+    /// Performs the server side of a TLS handshake within `timeout`. Logs a warning if the handshake fails. `peer` is
+    /// the client's address, if it has an IP address.
     pub(super) async fn accept<S>(
         &self,
         stream: S,
@@ -194,10 +195,13 @@ impl ServerTls {
         PeerAddressNotInCertificate::find(certificate?, peer.ip())
     }
 
-    /// Handles a client whose certificate does not list the client's IP address. Does nothing if `unlisted` is `None`.
+    /// Uses DNS to check a client's IP address that the client's certificate does not list. Does nothing if `unlisted`
+    /// is `None`.
     ///
-    /// The address is acceptable if DNS shows that it belongs to a host name in the certificate. If it does not,
-    /// returns an error with [`ClientAddressCheck::Enforce`], and only logs a warning with [`ClientAddressCheck::Warn`].
+    /// The address must belong to a host name in the certificate. If it does not, the result depends on the setting:
+    ///
+    /// - [`ClientAddressCheck::Enforce`] returns an error.
+    /// - [`ClientAddressCheck::Warn`] only logs a warning.
     async fn check_address(
         &self,
         unlisted: Option<PeerAddressNotInCertificate>,
@@ -247,7 +251,8 @@ fn crl_policy(crl_file: Option<PathBuf>) -> CertificatePolicy {
 pub struct ClientTls(Arc<ReloadingTlsConfig<ClientConfig>>);
 
 impl ClientTls {
-    /// Loads the configuration from `files`.
+    /// Loads the client's TLS configuration from `files`. Unlike [`ClientTls::load_checked`], it takes no certificate
+    /// revocation list.
     ///
     /// # Errors
     /// Returns a [`TlsError`] that names the unusable file.
@@ -309,8 +314,8 @@ impl ClientTls {
         ReloadingTlsConfig::load(loader).map(|loaded| ClientTls(Arc::new(loaded)))
     }
 
-    /// Performs the client handshake, and logs a failure. `address` is `host:port`, and the server's certificate must
-    /// be valid for the host.
+    /// Performs the client side of a TLS handshake, and logs a warning if it fails. `address` is `host:port`, and the
+    /// server's certificate must be valid for the host.
     pub(super) async fn connect<S>(
         &self,
         address: &str,

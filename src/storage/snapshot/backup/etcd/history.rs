@@ -29,9 +29,11 @@ pub(super) struct EtcdRevisionHistory {
 }
 
 impl EtcdRevisionHistory {
-    /// Scans all key versions in etcd's `key` bucket, `versions`, and returns a summary of them. `compacted` is the
-    /// revision of etcd's latest compaction, even if that compaction was only scheduled and has not finished. If `bump`
-    /// is above 0, it is added to the newest revision, and the history is compacted at the new revision.
+    /// Scans all key versions in `versions`, etcd's `key` bucket, and returns a summary of them.
+    ///
+    /// - `compacted` is the revision of etcd's latest compaction, even an unfinished one.
+    /// - `bump` is the value of `--bump-revision`. If it is above 0, it is added to the newest revision, and the
+    ///   history is compacted at the result.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if a version is unreadable or missing.

@@ -12,18 +12,20 @@ use crate::state::{MaintenanceRole, MaintenanceRoleSet, StateMeta};
 
 const ROW: &str = "maintenance_roles";
 
-/// Encodes the backup row that lists the active maintenance roles, and returns its key and value. These are the
-/// built-in roles, such as `gatehouse:backup`, that allow maintenance calls. Returns `None` if no such role is active.
+/// Returns the key and value of the backup row that lists the active maintenance roles, or `None` if none is active. A
+/// maintenance role is a Gatehouse extension: a role such as `gatehouse:backup` that allows certain maintenance calls
+/// without `root`.
 pub(super) fn row(meta: &StateMeta) -> Option<(Vec<u8>, Vec<u8>)> {
     let mut value = meta.auth_revision.to_be_bytes().to_vec();
     value.extend(meta.maintenance_roles.bits().to_be_bytes());
     (!meta.maintenance_roles.is_empty()).then(|| (ROW.into(), value))
 }
 
-/// Reads the set of active maintenance roles from a backup file. These are built-in roles, such as `gatehouse:backup`,
-/// that allow maintenance calls. `own` is the bbolt bucket that Gatehouse adds to its backups, and `auth_revision` is
-/// the file's auth revision. Returns an empty set if the auth revision has changed since the set was stored, because
-/// etcd may then have granted the roles to more users.
+/// Reads from a backup which maintenance roles are active. A maintenance role is a Gatehouse extension: a role such as
+/// `gatehouse:backup` that allows certain maintenance calls without `root`.
+///
+/// `own` is the bbolt bucket that Gatehouse adds to its backups. It stores the set together with an auth revision. If
+/// the file's `auth_revision` differs, etcd may since have granted the roles to more users, so the result is empty.
 pub(super) fn active(own: &InMemoryBoltBucket, auth_revision: u64) -> MaintenanceRoleSet {
     let bits = own
         .get(ROW)
@@ -32,9 +34,10 @@ pub(super) fn active(own: &InMemoryBoltBucket, auth_revision: u64) -> Maintenanc
     MaintenanceRoleSet::from_bits(bits.map_or(0, |bits| u32::from_be_bytes(*bits)))
 }
 
-/// Returns warnings about ordinary roles that have the name of a built-in maintenance role, such as `gatehouse:backup`.
-/// `roles` is etcd's bucket of roles. A role is ordinary unless it is in the set `active`. An ordinary role is
-/// restored, but it allows no maintenance calls.
+/// Returns a warning for each role in the backup that only shares its name with one of Gatehouse's maintenance roles,
+/// such as `gatehouse:backup`. Such a role is restored, but it allows no maintenance calls.
+///
+/// `roles` is etcd's bucket of roles. `active` holds the real maintenance roles, which get no warning.
 pub(super) fn warnings(
     roles: &InMemoryBoltBucket,
     active: MaintenanceRoleSet,

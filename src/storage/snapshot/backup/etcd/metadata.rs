@@ -38,9 +38,11 @@ pub(super) struct EtcdSnapshotMetadata {
 }
 
 impl EtcdSnapshotMetadata {
-    /// Converts the `buckets` of `database` to Gatehouse's format. The `key` bucket, which holds the key versions, is
-    /// not converted here. It is only scanned to build an `EtcdRevisionHistory`. If `revision_bump` is above 0, it is
-    /// added to the key-value revision, and the history is compacted at the new revision.
+    /// Converts the `buckets` of `database` to Gatehouse's format, except for the `key` bucket. That bucket holds the
+    /// key versions, and is only summarised in an `EtcdRevisionHistory`.
+    ///
+    /// If `revision_bump` is above 0, it is added to the key-value revision, and the history is compacted at the
+    /// result.
     ///
     /// # Errors
     /// Returns [`BackupError::Damaged`] if the contents are invalid.

@@ -82,7 +82,8 @@ impl<F: Read + Seek> EtcdDatabaseFile<F> {
     /// Turns the database into a backup by applying `requests`, which come from the write-ahead log `wal`. `index`
     /// becomes the backup's applied index.
     ///
-    /// Also returns the log indexes of the requests that some patch releases of etcd accept and others reject.
+    /// Returns the backup and the log indexes of the ambiguous requests. A request is ambiguous if some patch releases
+    /// of etcd accept it and others reject it.
     fn into_backup(
         mut self,
         wal: &Wal,
@@ -293,9 +294,12 @@ fn describe_after(commit: u64, requests: &[(u64, Request)]) -> Option<String> {
     Some(format!("entries {first} to {last} ({})", counts.join(", ")))
 }
 
-/// Returns warnings for the operator about writes that may be missing from the write-ahead log `wal`. There is one
-/// warning for each of these cases: the last record is torn, the log ends before the database's index `applied`, or
-/// other members may have newer entries.
+/// Returns warnings for the operator about writes that may be missing from the write-ahead log `wal`. Each of these
+/// cases gives one warning:
+///
+/// - The last record is torn.
+/// - The log ends before `applied`, the applied index of the database.
+/// - Other members may have newer entries.
 fn log_warnings(
     wal: &Wal,
     applied: u64,

@@ -41,12 +41,12 @@ pub enum EtcdClusterKind {
 type Members = BTreeMap<u64, MemberRecord>;
 
 impl EtcdMembership {
-    /// Determines the cluster's members at the end of the write-ahead log `wal`. Starts from `base`, the members in the
-    /// raft snapshot at `base_index`, and applies the later membership changes. `stored` is etcd's `members` bucket,
-    /// which supplies names and URLs.
+    /// Determines the cluster's members at the end of the write-ahead log `wal`. It applies the log's membership
+    /// changes to `base`, the members in the raft snapshot at `base_index`. Names and URLs come from `stored`, etcd's
+    /// `members` bucket.
     ///
-    /// The returned flag is true if the member that wrote `wal` is the only voter, both at index `commit` and at the
-    /// end of the log.
+    /// Also returns whether the owner of `wal` is the only voter. For `true`, that must hold both at index `commit` and
+    /// at the end of the log.
     pub(super) fn read(
         wal: &Wal,
         (base_index, base): (u64, &ConfState),

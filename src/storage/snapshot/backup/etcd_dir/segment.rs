@@ -172,10 +172,10 @@ fn is_zero(bytes: &[u8]) -> bool {
         .all(|chunk| *chunk == ZEROS[..chunk.len()])
 }
 
-/// Cross-checks a record's length field, `length`. The protobuf fields at the start of the record's `body` also give
-/// its length. Returns true if the two lengths agree, or if `body` is too incomplete for a comparison.
+/// Returns whether a record's length field, `length`, agrees with the length that the protobuf fields in its `body`
+/// give. Also returns true if too little of `body` was written for a comparison.
 ///
-/// Without this check, a corrupt length field that points past the end of the log would be mistaken for a torn write.
+/// Without this check, a corrupt length that points past the end of the log would look like a torn write.
 fn confirms_length(body: &[u8], length: u64) -> bool {
     if is_zero(body.get(RECORD_HEAD_BYTES_MAX..).unwrap_or_default()) {
         return true;

@@ -207,8 +207,10 @@ impl EtcdTestDirectory {
         )
     }
 
-    /// Reads this directory as a backup. Returns two strings: the key of each restored key version, separated by
-    /// spaces, and the warnings, one per line.
+    /// Reads this directory as a backup, and returns two strings:
+    ///
+    /// - The keys of the restored key versions, separated by spaces.
+    /// - The warnings, one per line.
     fn outcome(&self, apply_uncommitted: bool) -> Result<(String, String), EtcdDirError> {
         let mut member = self.read(apply_uncommitted)?;
         let mut keys = Vec::new();
@@ -376,8 +378,8 @@ fn torn_last_wal_record_is_ignored_with_a_warning() {
     }
 }
 
-/// The log in this test holds values that consist of zeros. A damaged record with such a value looks like a torn write,
-/// and etcd itself would silently drop that record and all later ones.
+/// The values in this test's log consist of zeros, as the unwritten part of a torn record does. A damaged record can
+/// therefore be mistaken for a torn write. etcd itself would silently drop that record and all later ones.
 #[test]
 fn bit_flip_in_the_middle_of_the_wal_never_loses_data_silently() {
     let mut intact = log_with_large_values(0);

@@ -128,10 +128,13 @@ impl Wal {
         Ok(())
     }
 
-    /// Inspects the request in the log entry at `index`. Updates `cluster_version` if the request sets that version,
-    /// and `last_v2_write` if it writes a key, user or role of the v2 API.
+    /// Examines the request in the log entry at `index`, and updates two fields:
     ///
-    /// In etcd's v2 store, `/0` holds the cluster's own data, `/1` the keys, and `/2` the users and roles.
+    /// - `cluster_version`, if the request sets the cluster version.
+    /// - `last_v2_write`, if the request writes a key, user or role of the v2 API.
+    ///
+    /// The path of a v2 request tells the two cases apart. `/0` holds the cluster's own data, `/1` the keys, and `/2`
+    /// the users and roles.
     fn inspect(&mut self, index: u64, request: PartlyDecodedRequest) {
         if let Some(set) = request.cluster_version {
             self.cluster_version = Some(set.version);
@@ -144,9 +147,10 @@ impl Wal {
         }
     }
 
-    /// Makes the log entries consistent with the raft snapshots that are listed in the write-ahead log. Discards the
-    /// snapshots beyond the commit index, because etcd did not finish installing them. If the newest remaining snapshot
-    /// is ahead of the log's last entry, it replaces the log, and the entries are discarded.
+    /// Reconciles the log entries with the raft snapshots that the write-ahead log lists:
+    ///
+    /// - A snapshot beyond the commit index is discarded, because etcd did not finish installing it.
+    /// - If the newest remaining snapshot is ahead of the last log entry, all entries are discarded.
     fn apply_snapshots(&mut self) {
         let commit = self.hard_state.commit;
         self.snapshots.retain(|snapshot| snapshot.index <= commit);

@@ -22,11 +22,11 @@ const LEASE_TTL_MIN: i64 = 2;
 /// Longest time to live of a lease that etcd accepts, in seconds.
 const LEASE_TTL_MAX: i64 = 9_000_000_000;
 
-/// Replays requests from etcd's write-ahead log by applying them to the in-memory `buckets`. Each of the `requests` is
-/// paired with its log index.
+/// Applies `requests` from etcd's write-ahead log to the in-memory `buckets`. Each request is paired with its log
+/// index.
 ///
-/// Returns the log indexes of the requests that some patch releases of etcd accept and others reject. The replay treats
-/// those requests as the current patch releases do.
+/// etcd's patch releases differ in their permission checks, and the replay follows the current ones. Returns the log
+/// indexes of the requests for which an early patch release would decide differently.
 ///
 /// # Errors
 /// Returns a [`BackupError`] if the database is unreadable or damaged.
